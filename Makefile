@@ -298,9 +298,9 @@ lint-python: ## run ruff, mypy and the unit tests of tests/docker
 	$$PYTHONPATH/bin/ruff check --no-cache --quiet --config tests/docker/pyproject.toml --config 'src=["tests/webapps"]' tests/webapps
 	cd tests/webapps && python3 -m mypy --strict --cache-dir $(CURDIR)/target/mypy --no-error-summary .
 	cd tests/docker && python3 -B -m unittest --quiet test_compare
-	$$PYTHONPATH/bin/ruff format --no-cache --quiet --diff --config tests/docker/pyproject.toml compose/shop
-	$$PYTHONPATH/bin/ruff check --no-cache --quiet --config tests/docker/pyproject.toml compose/shop
-	python3 -m mypy --strict --cache-dir target/mypy --no-error-summary compose/shop/web/app.py
+	$$PYTHONPATH/bin/ruff format --no-cache --quiet --diff --config tests/docker/pyproject.toml compose/shop compose/scheduler
+	$$PYTHONPATH/bin/ruff check --no-cache --quiet --config tests/docker/pyproject.toml compose/shop compose/scheduler
+	python3 -m mypy --strict --cache-dir target/mypy --no-error-summary compose/shop/web/app.py compose/scheduler/gang.py
 
 tidy: ## check source tree rules: imports, file sizes, unsafe, terminology
 	$(CARGO) test --locked --quiet -p tidy

@@ -544,6 +544,58 @@ paths:
               SignedBy: {type: string, description: The ID of the key}
               Messages: {type: array, items: {type: string}, description: The warnings or the reason for the rejection}
         default: {$ref: "#/responses/error"}
+  /schedulers/{id}:
+    get:
+      operationId: SchedulerInspect
+      summary: Lists the tasks that wait for an [external scheduler](extend.md#external-schedulers), and the nodes that take tasks.
+      x-access: cluster read
+      parameters: [{name: id, in: path, required: true, type: string, description: The scheduler's name}]
+      responses:
+        "200":
+          description: Tasks, the oldest first, and nodes
+          schema:
+            type: object
+            properties:
+              Tasks:
+                type: array
+                items:
+                  type: object
+                  properties:
+                    ID: {type: string}
+                    Service: {type: string}
+                    Slot: {type: integer}
+                    Labels: {type: object, additionalProperties: {type: string}}
+                    Constraints: {type: array, items: {type: string}}
+                    Reservations: {$ref: "#/definitions/Amounts"}
+                    Reason: {type: string}
+              Nodes:
+                type: array
+                items:
+                  type: object
+                  properties:
+                    ID: {type: string}
+                    Hostname: {type: string}
+                    Labels: {type: object, additionalProperties: {type: string}}
+                    Tasks: {type: integer}
+                    Free: {$ref: "#/definitions/Amounts"}
+        default: {$ref: "#/responses/error"}
+  /schedulers/{id}/bindings:
+    post:
+      operationId: SchedulerBind
+      summary: Gives up to 64 waiting tasks their nodes, all or none.
+      x-access: cluster write
+      parameters:
+        - {name: id, in: path, required: true, type: string, description: The scheduler's name}
+        - name: body
+          in: body
+          required: true
+          schema:
+            type: object
+            properties:
+              Bindings: {type: array, items: {type: object, properties: {Task: {type: string}, Node: {type: string}}}}
+      responses:
+        "200": {description: All are bound}
+        default: {$ref: "#/responses/error"}
   /tokens/create:
     post:
       operationId: TokenCreate
@@ -558,6 +610,7 @@ paths:
             required: [Name]
             properties:
               Name: {type: string}
+              Scheduler: {type: string}
               ReadOnly: {type: boolean}
               Stacks: {type: array, items: {type: string}}
               ExpiresAfter: {type: integer, format: int64, description: 0 for never}
@@ -1847,6 +1900,7 @@ definitions:
       Name: {type: string}
       ReadOnly: {type: boolean}
       Stacks: {type: array, items: {type: string}, description: Empty for the whole cluster}
+      Scheduler: {type: string, description: It allows only the requests of this external scheduler}
       CreatedAt: {type: string, format: date-time}
       ExpiresAt: {type: string, format: date-time}
   ServiceRevision:
@@ -2689,6 +2743,9 @@ definitions:
           CatchUp: {type: integer, format: int64, description: "How late a run may start; no limit if absent"}
       Domainname: {type: string}
       PullPolicy: {type: string, enum: [missing, always, never]}
+      Runtime: {type: string, description: "An [OCI runtime](extend.md#other-runtimes) of the nodes"}
+      Scheduler: {type: string, description: "An [external scheduler](extend.md#external-schedulers)"}
+      PreStart: {type: array, items: {$ref: "#/definitions/InitContainer"}}
       PostStart: {type: array, items: {$ref: "#/definitions/Hook"}}
       PreStop: {type: array, items: {$ref: "#/definitions/Hook"}}
       Host:
@@ -2705,6 +2762,8 @@ definitions:
           IpcMode: {type: string, enum: [private, shareable, none, host]}
           UTSMode: {type: string, enum: [private, host]}
           CgroupnsMode: {type: string, enum: [private, host]}
+          SharesPid: {type: boolean, description: With the task of NetworkOf}
+          SharesIpc: {type: boolean, description: With the task of NetworkOf}
           Unmasked: {type: boolean, description: No masked or read-only paths in /proc and /sys}
           UsernsMode: {type: string, enum: [host, auto], description: With auto each task has its own user namespace}
           AppArmorProfile: {type: string}
@@ -2723,6 +2782,21 @@ definitions:
       Failures: {type: integer}
       Successes: {type: integer}
       StartPeriod: {type: integer, format: int64}
+  Amounts:
+    type: object
+    properties:
+      NanoCPUs: {type: integer, format: int64}
+      MemoryBytes: {type: integer, format: int64}
+      Generic: {type: object, additionalProperties: {type: integer, format: int64}}
+  InitContainer:
+    type: object
+    properties:
+      Image: {type: string, description: "Absent for the task's own"}
+      Command: {type: array, items: {type: string}}
+      User: {type: string}
+      Privileged: {type: boolean}
+      WorkingDir: {type: string}
+      Env: {type: array, items: {type: string}}
   Hook:
     type: object
     required: [Command]

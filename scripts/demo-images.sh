@@ -9,6 +9,7 @@
 #        scripts/demo-images.sh restic OUT.tar             restic:test, for backups; needs `setup.sh test`
 #        scripts/demo-images.sh patroni OUT.tar            postgres-ha:17 for compose/postgres-ha; needs `setup.sh test`
 #        scripts/demo-images.sh mosquitto OUT.tar          eclipse-mosquitto:2 for compose/edge; needs `setup.sh test`
+#        scripts/demo-images.sh programs NAME --OPTION=VALUE 'PROGRAM...' OUT.tar    busybox and these, with one option of oci-image.sh
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 PATH=$PATH:/usr/sbin:/sbin
@@ -206,6 +207,17 @@ mosquitto_image() {
     rm -rf "$root"
 }
 
+programs_image() {
+    local root program
+    root=$(mktemp -d)
+    base "$root"
+    for program in $3 getent; do
+        with_libs "$root" "$(PATH=$here/../target/tools:$PATH command -v "$program")" "/usr/bin/$program"
+    done
+    "$here/oci-image.sh" "$root" "$1" "$4" "${2%%=*}" "${2#*=}"
+    rm -rf "$root"
+}
+
 load_images() {
     local dir=$1 swarm=$2 socket archive; shift 2
     for socket in "$@"; do
@@ -224,6 +236,7 @@ case ${1-} in
     restic) restic_image "${2:?archive}" ;;
     patroni) patroni_image "${2:?archive}" ;;
     mosquitto) mosquitto_image "${2:?archive}" ;;
+    programs) programs_image "${@:2}" ;;
     base) base "${2:?directory}" ;;
-    *) sed -n '4,11p' "$0" >&2; exit 2 ;;
+    *) sed -n '4,12p' "$0" >&2; exit 2 ;;
 esac

@@ -1,16 +1,17 @@
 #!/usr/bin/env bash
 # Makes an image archive of one layer from a folder: an OCI image layout (image-spec v1.0) that also
 # holds the manifest.json of `docker save`, so that either kind of reader takes it.
-# usage: scripts/oci-image.sh ROOTFS NAME:TAG OUT.tar [--cmd JSON] [--env K=V]... [--workdir DIR] [--volume DIR]... [--expose PORT/PROTO]...
+# usage: scripts/oci-image.sh ROOTFS NAME:TAG OUT.tar [--cmd JSON] [--entrypoint JSON] [--env K=V]... [--workdir DIR] [--volume DIR]... [--expose PORT/PROTO]...
 # Needs tar, gzip and sha256sum. The same folder gives the same archive, byte for byte.
 # IMAGE_ARCH=aarch64 labels the image for another architecture than this machine's.
 set -euo pipefail
 [ $# -ge 3 ] || { sed -n '4p' "$0" >&2; exit 2; }
 rootfs=$1 name=$2 out=$3; shift 3
-cmd='["/bin/sh"]' env='"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"' workdir=/ volumes='' ports=''
+cmd='["/bin/sh"]' env='"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"' workdir=/ volumes='' ports='' entrypoint=''
 while [ $# -gt 0 ]; do
     case $1 in
         --cmd) cmd=$2 ;;
+        --entrypoint) entrypoint="\"Entrypoint\":$2," ;;
         --env) env="$env,\"$2\"" ;;
         --workdir) workdir=$2 ;;
         --volume) volumes="${volumes:+$volumes,}\"$2\":{}" ;;
@@ -42,7 +43,7 @@ gzip -n -1 "$work/layer.tar"
 layer_size=$(size "$work/layer.tar.gz"); layer=$(blob "$work/layer.tar.gz")
 
 cat > "$work/config" <<JSON
-{"created":"1970-01-01T00:00:00Z","architecture":"$arch","os":"linux","config":{"Env":[$env],"Cmd":$cmd,"WorkingDir":"$workdir","Volumes":{$volumes},"ExposedPorts":{$ports}},"rootfs":{"type":"layers","diff_ids":["sha256:$diff_id"]},"history":[{"created":"1970-01-01T00:00:00Z","created_by":"scripts/oci-image.sh"}]}
+{"created":"1970-01-01T00:00:00Z","architecture":"$arch","os":"linux","config":{"Env":[$env],$entrypoint"Cmd":$cmd,"WorkingDir":"$workdir","Volumes":{$volumes},"ExposedPorts":{$ports}},"rootfs":{"type":"layers","diff_ids":["sha256:$diff_id"]},"history":[{"created":"1970-01-01T00:00:00Z","created_by":"scripts/oci-image.sh"}]}
 JSON
 config_size=$(size "$work/config"); config=$(blob "$work/config")
 

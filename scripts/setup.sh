@@ -341,6 +341,8 @@ for part in "$@"; do
             take_postgres || say "cannot get PostgreSQL: the chaos test will be skipped"
             take_out nginx nginx; take_out setcap libcap2-bin
             packages ping=iputils-ping /usr/lib/cni/bridge=containernetworking-plugins
+            packages fusermount3=fuse3 openssl=openssl; take_out runsc runsc
+            take_conda rclone rclone=1 || say "cannot get rclone without micromamba: its test will be skipped"
             take_files bird2 bird && take_files mosquitto mosquitto && take_files mosquitto-clients mosquitto_pub mosquitto_sub \
                 && take_files openvswitch-common ovsdb-tool ovsdb-server \
                 && take_files openvswitch-switch ovs-vswitchd ovs-vsctl vswitch.ovsschema \

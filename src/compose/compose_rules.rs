@@ -24,7 +24,7 @@ pub(crate) fn apply(root: &mut Node, report: &mut Report) {
         deduplicate(&mut entry.node);
         cpu_limit(&mut entry.node);
         let Some(service) = entry.node.as_map_mut() else { continue };
-        for key in ["attach", "develop", "runtime", "use_api_socket"] {
+        for key in ["attach", "develop", "use_api_socket"] {
             service.remove(key);
         }
         if let Some(annotations) = service.remove("annotations") {

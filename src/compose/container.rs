@@ -67,6 +67,8 @@ pub(crate) fn container(context: &mut Context<'_>, service: &str, node: &Node, p
         privileged: flag(node, "privileged"),
         shm_size_bytes: shm_size(context, node, path),
         host: host::access(context, node, path, security.unmasked),
+        runtime: text(node, "runtime"),
+        pre_start: host::init_containers(context, node, path),
         post_start: host::hooks(context, node, path, "post_start"),
         pre_stop: host::hooks(context, node, path, "pre_stop"),
         pull_policy: host::pull_policy(context, node, path),
@@ -329,8 +331,14 @@ fn volume(
     let external = flag(&declared, "external");
     let mut labels = if external { Default::default() } else { context.labels(declared.get("labels")) };
     labels.extend(stateful::placement_label(context, Some(&declared), &join("volumes", source)));
+    let is_scratch = flag(&declared, "x-scratch");
+    labels.extend(is_scratch.then(|| (swarm_core::model::LABEL_SCRATCH.to_owned(), source.to_owned())));
+    if let Some(key) = ["external", "x-backup"].into_iter().find(|key| is_scratch && declared.get(key).is_some()) {
+        let message = format!("a scratch volume ends with its pod, so it cannot have {key}");
+        context.report.error(declared.pos, &join("volumes", source), message);
+    }
     Some(MountSource::Volume {
-        name,
+        name: if is_scratch { String::new() } else { name },
         driver: if external { String::new() } else { text(&declared, "driver") },
         driver_options: if external { Default::default() } else { pairs(declared.get("driver_opts")) },
         labels,

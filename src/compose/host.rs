@@ -30,6 +30,8 @@ pub(crate) fn access(context: &mut Context<'_>, node: &Node, path: &str, unmaske
         cgroup: cgroup(context, node, path),
         unmasked,
         userns: userns(context, node, path),
+        shares_pid: shares(node, "pid"),
+        shares_ipc: shares(node, "ipc"),
     }
 }
 
@@ -67,13 +69,21 @@ fn ipc(context: &mut Context<'_>, node: &Node, path: &str) -> IpcMode {
     }
 }
 
-/// Whether it asks for the namespace of another container, which is an error.
+/// Whether `key` names the service whose network namespace this one joins.
+fn shares(service: &Node, key: &str) -> bool {
+    super::networks::lender_key(service).is_some() && text(service, key) == text(service, "network_mode")
+}
+
+/// Whether it asks for the namespace of another container, which is an error outside a pod.
 fn joined(context: &mut Context<'_>, node: &Node, path: &str, key: &str) -> bool {
+    if shares(node, key) {
+        return true;
+    }
     let Some(node) = node.get(key) else { return false };
     let mode = node.as_text().unwrap_or_default();
     let joins = mode.starts_with("service:") || mode.starts_with("container:");
     if joins {
-        let message = "cannot share this namespace with a service that may run on other hosts; use host, or remove it";
+        let message = "only the services of a pod run on one host: give network_mode the same service:NAME, use host, or remove it";
         context.report.error(node.pos, &join(path, key), message);
     }
     joins
@@ -167,17 +177,42 @@ pub(crate) fn security(context: &mut Context<'_>, node: &Node, path: &str) -> Se
     out
 }
 
+fn hook(item: &Node) -> Hook {
+    Hook {
+        command: texts(item, "command"),
+        user: text(item, "user"),
+        privileged: flag(item, "privileged"),
+        dir: text(item, "working_dir"),
+        env: environment(item),
+    }
+}
+
+/// `pre_start`. Compose runs a step once for all replicas unless it is told otherwise, which no node can do.
+pub(crate) fn init_containers(
+    context: &mut Context<'_>,
+    node: &Node,
+    path: &str,
+) -> Vec<swarm_core::model::InitContainer> {
+    let deploy = node.get("deploy");
+    let has_many = deploy
+        .is_some_and(|deploy| deploy.get("x-autoscale").is_some() || text(deploy, "mode").starts_with("global"))
+        || super::accessors::count(deploy, "replicas") > Some(1);
+    let items = node.get("pre_start").map_or(&[][..], Node::items);
+    if let Some((index, item)) = items.iter().enumerate().find(|(_, item)| has_many && !flag(item, "per_replica")) {
+        let message = "it would run before each replica; confirm that with per_replica: true, or make it a job and wait for it with depends_on";
+        context.report.error(item.pos, &format!("{path}.pre_start[{index}]"), message);
+    }
+    items
+        .iter()
+        .map(|item| swarm_core::model::InitContainer { image: text(item, "image"), process: hook(item) })
+        .collect()
+}
+
 /// `post_start` or `pre_stop`.
 pub(crate) fn hooks(context: &mut Context<'_>, node: &Node, path: &str, key: &str) -> Vec<Hook> {
     let mut out = Vec::new();
     for (index, item) in node.get(key).map_or(&[][..], Node::items).iter().enumerate() {
-        let hook = Hook {
-            command: texts(item, "command"),
-            user: text(item, "user"),
-            privileged: flag(item, "privileged"),
-            dir: text(item, "working_dir"),
-            env: environment(item),
-        };
+        let hook = hook(item);
         if hook.command.is_empty() {
             context.report.error(item.pos, &format!("{path}.{key}[{index}]"), "command is missing");
         }

@@ -5,7 +5,7 @@ use super::report::closest;
 use super::schema::{Key, Standing};
 
 /// Our extensions, and where they belong.
-pub(crate) const HOMES: [(&str, &str); 21] = [
+pub(crate) const HOMES: [(&str, &str); 23] = [
     ("x-at-most-one", "under deploy"),
     ("x-autonomous", "under deploy"),
     ("x-autoscale", "under deploy"),
@@ -26,6 +26,8 @@ pub(crate) const HOMES: [(&str, &str); 21] = [
     ("x-readiness", "under deploy"),
     ("x-replace-after", "under deploy"),
     ("x-routes", "on a service"),
+    ("x-scheduler", "under deploy"),
+    ("x-scratch", "on a top-level volume"),
     ("x-schedule", "under deploy"),
 ];
 

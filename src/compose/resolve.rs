@@ -237,7 +237,7 @@ impl Resolver<'_> {
     }
 
     fn hooks(&mut self, service: &mut Map) {
-        for key in ["post_start", "pre_stop"] {
+        for key in ["pre_start", "post_start", "pre_stop"] {
             let Some(Node { value: Value::List(hooks), .. }) = service.get_mut(key) else { continue };
             for hook in hooks.iter_mut().filter_map(Node::as_map_mut) {
                 if let Some(variables) = hook.get_mut("environment").and_then(Node::as_map_mut) {

@@ -297,12 +297,12 @@ pub(crate) static SERVICE: &[Key] = &[
     refused("net", "use networks"),
     refused("oom_kill_disable", "remove it").but_compose_ignores("ignored; cgroup v2 cannot disable the OOM killer"),
     key("post_start", List(&Object(HOOK))),
-    refused("pre_start", "run it as a service in replicated-job mode, and wait for it with depends_on"),
+    key("pre_start", List(&Object(INIT_CONTAINER))),
     key("pre_stop", List(&Object(HOOK))),
     refused("provider", "remove it"),
     key("pull_policy", Text),
     refused("pull_refresh_after", "use pull_policy: always"),
-    refused("runtime", "containers run in the built-in runtime; remove it").but_compose_allows(&["runc"]),
+    key("runtime", Text),
     refused("storage_opt", "remove it"),
     refused("use_api_socket", "remove it").but_compose_allows(&["false"]),
     key("uts", Text),
@@ -348,6 +348,7 @@ static DEPLOY: &[Key] = &[
     key("endpoint_mode", Text),
     key("x-at-most-one", Anything),
     key("x-autonomous", Bool),
+    key("x-scheduler", Text),
     key("x-readiness", Object(PROBE)),
     key("x-liveness", Object(PROBE)),
     key("x-autoscale", Object(AUTOSCALE)),
@@ -516,6 +517,16 @@ static HOOK: &[Key] = &[
     key("privileged", Bool),
     key("working_dir", Text),
     key("environment", Pairs { nulls: true }),
+];
+
+static INIT_CONTAINER: &[Key] = &[
+    key("image", Text),
+    key("command", Words),
+    key("user", Scalar),
+    key("privileged", Bool),
+    key("working_dir", Text),
+    key("environment", Pairs { nulls: true }),
+    key("per_replica", Bool),
 ];
 
 static DEVICE: &[Key] = &[key("source", Text), key("target", Text), key("permissions", Text)];

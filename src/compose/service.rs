@@ -75,6 +75,7 @@ pub(crate) fn service(context: &mut Context<'_>, entry: &Entry) -> StackService 
                     &join(&at, "x-priority"),
                 ),
                 replace_after: stateful::replace_after(context, deploy, &at),
+                scheduler: deploy.map(|deploy| text(deploy, "x-scheduler")).unwrap_or_default(),
                 platforms: platform(context, node.get("platform"), &join(&path, "platform")).into_iter().collect(),
                 ..placement(context, deploy.and_then(|deploy| deploy.get("placement")), &join(&at, "placement"))
             },
@@ -310,6 +311,7 @@ fn placement(context: &mut Context<'_>, node: Option<&Node>, at: &str) -> Placem
         platforms: Vec::new(),
         priority: 0,
         replace_after: None,
+        scheduler: String::new(),
     }
 }
 

@@ -1,6 +1,7 @@
 //! The last state on disk, so that a daemon that starts without any manager in reach goes on with what it had.
 //!
-//! Lines of JSON: a whole state, then the changes since. Not synced: containers do not outlive a crash of the machine.
+//! Lines of JSON: a whole state, then the changes since. Synced within a second, for the autonomous tasks that
+//! start after a power cut.
 
 use crate::error::{FabricError, Result};
 use crate::files::replace;
@@ -13,11 +14,12 @@ pub(crate) struct Journal {
     pub path: PathBuf,
     /// Bytes of changes that may still follow: as many as the state has, so that writing that anew costs no more than they.
     room: usize,
+    is_unsynced: bool,
 }
 
 impl Journal {
     pub fn new(state_dir: &Path) -> Self {
-        Self { path: state_dir.join("fabric.json"), room: 0 }
+        Self { path: state_dir.join("fabric.json"), room: 0, is_unsynced: false }
     }
 
     /// As far as it can be read: the last line may be cut short, and after a power cut the file may end with zeros.
@@ -44,8 +46,25 @@ impl Journal {
         // After an error nobody knows what the file ends with.
         let room = std::mem::take(&mut self.room);
         let written = self.write(state, delta, room);
+        self.is_unsynced = true;
         self.room = written.map_err(FabricError::file(&self.path, "write it"))?;
         Ok(())
+    }
+
+    /// Starts to write to the disk what has been saved since the last call.
+    pub fn sync(&mut self) {
+        if !std::mem::take(&mut self.is_unsynced) {
+            return;
+        }
+        let path = self.path.clone();
+        tokio::task::spawn_blocking(move || {
+            match path.ancestors().take(2).try_for_each(|it| fs::File::open(it)?.sync_all()) {
+                Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                    tracing::warn!(%error, "failed to sync the network state")
+                }
+                Ok(()) | Err(_) => {}
+            }
+        });
     }
 
     fn write(&self, state: &FabricState, delta: &FabricDelta, room: usize) -> io::Result<usize> {

@@ -1,5 +1,6 @@
 //! runtime: containers of one host.
 
+pub mod absent;
 pub mod apparmor;
 pub mod caps;
 pub mod cdi;

@@ -72,6 +72,9 @@ pub struct ContainerSpec {
     /// `None` is Docker's list.
     pub readonly_paths: Option<Vec<String>>,
     pub log: LogLimits,
+    /// `None` is the built-in one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub runtime: Option<OciRuntime>,
 }
 
 impl Default for ContainerSpec {
@@ -113,6 +116,7 @@ impl Default for ContainerSpec {
             masked_paths: None,
             readonly_paths: None,
             log: LogLimits::default(),
+            runtime: None,
         }
     }
 }
@@ -127,6 +131,14 @@ impl ContainerSpec {
     pub(crate) fn is_mapped(&self, mount: &Mount) -> bool {
         self.userns.as_ref().is_some_and(|userns| userns.volumes.contains(&mount.target))
     }
+}
+
+/// A program with the command line of runc.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OciRuntime {
+    pub path: PathBuf,
+    /// They go before the subcommand.
+    pub args: Vec<String>,
 }
 
 /// A container's own user namespace. Its `rootfs` must be mounted with this range, and a [`Network::Path`] must come from

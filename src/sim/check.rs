@@ -182,6 +182,9 @@ impl Checks {
             self.maintenance_applied(before, after);
             self.certificates_written(events);
             self.canaries_judged(events);
+            for violation in crate::binding::violations(events) {
+                self.fail(crate::binding::BOUND_WHOLE, violation);
+            }
             self.disks.applied(before, after);
             if self.volumes.applied(events, entry.source == Source::User, &self.hosts) {
                 self.recovery.checkpoints.clear();
@@ -283,8 +286,8 @@ impl Checks {
                 state == was || was < TaskState::Assigned || state == TaskState::Orphaned && unreachable
             }
             Source::Statuses => new.desired == old.desired && (state == was || self.was_said(new) || lease_passed),
-            // A user pauses and unpauses, and changes nothing else.
-            Source::User => Task { paused: new.paused, meta: new.meta, ..old.clone() } == *new,
+            // A user pauses, unpauses or proposes a node, and changes nothing else.
+            Source::User => Task { paused: new.paused, proposal: new.proposal, meta: new.meta, ..old.clone() } == *new,
             Source::Controller | Source::Members | Source::Scaling | Source::Barrier | Source::Certificate => false,
         };
         if !right {

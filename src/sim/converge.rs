@@ -397,6 +397,9 @@ fn is_running_or_told(view: &View, task: &Task) -> bool {
     // What it says has to be so.
     let wrongly = task.status.state == TaskState::Pending && has_room(view, &at_its_volume(view, task));
     let wrongly = wrongly && !waits_for_other_volume(view, task);
+    let wrongly =
+        wrongly && !swarm_core::pod::members(view, task).iter().any(|it| !volume::claims(view, it).is_empty());
+    let wrongly = if task.spec.placement.scheduler.is_empty() { wrongly } else { task.proposal.is_some() };
     let told = task.status.state < TaskState::Assigned && !task.status.err.is_empty() && !wrongly;
     // One that must be alone stays prepared while one of another version may start as soon as it has a place.
     let may_start = |other: &Arc<Task>| {

@@ -7,6 +7,7 @@
 
 mod agent;
 mod attempts;
+mod binding;
 mod ca;
 mod call;
 mod check;

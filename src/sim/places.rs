@@ -28,9 +28,11 @@ fn could_take(view: &View, node: &Node, task: &Task) -> bool {
     let Some(description) = &node.description else { return false };
     let there = || view.tasks_of_node(node.id).filter(|other| other.id != task.id && other.occupies_node());
     let (has, wants) = (&description.resources, &task.spec.resources.reservations);
+    let sidecars = swarm_core::pod::members(view, task);
     let fits = |has: i64, amount: fn(&Resources) -> i64| {
-        let held: i64 = there().map(|other| amount(&other.spec.resources.reservations)).sum();
-        amount(wants) == 0 || held + amount(wants) <= has
+        let held: i64 = there().map(|other| amount(other.reservations())).sum();
+        let wanted = amount(wants) + sidecars.iter().map(|it| amount(&it.spec.resources.reservations)).sum::<i64>();
+        wanted == 0 || held + wanted <= has
     };
     let of_kind = |(kind, amount): (&String, &i64)| {
         let named = has.named.get(kind).map(|names| names.names.len() as i64);

@@ -100,6 +100,8 @@ pub struct Asks {
     pub certificates: bool,
     /// Recoveries, hosts that join again, and lost directories.
     pub recovery: bool,
+    /// Services that an external scheduler places.
+    pub binding: bool,
 }
 
 /// Of a host's clock at most, in millionths: half of what leases allow one clock to go ahead of another.
@@ -132,6 +134,7 @@ impl Asks {
             images: some(),
             certificates: some(),
             recovery: some() && some(),
+            binding: some() && some(),
         };
         // Without records a volume does not outlive its service.
         let old_node = asks.old_node && !asks.volumes;
@@ -222,6 +225,7 @@ impl Settings {
         drawn.asks.elected &= mutation.is_none();
         drawn.asks.maintenance &= mutation.is_none();
         drawn.asks.recovery &= mutation.is_none();
+        drawn.asks.binding &= mutation.is_none();
         let scripted = |scenario: &'static Scenario| Self { seed, mutation, ..Self::scripted(scenario) };
         match mutation {
             Some(Mutation::SkipReadAfterTickets) => scripted(&controllers::LATE_PASS),

@@ -419,6 +419,7 @@ fn placement(rng: &mut StdRng) -> Placement {
         priority: 0,
         replace_after: None,
         platforms: if rng.random_bool(0.2) { vec![linux("x86_64")] } else { Vec::new() },
+        scheduler: String::new(),
     }
 }
 

@@ -56,6 +56,8 @@ pub enum Action {
     PruneVolumes,
     Image,
     Route,
+    /// Not a user, but an external scheduler.
+    Bind,
     Pause,
     Unpause,
     /// Not asked of a manager: those who use a service come and go.
@@ -98,6 +100,7 @@ fn actions(asks: Asks) -> Vec<(Action, u32)> {
     let more = more.chain([(Action::Pause, 8), (Action::Unpause, 8)].into_iter().filter(|_| asks.pause));
     let more = more.chain([(Action::Image, 16)].into_iter().filter(|_| asks.images));
     let more = more.chain([(Action::Route, 12)].into_iter().filter(|_| asks.certificates));
+    let more = more.chain([(Action::Bind, 30)].into_iter().filter(|_| asks.binding));
     ACTIONS.into_iter().chain(more).collect()
 }
 
@@ -213,7 +216,10 @@ impl World {
                 if services().count() >= most {
                     return None;
                 }
-                let spec = spec::service(rng, asks, view, self.hosts.len());
+                let mut spec = spec::service(rng, asks, view, self.hosts.len());
+                if asks.binding {
+                    crate::binding::hand_over(rng, &mut spec);
+                }
                 let id = ServiceId::random(rng);
                 Some(control::create_service(view, spec, id, now))
             }
@@ -246,6 +252,7 @@ impl World {
                 Some(control::pause_service(view, service.id, paused, now))
             }
             Action::Load | Action::PruneVolumes => None,
+            Action::Bind => crate::binding::propose(rng, view, now),
             Action::Volume => self.word_volume(host, view),
             Action::Image => self.change_image(host, view),
             Action::Route => crate::controllers::certificates::change_route(rng, view, now),

@@ -21,7 +21,7 @@ message!(CaRotation => pb::CaRotation { step; other });
 message!(JoinSecret => pb::JoinSecret { secret, expires });
 message!(SingleUseToken => pb::SingleUseToken { digest, role, expires, used_by });
 message!(GossipKey => pb::GossipKey { id, key });
-message!(AccessScope => pb::AccessScope { read_only, stacks });
+message!(AccessScope => pb::AccessScope { read_only, stacks, scheduler });
 message!(AccessToken => pb::AccessToken { id, name, digest, created, expires; scope });
 message!(Cluster => pb::Cluster {
     id, gossip_keys, access_tokens, single_use_tokens, sealed_unlock_key, ca_rotation, feature_level, quotas;
@@ -111,13 +111,15 @@ enumeration!(UsernsMode => pb::UsernsMode { Host, Auto });
 enumeration!(Seccomp => pb::Seccomp { Default, Unconfined });
 enumeration!(PullPolicy => pb::PullPolicy { Missing, Always, Never });
 message!(Device => pb::Device { path, target, permissions });
-message!(HostAccess => pb::HostAccess { devices, device_rules, cgroup, unmasked;; pid, ipc, uts, userns });
+message!(HostAccess => pb::HostAccess { devices, device_rules, cgroup, unmasked, shares_pid, shares_ipc;; pid, ipc, uts, userns });
 message!(Hook => pb::Hook { command, user, privileged, dir, env });
+message!(InitContainer => pb::InitContainer { image; process });
+message!(Proposal => pb::Proposal { node, group, group_size });
 message!(ContainerSpec => pb::ContainerSpec {
     image, labels, command, args, hostname, domainname, env, dir, user, groups, tty, open_stdin, read_only, mounts,
     stop_signal, stop_grace_period, health_check, hosts, secrets, configs, init, sysctls, cap_add, cap_drop,
     ulimits, oom_score_adj, no_new_privileges, privileged, shm_size_bytes, post_start, pre_stop, readiness, liveness,
-    pull_auth, seccomp_profile, apparmor_profile, endpoints, files, keep_data; dns; seccomp, host, pull_policy
+    pull_auth, seccomp_profile, apparmor_profile, endpoints, files, keep_data, runtime, pre_start; dns; seccomp, host, pull_policy
 });
 message!(FilesMount => pb::FilesMount { source, target, image, file });
 message!(OneOff => pb::OneOff { service, beside });
@@ -206,7 +208,7 @@ impl Wire for ReplaceAfter {
     }
 }
 message!(Placement => pb::Placement {
-    constraints, spread, max_replicas_per_node, platforms, priority, replace_after
+    constraints, spread, max_replicas_per_node, platforms, priority, replace_after, scheduler
 });
 message!(NetworkTarget => pb::NetworkTarget { target, aliases, driver_options, address, address6 });
 message!(LogDriver => pb::LogDriver { name, options });
@@ -274,7 +276,7 @@ impl Wire for ContentVersion {
 impl ListItem for ContentVersion {}
 message!(Service => pb::Service {
     id, previous_spec, spec_version, previous_spec_version, update_status, job, history, scaled, removing,
-    revision, paused, host_node, token_images, held, image_volumes, awaits_client;
+    revision, paused, host_node, token_images, held, image_volumes, awaits_client, repeated_revision;
     meta, spec, spec_written, endpoint; runs
 });
 
@@ -303,7 +305,8 @@ message!(RestartHistory => pb::RestartHistory { attempts, total, in_a_row });
 message!(Task => pb::Task {
     id, service, slot, node, spec_version, service_name, service_labels, desired, attachments, host_ports,
     start_after, job_iteration, origin, up_since, ended, ended_index, assigned_resources, preempted_by, on_host_network,
-    network_of, paused, revivable, pull, restricted_image, preferred_node, wake_port, volumes; meta, spec, status, restarts
+    network_of, paused, revivable, pull, restricted_image, preferred_node, wake_port, volumes, reserved, proposal;
+    meta, spec, status, restarts
 });
 message!(Attachment => pb::Attachment { id, node, name, networks, addresses, pending_reason; meta });
 

@@ -154,13 +154,14 @@ impl Wire for Change {
             Change::TaskDesired { task, desired } => {
                 Kind::TaskDesired(pb::TaskDesiredChange { task: task.to_wire(), desired: desired.to_wire() })
             }
-            Change::TaskAssigned { task, node, message, reason, resources } => {
+            Change::TaskAssigned { task, node, message, reason, resources, reserved } => {
                 Kind::TaskAssigned(pb::TaskAssignedChange {
                     task: task.to_wire(),
                     node: node.to_wire(),
                     message: message.clone(),
                     reason: reason.clone(),
                     resources: resources.to_wire(),
+                    reserved: reserved.to_wire(),
                 })
             }
             Change::TaskAllocated { task, attachments, network_of, reason } => {
@@ -286,6 +287,7 @@ impl Wire for Change {
                 message: c.message,
                 reason: c.reason,
                 resources: Wire::from_wire(c.resources)?,
+                reserved: Wire::from_wire(c.reserved)?,
             },
             Kind::TaskAllocated(c) => Change::TaskAllocated {
                 task: Wire::from_wire(c.task)?,

@@ -45,6 +45,7 @@ mod nets;
 mod notify;
 mod overlays;
 mod pause;
+mod plug;
 mod power_cut;
 mod problems;
 mod profiles;

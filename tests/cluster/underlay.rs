@@ -1,30 +1,11 @@
 //! Containers on the network that the hosts already have: routed networks, BIRD, CNI plugins and Open vSwitch.
 
 use std::net::Ipv4Addr;
-use std::process::{Child, Command, Stdio};
 
 use crate::harness::capture::Capture;
 use crate::harness::nat::shell;
+use crate::harness::server::Server;
 use crate::harness::{Cluster, Probe as _, SOON, http, tool, wait_for, wait_until, within};
-
-/// A program in a network namespace, which ends with this value.
-struct Server(Child);
-
-impl Server {
-    fn start(cluster: &Cluster, namespace: &str, line: &str) -> Self {
-        let (program, args) = line.split_once(' ').expect("it has arguments");
-        let mut command = Command::new(tool(program));
-        command.args(args.split(' ')).current_dir(&cluster.dir).env("OVS_RUNDIR", cluster.dir.path());
-        Self(within(namespace, || command.stdout(Stdio::null()).spawn()).expect("it starts"))
-    }
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
 
 fn swarm(cluster: &Cluster, line: &str) -> String {
     cluster.swarm(1, &line.split(' ').collect::<Vec<_>>())
@@ -56,6 +37,9 @@ fn a_routed_network_leaves_the_tunnel_only_where_the_wire_carries_it_and_bird_an
     prereq::require!("bird");
     let cluster = Cluster::up("routed", 2);
     cluster.load_app(1);
+    let own = format!("--subnet={}/24", Ipv4Addr::from(u32::from(cluster.host(1).address) & !0xff));
+    let clash = cluster.try_swarm(1, &["network", "create", "--opt=routed=true", &own, "clash"]);
+    assert!(String::from_utf8_lossy(&clash.stderr).contains("contains the address of node"), "{clash:?}");
     swarm(&cluster, "network create -d overlay --opt routed=true --subnet 10.77.0.0/24 fast");
     let ((client, _), (_, address)) = (serve(&cluster, "client", "fast", 1), serve(&cluster, "web", "fast", 2));
     let is_readable = || {

@@ -331,6 +331,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
             "volume_move",
         ],
     ),
+    ("pod", &["feature", "store"]),
     ("rehearsal", &["dependency", "leader", "store"]),
     (
         "restore",
@@ -351,7 +352,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
     ("route", &["fabric", "route_auth", "store"]),
     ("route_auth", &["store"]),
     ("schedule", &["store"]),
-    ("scheduler", &["constraint", "copies", "feature", "store", "volume"]),
+    ("scheduler", &["constraint", "copies", "feature", "pod", "store", "volume"]),
     ("seccomp", &[]),
     ("spec", &["constraint", "lease", "logging", "seccomp", "template"]),
     ("standalone", &["spec"]),
@@ -359,7 +360,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
     ("template", &[]),
     ("trust", &["feature", "spec", "store"]),
     ("units", &[]),
-    ("volume", &["constraint", "spec", "store", "template"]),
+    ("volume", &["constraint", "pod", "spec", "store", "template"]),
     (
         "volume_move",
         &[

@@ -66,6 +66,8 @@ pub(super) fn read_networks(
 const TOLD: [&str; 7] =
     ["NetworkID", "EndpointID", "Gateway", "IPPrefixLen", "IPv6Gateway", "GlobalIPv6PrefixLen", "DNSNames"];
 
+const LINK_LOCAL: &str = "LinkLocalIPs";
+
 /// API `EndpointSettings`: what a container asks of a network.
 pub fn read_endpoint(network: String, mut endpoint: Object) -> Read<NetworkWish> {
     let old: Option<IpAddr> =
@@ -82,6 +84,11 @@ pub fn read_endpoint(network: String, mut endpoint: Object) -> Read<NetworkWish>
     }
     interface.check().map_err(|error| ApiError::bad(error.to_string()))?;
     TOLD.into_iter().try_for_each(|name| endpoint.take(name).map(drop))?;
+    let link_local =
+        endpoint.peek("IPAMConfig").and_then(|ipam| ipam.get(LINK_LOCAL)?.as_array()).into_iter().flatten();
+    let link_local: Vec<&str> = link_local.filter_map(serde_json::Value::as_str).collect();
+    // Stored and warned of like any option without effect.
+    interface.driver_options.extend((!link_local.is_empty()).then(|| (LINK_LOCAL.to_owned(), link_local.join(","))));
     let aliases = endpoint.strings("Aliases")?;
     let [address, address6] = read_asked(&mut endpoint)?;
     endpoint.finish()?;
@@ -107,6 +114,7 @@ pub(super) fn read_asked(owner: &mut Object) -> Read<[Option<IpAddr>; 2]> {
             addr => Ok(addr),
         }
     });
+    ipam.strings(LINK_LOCAL)?;
     ipam.finish()?;
     Ok([v4?, v6?])
 }

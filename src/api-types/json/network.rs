@@ -74,6 +74,8 @@ fn read_ipam(object: &mut Object) -> Read<Vec<IpamSubnet>> {
         return Ok(Vec::new());
     };
     ipam.word("Driver", &[("default", ()), ("", ())])?;
+    // Docker's default driver ignores them too.
+    ipam.map("Options")?;
     let mut subnets = Vec::new();
     for mut config in ipam.objects("Config")? {
         let (subnet, range, gateway) = (config.string("Subnet")?, config.string("IPRange")?, config.string("Gateway")?);

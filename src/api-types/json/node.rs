@@ -126,7 +126,9 @@ fn write_description(description: &NodeDescription, view: &View) -> Fields {
         .set("NanoCPUs", description.resources.nano_cpus)
         .set("MemoryBytes", description.resources.memory_bytes)
         .filled("GenericResources", all);
-    let plugins = json!([{ "Type": "Network", "Name": "overlay" }, { "Type": "Volume", "Name": "local" }]);
+    let plugins = ["local"].into_iter().chain(swarm_core::model::Offer::VolumeDriver.names(description));
+    let plugins = plugins.map(|name| json!({ "Type": "Volume", "Name": name }));
+    let plugins: Vec<Value> = [json!({ "Type": "Network", "Name": "overlay" })].into_iter().chain(plugins).collect();
     let mut labels = description.engine_labels.clone();
     labels.retain(|key, _| !key.starts_with(conditions::LABEL_PREFIX));
     let engine = Fields::new()

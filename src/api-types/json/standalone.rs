@@ -46,7 +46,7 @@ pub fn read_standalone(mut config: Object) -> Read<(StandaloneSpec, Vec<String>)
     spec.declared = names(&mut config, "Volumes")?;
     let no_network = config.bool("NetworkDisabled")?;
     let mac = config.string("MacAddress")?;
-    config.word("Runtime", &RUNTIMES)?; // Where some clients put it.
+    spec.container.runtime = config.string("Runtime")?; // Where some clients put it.
     // Docker's clients for Windows send it, and it says nothing elsewhere.
     config.take("ArgsEscaped")?;
     config.finish()?;
@@ -99,9 +99,6 @@ fn read_program(config: &mut Object) -> Read<ContainerSpec> {
 /// What a negative `StopTimeout`, which means never to kill, is stored as: 68 years.
 pub const NO_STOP_TIMEOUT_S: u64 = i32::MAX as u64;
 
-/// Words for the one there is.
-const RUNTIMES: [(&str, ()); 4] = [("", ()), ("swarm", ()), ("runc", ()), ("io.containerd.runc.v2", ())];
-
 /// Fields of `HostConfig` that are shown as they were given: whoever compares the two would make the container anew.
 const AS_GIVEN: [&str; 8] =
     ["Annotations", "Mounts", "Runtime", "SecurityOpt", "Tmpfs", "UsernsMode", "VolumeDriver", "VolumesFrom"];
@@ -132,17 +129,12 @@ fn read_host(host: &mut Object, spec: &mut StandaloneSpec, warnings: &mut Vec<St
     // An empty list stays a list, and null stays null.
     let lists = LISTS.into_iter().filter(|name| host.peek(name).and_then(Value::as_array).is_some_and(Vec::is_empty));
     spec.as_given.extend(lists.map(|name| (name.to_owned(), Value::Array(Vec::new()))));
-    if host.peek("Runtime").is_some_and(|runtime| runtime == "runc" || runtime == "io.containerd.runc.v2") {
-        warnings.push("Runtime is ignored: containers run with the built-in runtime, not runc".to_owned());
-    }
     // The client writes it.
     host.take("ContainerIDFile")?;
-    for (name, words) in [
-        ("VolumeDriver", &[("", ()), ("local", ())][..]),
-        ("Isolation", &[("", ()), ("default", ())]),
-        ("Runtime", &RUNTIMES),
-    ] {
-        host.word(name, words)?;
+    host.word("Isolation", &[("", ()), ("default", ())])?;
+    let (runtime, volume_driver) = (host.string("Runtime")?, host.string("VolumeDriver")?);
+    if !runtime.is_empty() {
+        spec.container.runtime = runtime;
     }
     for (name, why) in [
         ("OomKillDisable", "discarded: the OOM killer cannot be disabled"),
@@ -154,7 +146,14 @@ fn read_host(host: &mut Object, spec: &mut StandaloneSpec, warnings: &mut Vec<St
     }
     let binds = host.strings("Binds")?;
     for bind in &binds {
-        spec.container.mounts.push(read_bind(&host.path("Binds"), bind)?);
+        let mut mount = read_bind(&host.path("Binds"), bind)?;
+        if let MountSource::Volume { name, driver, .. } = &mut mount.source
+            && !name.is_empty()
+            && is_plugin_driver(&volume_driver)
+        {
+            driver.clone_from(&volume_driver);
+        }
+        spec.container.mounts.push(mount);
     }
     for mount in host.objects("Mounts")? {
         spec.container.mounts.push(read_mount(mount, warnings)?);

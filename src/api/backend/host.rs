@@ -32,6 +32,10 @@ pub struct HostInfo {
     pub data_dir: String,
     /// `overlayfs` and the like.
     pub storage_driver: String,
+    /// The other OCI runtimes, with their paths.
+    pub runtimes: Vec<(String, String)>,
+    /// The volume plugins that answer.
+    pub volume_drivers: Vec<String>,
     /// `cgroupfs` or `systemd`.
     pub cgroup_driver: String,
     /// 1 or 2.

@@ -25,6 +25,7 @@ pub mod rebalance;
 pub mod registry;
 pub mod route_logs;
 pub mod routes;
+pub mod schedulers;
 pub mod secrets;
 pub mod service_history;
 pub mod services;

@@ -109,10 +109,16 @@ pub async fn info(call: Call) -> Outcome {
     ok(call.write(Answer::Info, answer))
 }
 
+fn runtimes(host: &HostInfo) -> serde_json::Value {
+    let all = host.runtimes.iter().map(|(name, path)| (name.as_str(), path.as_str())).chain([("swarm", "swarm")]);
+    all.map(|(name, path)| (name.to_owned(), json!({ "path": path, "status": {} }))).collect()
+}
+
 fn write_host(host: &HostInfo) -> Fields {
     let labels: Vec<_> = host.labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
+    let drivers = [&["local".to_owned()], &host.volume_drivers[..]].concat();
     let plugins = json!({
-        "Volume": ["local"], "Network": ["bridge", "cni", "host", "ipvlan", "macvlan", "null", "overlay"], "Authorization": [],
+        "Volume": drivers, "Network": ["bridge", "cni", "host", "ipvlan", "macvlan", "null", "overlay"], "Authorization": [],
         "Log": ["fluentd", "gelf", "journald", "json-file", "local", "loki", "syslog"],
     });
     let registry = json!({
@@ -153,7 +159,7 @@ fn write_host(host: &HostInfo) -> Fields {
         .set("ExperimentalBuild", false)
         .set("LiveRestoreEnabled", true)
         .set("DefaultRuntime", "swarm")
-        .set("Runtimes", json!({ "swarm": { "path": "swarm", "status": {} } }))
+        .set("Runtimes", runtimes(host))
         // Containers are run by this binary: there is no containerd, runc or docker-init to tell the revision of.
         .set("ContainerdCommit", json!({ "ID": "" }))
         .set("RuncCommit", json!({ "ID": "" }))

@@ -29,6 +29,7 @@ fn write(token: &AccessToken) -> Fields {
         .set("Name", token.name.as_str())
         .set("ReadOnly", token.scope.read_only)
         .set("Stacks", token.scope.stacks.clone())
+        .filled("Scheduler", token.scope.scheduler.as_str())
         .set("CreatedAt", rfc3339_ms(token.created))
         .opt("ExpiresAt", token.expires.map(rfc3339_ms))
 }
@@ -42,7 +43,11 @@ pub async fn list(call: Call) -> Outcome {
 pub async fn create(mut call: Call) -> Outcome {
     let mut object = call.object().await?;
     let name = object.string("Name")?;
-    let scope = AccessScope { read_only: object.bool("ReadOnly")?, stacks: object.strings("Stacks")? };
+    let scope = AccessScope {
+        read_only: object.bool("ReadOnly")?,
+        stacks: object.strings("Stacks")?,
+        scheduler: object.string("Scheduler")?,
+    };
     // Nanoseconds, as the Engine API has its durations; 0 is for ever.
     let lifetime: u64 = object.number("ExpiresAfter", "a duration in nanoseconds")?;
     object.finish()?;

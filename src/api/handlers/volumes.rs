@@ -4,13 +4,14 @@ pub mod archive;
 pub mod cluster;
 pub mod peer;
 
-use crate::backend::{Failure, VolumeRecord};
+use crate::backend::{Failure, SwarmState, VolumeRecord};
 use crate::json::{Fields, rfc3339_ns, strings};
 use crate::server::compat::Answer;
 use crate::server::error::ApiError;
 use crate::server::filters::Filters;
 use crate::server::request::{Call, Outcome, created, empty, ok};
 use axum::http::StatusCode;
+use swarm_core::model::is_plugin_driver;
 
 const FILTERS: [&str; 4] = ["dangling", "driver", "label", "name"];
 const PRUNE_FILTERS: [&str; 3] = ["all", "label", "label!"];
@@ -64,10 +65,6 @@ pub async fn create(mut call: Call) -> Outcome {
     if volume.driver.is_empty() {
         volume.driver = "local".to_owned();
     }
-    if volume.driver != "local" {
-        let driver = volume.driver;
-        return Err(ApiError::not_found(format!("Driver: volume driver \"{driver}\" is not supported, use local")));
-    }
     if volume.name.is_empty() {
         volume.name = (0..ANONYMOUS_DRAWS).map(|_| format!("{:032x}", call.ports.cluster.random())).collect();
         volume.labels.insert(ANONYMOUS_LABEL.to_owned(), String::new());
@@ -83,7 +80,9 @@ pub async fn prune(call: Call) -> Outcome {
     let local = &call.ports.local;
     let volumes = local.volumes().await?;
     let unused = volumes.iter().filter(|volume| {
+        // A plugin may delete data that other hosts use.
         volume.users == 0
+            && !is_plugin_driver(&volume.driver)
             && !local.is_volume_reserved(&volume.name)
             && (all || volume.labels.contains_key(ANONYMOUS_LABEL))
             && filters.labels("label", &volume.labels)
@@ -116,9 +115,30 @@ pub async fn inspect(call: Call, name: &str) -> Outcome {
 
 pub async fn remove(call: Call, name: &str) -> Outcome {
     let force = call.query.flag("force");
+    if !force {
+        check_plugin_volume(&call, name).await?;
+    }
     match call.ports.local.remove_volume(name, force).await {
         Ok(()) => empty(StatusCode::NO_CONTENT),
         Err(Failure::NotFound(_)) if force => empty(StatusCode::NO_CONTENT),
         Err(failure) => Err(failure.into()),
     }
+}
+
+/// A plugin may delete data that tasks on other nodes use.
+async fn check_plugin_volume(call: &Call, name: &str) -> Result<(), ApiError> {
+    let is_it = |volume: &VolumeRecord| volume.name == name && is_plugin_driver(&volume.driver);
+    if call.ports.cluster.status().state == SwarmState::Inactive || !call.ports.local.volumes().await?.iter().any(is_it)
+    {
+        return Ok(());
+    }
+    let why = match call.unscoped.cluster.read().await {
+        Ok(view) => match swarm_core::volume::plugin_user(&view, name) {
+            Some(service) => format!("service {service} uses it"),
+            None => return Ok(()),
+        },
+        Err(_) => "only a manager knows whether other nodes use it".to_owned(),
+    };
+    let remedy = "pass --force to remove it anyway";
+    Err(Failure::Conflict(format!("the plugin may delete the data of volume {name}, and {why}: {remedy}")).into())
 }

@@ -11,8 +11,8 @@ use crate::handlers::image_policy;
 use crate::handlers::{
     audit, backup, certificates, cluster_images, configs, containers, disk_usage, doctor, dry_run, events, exec,
     images, maintenance, metrics, networks, nodes, notifications, one_off, plugins, quotas, rebalance, registry,
-    route_logs, routes, secrets, service_history, services, session, stack_logs, stacks, status, swarm, system, tasks,
-    tokens, unsupported, upgrade, usage, volumes, watch,
+    route_logs, routes, schedulers, secrets, service_history, services, session, stack_logs, stacks, status, swarm,
+    system, tasks, tokens, unsupported, upgrade, usage, volumes, watch,
 };
 use futures_util::future::BoxFuture;
 use swarm_core::model::Duty;
@@ -184,6 +184,8 @@ pub static ROUTES: &[Route] = routes! { |call, server, name|
     GET    "containers/*/usage"        Read(Stacks),   Container => usage::of_container(call, &server.usage, name);
     GET    "node-usage/*"              Full,           Internal  => usage::serve(call, &server.usage, name);
 
+    GET    "schedulers/*"              Read(Cluster),  Never     => schedulers::inspect(call, name);
+    POST   "schedulers/*/bindings"     Write(Cluster), Never     => schedulers::bind(call, name);
     GET    "tasks"                     Read(Stacks),   Never     => tasks::list(call);
     GET    "tasks/*"                   Read(Stacks),   Never     => tasks::inspect(call, name);
     GET    "tasks/*/logs"              Read(Stacks),   Never     => tasks::task_logs(call, name);

@@ -286,6 +286,8 @@ fn host() -> impl Strategy<Value = (HostAccess, Vec<Hook>, PullPolicy)> {
             cgroup,
             unmasked,
             userns,
+            shares_ipc: false,
+            shares_pid: false,
         },
     );
     (access, proptest::collection::vec(hook, 0..3), pull)
@@ -404,6 +406,7 @@ fn task() -> impl Strategy<Value = TaskSpec> {
         platforms: vec![Platform { os: "linux".into(), architecture: "amd64".into() }],
         priority: 0,
         replace_after: None,
+        scheduler: String::new(),
     });
     let network = (words(), labels()).prop_map(|(aliases, driver_options)| NetworkTarget {
         aliases,

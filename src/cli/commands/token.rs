@@ -55,6 +55,9 @@ pub struct CreateArgs {
     /// Restrict the token to this stack (repeatable) [default: the whole cluster]
     #[arg(long = "stack", value_name = "STACK")]
     stacks: Vec<String>,
+    /// Allow only the requests of this external scheduler
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["read_only", "stacks"])]
+    scheduler: Option<String>,
     /// Lifetime of the token, such as 30d or 12h [default: valid until removed]
     #[arg(long, value_name = "DURATION", value_parser = lifetime)]
     expires: Option<i64>,
@@ -121,6 +124,7 @@ async fn create(client: &Client, args: CreateArgs) -> Result<()> {
         prepare(folder)?;
     }
     let mut request = json!({ "Name": args.name, "ReadOnly": args.read_only, "Stacks": args.stacks });
+    crate::json::set_some(&mut request, "/Scheduler", args.scheduler.clone());
     set(&mut request, "/ExpiresAfter", args.expires.unwrap_or(0));
     let made = client.post("/tokens/create", &[], Some(&request)).await?;
     let Some(folder) = &args.cert else {
@@ -186,7 +190,10 @@ fn row(token: &Value, now: OffsetDateTime) -> Value {
     json!({
         "ID": text(token, "/ID"),
         "Name": text(token, "/Name"),
-        "Scope": if flag(token, "/ReadOnly") { "read-only" } else { "all" },
+        "Scope": match text(token, "/Scheduler") {
+            "" => if flag(token, "/ReadOnly") { "read-only" } else { "all" }.to_owned(),
+            name => format!("scheduler {name}"),
+        },
         "Stacks": if stacks.is_empty() { "all".to_owned() } else { stacks.join(",") },
         "CreatedAt": ago(text(token, "/CreatedAt"), now),
         "ExpiresAt": match text(token, "/ExpiresAt") { "" => "never", at => at },

@@ -73,6 +73,7 @@ pub(super) static VOLUME: &[Key] = &[
     key("external", External),
     key("labels", Pairs { nulls: false }),
     key("x-placement", Text),
+    key("x-scratch", Bool),
     kept("x-backup", TextOr(BACKUP)),
     ignored("x-cluster-spec", Object(CLUSTER_SPEC), "ignored; cluster volumes are not supported"),
 ];

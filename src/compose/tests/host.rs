@@ -72,8 +72,8 @@ fn namespaces_are_the_container_s_own_or_the_host_s() {
     assert_eq!(access.cgroup, Some(Namespace::Private));
     assert_eq!(task("cgroupns_mode: host").container.host.cgroup, Some(Namespace::Host));
     refused("cgroupns_mode: host\ncgroup: private", "services.web.cgroupns_mode: ", "remove one of them");
-    refused("pid: 'service:db'", "services.web.pid: ", "cannot share this namespace");
-    refused("ipc: 'container:db'", "services.web.ipc: ", "cannot share this namespace");
+    refused("pid: 'service:db'", "services.web.pid: ", "only the services of a pod");
+    refused("ipc: 'container:db'", "services.web.ipc: ", "only the services of a pod");
     refused("uts: mine", "services.web.uts: ", "must be one of");
 }
 

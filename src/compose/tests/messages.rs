@@ -252,11 +252,13 @@ fn what_the_cluster_would_refuse_is_refused_with_a_place() {
 fn what_is_declared_and_not_used_is_told_when_it_could_not_be_made() {
     let with = |lines: &str| warnings(&format!("{}{lines}\n", service("volumes: ['used:/data']")));
     let used =
-        "volumes: {used: , odd: {driver: nfs, driver_opts: {a: b}}, plain: {driver: local}, there: {external: true}}";
+        "volumes: {used: , odd: {driver: a/b, driver_opts: {a: b}}, plain: {driver: local}, there: {external: true}}";
     let not = "no service uses it, so it is not created";
     assert_eq!(
         with(used),
-        [format!("stack.yml:5:33: volumes.odd.driver: volume driver \"nfs\" is not supported, use local; {not}")]
+        [format!(
+            "stack.yml:5:33: volumes.odd.driver: \"a/b\" is not a volume driver's name: give that of its socket, without .sock; {not}"
+        )]
     );
     let said = with("volumes: {used: , odd: {driver_opts: {a: b}}}");
     assert!(said[0].starts_with("stack.yml:5:38: volumes.odd.driver_opts: invalid option: \"a\""), "{said:?}");

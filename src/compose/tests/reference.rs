@@ -24,6 +24,11 @@ const EXTENSIONS: &[(&str, &str)] = &[
         "[Scales](services.md#autoscaling) the replicas by CPU, memory or request rate, down to zero.",
     ),
     ("deploy.x-schedule", "Runs a job on a [schedule](services.md#schedules): a cron expression, or a mapping."),
+    ("deploy.x-scheduler", "The name of an [external scheduler](extend.md#external-schedulers)."),
+    (
+        "<volume>.x-scratch",
+        "`true`: a volume that the tasks of a [pod](services.md#pods) share, and that ends with it.",
+    ),
     ("deploy.x-autonomous", "`true`: [keeps running on a node that is cut off](nat.md#edge-nodes)."),
     ("deploy.x-at-most-one", "`true` or a lease duration: [never runs two copies](services.md#at-most-one-task)."),
     (
@@ -106,7 +111,7 @@ const RESTRICTED: &[(&str, &str)] = &[
         "<network>.driver",
         "Only `overlay`, `macvlan`, `ipvlan` and `cni`. `bridge` creates an overlay network, and `stack deploy` warns of that.",
     ),
-    ("<volume>.driver", "Only `local`."),
+    ("<volume>.driver", "`local`, or the name of a [volume plugin](extend.md#volume-plugins)."),
     ("<secret>.driver", "Rejected unless empty."),
     ("<secret>.driver_opts", "Rejected unless empty."),
 ];

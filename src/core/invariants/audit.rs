@@ -164,9 +164,8 @@ fn placed<'a>(view: &'a View, node: &'a Node) -> impl Iterator<Item = &'a Arc<Ta
 fn nothing_overcommitted(view: &View, found: &mut Vec<String>) {
     for node in view.nodes() {
         let Some(description) = &node.description else { continue };
-        let reserved = |amount: fn(&Resources) -> i64| -> i64 {
-            placed(view, node).map(|task| amount(&task.spec.resources.reservations)).sum()
-        };
+        let reserved =
+            |amount: fn(&Resources) -> i64| -> i64 { placed(view, node).map(|task| amount(task.reservations())).sum() };
         for kind in description.resources.generic.keys().chain(description.resources.named.keys()) {
             let has = match description.resources.named.get(kind) {
                 Some(names) => i64::try_from(names.names.len()).unwrap_or(i64::MAX),

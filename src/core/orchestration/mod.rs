@@ -6,6 +6,7 @@ pub mod dependency;
 pub mod dispatch;
 pub mod leader;
 pub mod plan;
+pub mod pod;
 pub mod schedule;
 pub mod scheduler;
 pub mod volume;

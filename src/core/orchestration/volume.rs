@@ -9,10 +9,10 @@
 //! `plan::volumes` writes the records, [`crate::copies`] compares them with the disks, and `scheduler::volumes` places tasks by them.
 
 use crate::constraint::Constraint;
-use crate::model::{Availability, Node, NodeState, Service, ServiceSpec, Task, TaskState, Volume};
+use crate::model::{Availability, Mount, MountSource, Node, NodeState, Service, ServiceSpec, Task, TaskState, Volume};
 use crate::spec::{self, LocalVolume};
 use crate::store::{ObjectRef, View};
-use crate::{NodeId, VolumeId, template};
+use crate::{NodeId, VolumeId, pod, template};
 use std::sync::Arc;
 
 pub use crate::spec::is_singleton;
@@ -114,10 +114,11 @@ pub fn home(view: &View, task: &Task, claim: &Claim) -> Option<NodeId> {
     writers(view, claim.id).max_by_key(rank).and_then(|(writer, _)| writer.node)
 }
 
-/// A volume of the task whose data is on the task's node: the task cannot be replaced elsewhere.
+/// A volume of the task or its sidecars whose data is on the task's node: the task cannot be replaced elsewhere.
 pub fn anchor(view: &View, task: &Task) -> Option<Claim> {
     let node = task.node.filter(|_| is_live(task))?;
-    claims(view, task).into_iter().find(|claim| home(view, task, claim) == Some(node))
+    let at_home = |task: &Task| claims(view, task).into_iter().find(|claim| home(view, task, claim) == Some(node));
+    at_home(task).or_else(|| pod::members(view, task).iter().find_map(at_home))
 }
 
 /// The node that the task must return to, because its one-replica service has written to a host directory there. `None`
@@ -143,6 +144,7 @@ pub(crate) fn meets_constraints(task: &Task, node: &Node) -> bool {
 /// Whether moving the task would separate it from data that the cluster knows of.
 pub fn stays_with_data(view: &View, task: &Task) -> bool {
     !claims(view, task).is_empty()
+        || pod::members(view, task).iter().any(|member| !claims(view, member).is_empty())
         || host_node(view, task).is_some()
         || placed_volumes(task).any(|one| view.volume(one.id).is_some_and(|record| Some(record.node) == task.node))
 }
@@ -154,10 +156,15 @@ pub fn placed_volumes(task: &Task) -> impl Iterator<Item = LocalVolume<'_>> {
 }
 
 /// Whether the task is on another node than the record of a volume that its service owns. That happens when a service
-/// is scaled back to one replica.
+/// is scaled back to one replica, and when a sidecar's volume has moved.
 pub fn is_misplaced(view: &View, task: &Task) -> bool {
-    let is_elsewhere = |claim: &Claim| view.volume(claim.id).is_some() && home(view, task, claim) != task.node;
-    is_live(task) && claims(view, task).iter().any(|claim| claim.is_owner && is_elsewhere(claim))
+    let elsewhere = |task: &Task| {
+        let owned = claims(view, task).into_iter().filter(|claim| claim.is_owner && view.volume(claim.id).is_some());
+        owned.filter_map(|claim| home(view, task, &claim)).find(|home| Some(*home) != task.node)
+    };
+    let can_follow = |home: NodeId| view.node(home).is_some_and(|node| meets_constraints(task, node));
+    is_live(task)
+        && (elsewhere(task).is_some() || pod::members(view, task).iter().filter_map(elsewhere).any(can_follow))
 }
 
 /// The volume whose move is at its cutover and keeps the task from running.
@@ -177,6 +184,16 @@ pub fn users<'a>(view: &'a View, name: &str) -> impl Iterator<Item = &'a Arc<Tas
             waits && claims(view, task).iter().any(|claim| claim.id == id && self::home(view, task, claim) == home)
         }
     })
+}
+
+/// A service that may mount a plugin's volume of this name. A template counts for all names that begin like it.
+pub fn plugin_user<'a>(view: &'a View, name: &str) -> Option<&'a str> {
+    let is_it = |mount: &Mount| {
+        matches!(&mount.source, MountSource::Volume { name: source, .. } if mount.plugin().is_some()
+            && source.split_once("{{").map_or(source == name, |(start, _)| name.starts_with(start)))
+    };
+    let user = view.services().find(|service| service.spec.task.container.mounts.iter().any(is_it))?;
+    Some(&user.spec.name)
 }
 
 /// Whether no task has the volume's current data mounted, or is about to.

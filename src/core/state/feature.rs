@@ -8,7 +8,8 @@
 //! settings `ReplaceAfter` and `RestartGrace`, and services' seccomp and AppArmor profiles. Level 3 adds a version to
 //! the lists of reserved volumes, the nodes' reports of their volumes, backups, the record of problems, notification
 //! channels, quotas, project files, one-off jobs, stacks that expire, the options of routes and of the proxy, DNS-01, the
-//! canary analysis, paths through NAT, autonomous services, the balance `nearest`, and routed, ipvlan and CNI networks.
+//! canary analysis, paths through NAT, autonomous services, the balance `nearest`, routed, ipvlan and CNI networks,
+//! volume plugins, other runtimes, pods and external schedulers.
 
 use crate::model::{Node, NodeDescription};
 use crate::spec::Refusal;

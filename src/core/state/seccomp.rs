@@ -129,7 +129,7 @@ pub struct Condition {
 }
 
 /// How a [`Condition`] compares.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, serde::Serialize)]
 pub enum Operator {
     #[serde(rename = "SCMP_CMP_EQ")]
     Equal,

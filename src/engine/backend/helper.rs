@@ -21,7 +21,7 @@ const STOP_GRACE: Duration = Duration::from_secs(10);
 /// restic lists all snapshots on one line.
 const LINE_BYTES_MAX: usize = 16 << 20;
 
-pub(super) struct Helper {
+pub(crate) struct Helper {
     engine: LocalEngine,
     id: String,
     /// A part of its name.
@@ -31,7 +31,7 @@ pub(super) struct Helper {
     partial: [Vec<u8>; 2],
 }
 
-pub(super) fn is_helper(id: &str) -> bool {
+pub(crate) fn is_helper(id: &str) -> bool {
     id.ends_with(ID_SUFFIX)
 }
 
@@ -42,7 +42,7 @@ pub(super) fn remove_leftovers(engine: &LocalEngine) {
 }
 
 /// Gets an image, and checks it against the image policy.
-pub(super) async fn image(engine: &LocalEngine, needed: &NeededImage) -> Result<Image, Failure> {
+pub(crate) async fn image(engine: &LocalEngine, needed: &NeededImage) -> Result<Image, Failure> {
     let NeededImage { name, pull, auth, stack, restricted } = needed.clone();
     let unavailable = |why: String| Failure::Internal(format!("image {name} is unavailable: {why}"));
     let (need, policy) =
@@ -119,6 +119,11 @@ impl Helper {
                 None => self.output = None,
             }
         }
+    }
+
+    /// Stops and removes the container.
+    pub async fn abort(mut self) {
+        remove(self.engine.clone(), std::mem::take(&mut self.id)).await;
     }
 
     /// Waits for the command's exit code, and removes the container.

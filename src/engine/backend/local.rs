@@ -44,7 +44,17 @@ impl Host for BoundLocal {
         let forwarding_is_off =
             std::fs::read("/proc/sys/net/ipv4/ip_forward").is_ok_and(|value| value.starts_with(b"0"));
         Box::pin(async move {
-            Ok(HostInfo { insecure_registries, registry_mirrors, forwarding_is_off, ..(*self.info).clone() })
+            let runtimes =
+                self.engine.runtimes.iter().map(|(name, it)| (name.clone(), it.path.display().to_string())).collect();
+            let volume_drivers = self.engine.volumes.drivers().await;
+            Ok(HostInfo {
+                insecure_registries,
+                registry_mirrors,
+                forwarding_is_off,
+                runtimes,
+                volume_drivers,
+                ..(*self.info).clone()
+            })
         })
     }
 

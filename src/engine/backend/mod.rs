@@ -2,7 +2,7 @@
 
 mod backups;
 pub(crate) mod containers;
-mod helper;
+pub(crate) mod helper;
 mod image_data;
 mod image_policy;
 mod images;

@@ -8,6 +8,7 @@ use node::error::chain;
 use runtime::volumes::VolumeError;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use swarm_core::model::is_plugin_driver;
 use swarm_core::spec::volume_options;
 
 impl Volumes for BoundLocal {
@@ -30,11 +31,27 @@ impl Volumes for BoundLocal {
             volume_options(&volume.driver, &volume.options)
                 .map_err(|why| Failure::Invalid(format!("create {}: {why}", volume.name)))?;
             let known = self.engine.volumes.inspect(&volume.name).await.is_ok();
-            let made = self.engine.volumes.create(&volume.name, volume.labels, volume.options).await;
+            let (volumes, options) =
+                (&self.engine.volumes, runtime::volumes::with_driver(&volume.driver, volume.options));
+            if is_plugin_driver(&volume.driver) && !volumes.drivers().await.contains(&volume.driver) {
+                let driver = &volume.driver;
+                return Err(Failure::NotFound(format!(
+                    "no plugin for the volume driver \"{driver}\" answers on this host"
+                )));
+            }
+            let made = volumes.create(&volume.name, volume.labels, options).await;
             let made = made.map_err(|error| match error {
                 VolumeError::Differs(_) => Failure::Conflict(error.to_string()),
                 error => Failure::Invalid(chain(&error)),
             })?;
+            if made.plugin().is_some()
+                && let Err(error) = volumes.create_in_plugin(&made).await
+            {
+                if !known {
+                    let _ = volumes.remove(&made.name).await;
+                }
+                return Err(Failure::Invalid(chain(&error)));
+            }
             if !known {
                 self.engine.events.tell("volume", "create", &made.name, driver());
             }
@@ -80,11 +97,11 @@ fn used_volumes(engine: &LocalEngine) -> Vec<std::path::PathBuf> {
 
 fn volume_record(volume: runtime::volumes::Volume, users: i64) -> VolumeRecord {
     VolumeRecord {
+        driver: volume.plugin().unwrap_or("local").to_owned(),
+        options: volume.driver_options(),
         name: volume.name,
-        driver: "local".to_owned(),
         mountpoint: volume.mountpoint.display().to_string(),
         labels: volume.labels,
-        options: volume.options,
         created_s: seconds(Some(&volume.created_at)),
         users,
     }

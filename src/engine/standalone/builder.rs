@@ -97,6 +97,7 @@ impl Maker {
         made.resources = host::all_limits(&asked.limits()).map_err(invalid)?;
         made.cgroup_parent.clone_from(&asked.cgroup_parent);
         made.writable_cgroups = asked.writable_cgroups;
+        made.runtime = self.engine.runtime(&asked.container.runtime).map_err(invalid)?;
         // Files may be copied there before the start, which reports a failure.
         let _ = rootfs.ids.as_root(|| runtime::rootfs::create_dir(&rootfs.path, Path::new(&made.process.cwd)));
         made.labels = image.config.labels.clone();

@@ -19,6 +19,7 @@ mod net;
 mod net_probe;
 pub(crate) mod netns;
 mod pause;
+mod pod;
 mod prepare;
 mod probe;
 mod project;
@@ -57,6 +58,7 @@ use std::time::Duration;
 use swarm_core::model::{Copies, Health, ProbeAction, PublishMode, Task};
 use swarm_core::{ServiceId, TaskId};
 use tokio::sync::broadcast::error::RecvError;
+use tokio_util::sync::CancellationToken;
 
 /// Label that names a task as people see it (as Docker's).
 pub const NAME_LABEL: &str = "com.docker.swarm.task.name";
@@ -77,6 +79,8 @@ pub struct LocalEngine {
     pub shipping: crate::shipping::Shipping,
     pub kept_logs: KeptLogs,
     pub cni: Cni,
+    /// Other OCI runtimes, by name.
+    pub runtimes: Arc<BTreeMap<String, runtime::spec::OciRuntime>>,
     /// For what must be gone after a reboot: contents of configs, files of the network.
     pub run_dir: PathBuf,
     pub own_api: OwnApi,
@@ -108,6 +112,16 @@ impl LocalEngine {
     /// Files that are made for a container, such as its hosts file; gone after a reboot.
     pub(crate) fn files(&self, id: &str) -> PathBuf {
         self.run_dir.join("tasks").join(id)
+    }
+
+    /// The runtime of this name; `None` is the built-in one.
+    pub(crate) fn runtime(&self, name: &str) -> Result<Option<runtime::spec::OciRuntime>, EngineError> {
+        match self.runtimes.get(name) {
+            None if !swarm_core::model::is_built_in_runtime(name) => {
+                Err(EngineError(format!("this node has no runtime {name}: add it to runtimes in daemon.json")))
+            }
+            found => Ok(found.cloned()),
+        }
     }
 
     /// An event of a container, with what Docker's carry: image, name, labels.
@@ -186,7 +200,13 @@ impl Engine for LocalEngine {
         let engine = self.clone();
         Box::pin(async move {
             engine.distribution.fetch(&task, &progress).await?;
-            let checked = progress.given_up.run_until_cancelled(engine.check_task_image(&task)).await;
+            let check = async {
+                for image in task.spec.container.init_images() {
+                    engine.init_image(&task, image).await?;
+                }
+                engine.check_task_image(&task).await
+            };
+            let checked = progress.given_up.run_until_cancelled(check).await;
             checked.unwrap_or_else(|| Err(EngineError("the check of the image was cancelled".to_owned())))
         })
     }
@@ -199,6 +219,22 @@ impl Engine for LocalEngine {
     fn volumes_changed(&self) -> BoxFuture<'static, ()> {
         let mut changes = self.volumes.changes();
         Box::pin(async move { drop(changes.changed().await) })
+    }
+
+    fn volume_drivers(&self) -> BoxFuture<'static, Vec<String>> {
+        let volumes = self.volumes.clone();
+        Box::pin(async move { volumes.drivers().await })
+    }
+
+    fn pre_start(&self, task: Arc<Task>, given_up: CancellationToken) -> BoxFuture<'static, Result<(), EngineError>> {
+        let engine = self.clone();
+        Box::pin(async move {
+            let ran = engine.run_init_containers(&task, &given_up).await;
+            if ran.is_err() {
+                let _ = engine.containers.stop(&container_id(task.id), libc::SIGKILL, Duration::ZERO).await;
+            }
+            ran
+        })
     }
 
     fn set_image_policy(&self, policy: Arc<swarm_core::model::ImagePolicy>) {
@@ -259,6 +295,8 @@ impl Engine for LocalEngine {
             let ran_s =
                 if exit.started_at_ms == 0 { 0 } else { exit.finished_at_ms.saturating_sub(exit.started_at_ms) / 1000 };
             engine.sync_files_after_exit(&id).await;
+            // Before the end is reported, since the next task may mount them on another node.
+            engine.release_plugin_volumes(task).await;
             engine.tell("die", &id, &[("exitCode", exit.code.to_string()), ("execDuration", ran_s.to_string())]);
             exited(exit)
         })
@@ -298,7 +336,10 @@ impl Engine for LocalEngine {
 
     fn release(&self, task: TaskId) -> BoxFuture<'static, ()> {
         let engine = self.clone();
-        Box::pin(async move { engine.release_network(task).await })
+        Box::pin(async move {
+            engine.release_network(task).await;
+            engine.release_plugin_volumes(task).await;
+        })
     }
 
     fn clean(&self, task: TaskId) -> BoxFuture<'static, ()> {

@@ -38,6 +38,7 @@ impl LocalEngine {
         }
         spec.mounts.extend(files.mounts);
         notes.synced = files.synced;
+        self.join_pod(task, &mut spec).await?;
         if let Some(target) = task.spec.one_off.as_ref().and_then(|one_off| one_off.beside) {
             self.join_processes(target, &mut spec).await?;
         }
@@ -112,6 +113,7 @@ impl LocalEngine {
         mounts.extend(spec::mounts(&place, image).await?);
         let mut spec = spec::container(task, image, &rootfs.path)?;
         wired.put(&mut spec);
+        spec.runtime = self.runtime(&task.spec.container.runtime)?;
         spec.mounts = mounts;
         spec.stop_signal = spec::stop_signal(task, image)?;
         host::give_described(task, &mut spec)?;
@@ -138,9 +140,16 @@ impl LocalEngine {
         }
     }
 
+    pub(super) async fn release_plugin_volumes(&self, task: TaskId) {
+        if let Err(error) = self.volumes.let_go_of_plugins(&task.to_string()).await {
+            tracing::warn!(%task, error = %node::error::chain(&error), "failed to unmount a volume of the task");
+        }
+    }
+
     pub(super) async fn clean_task(&self, task: TaskId) {
         let id = container_id(task);
         let known = self.attributes(&id);
+        let lender = self.containers.spec(&id).ok().as_ref().and_then(super::pod::lender_of);
         if self.containers.exists(&id) {
             if let Err(error) = self.containers.kill(&id).await {
                 tracing::debug!(%task, error = %node::error::chain(&error), "nothing to kill");
@@ -158,8 +167,11 @@ impl LocalEngine {
         }
         // After the container, which would count as their user.
         let in_use = |path: &Path| self.containers.binding(path).map_or(true, |users| !users.is_empty());
-        if let Err(error) = self.volumes.remove_owned(&task.to_string(), in_use).await {
-            tracing::warn!(%task, error = %node::error::chain(&error), "failed to remove a volume of the task");
+        // The last of a pod removes its scratch volumes.
+        for owner in [task].into_iter().chain(lender.filter(|lender| !self.containers.exists(&container_id(*lender)))) {
+            if let Err(error) = self.volumes.remove_owned(&owner.to_string(), in_use).await {
+                tracing::warn!(%task, error = %node::error::chain(&error), "failed to remove a volume of the task");
+            }
         }
         let (images, files, secrets, name) = (self.images.clone(), self.files(&id), self.secrets.clone(), id.clone());
         let removed = blocking(move || {

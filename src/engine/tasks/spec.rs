@@ -4,7 +4,7 @@ use super::{EngineError, NAME_LABEL, OwnApi, TASK_LABEL, contents, host, line};
 use runtime::Containers;
 use runtime::image::Image;
 use runtime::spec::{ContainerSpec, Mount, MountKind, ProcessSpec, Propagation, Ulimit};
-use runtime::volumes::Volumes;
+use runtime::volumes::{Volumes, with_driver};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use swarm_core::model::{
@@ -193,11 +193,12 @@ async fn one(place: &Place<'_>, mount: &TaskMount) -> Result<Mount, EngineError>
     let target = PathBuf::from(&path);
     match &mount.source {
         MountSource::Bind { path: source, propagation, create } => {
-            let source = PathBuf::from(source);
+            let source = place.volumes.instead_of_docker(Path::new(source));
             let api = place.own_api.instead_of(&source);
             if let Some(kind) = api.map_err(|error| EngineError(format!("cannot mount the API socket: {error}")))? {
                 return Ok(Mount { target, kind, read_only: mount.read_only });
             }
+            runtime::absent::check(&source).map_err(EngineError)?;
             if *create && !source.exists() {
                 std::fs::create_dir_all(&source).map_err(|error| line(&error))?;
             }
@@ -227,7 +228,7 @@ async fn one(place: &Place<'_>, mount: &TaskMount) -> Result<Mount, EngineError>
         }
         MountSource::Volume { name, driver, driver_options, labels, no_copy, subpath } => {
             volume_options(driver, driver_options).map_err(|why| EngineError(format!("volume {name}: {why}")))?;
-            let (labels, options, copy) = (labels.clone(), driver_options.clone(), !*no_copy);
+            let (labels, options, copy) = (labels.clone(), with_driver(driver, driver_options.clone()), !*no_copy);
             let volume = Volume { name, labels, options, subpath, copy, read_only: mount.read_only };
             volume.mount(place, &path).await
         }
@@ -245,9 +246,21 @@ fn default_propagation(source: &Path, rootfs: &Path) -> Propagation {
 
 /// The name as given; a volume without one is of this task alone and goes with it.
 pub(super) fn volume_name(task: &Task, name: &str, path: &str) -> String {
-    match name {
-        "" => runtime::volumes::owned_name(&task.id.to_string(), path),
-        given => given.to_owned(),
+    if !name.is_empty() {
+        return name.to_owned();
+    }
+    let (owner, key) = match task.spec.container.mounts.iter().find(|mount| clean_path(&mount.target) == path) {
+        Some(TaskMount { source: MountSource::Volume { labels, .. }, .. }) => owner_of_unnamed(task, labels, path),
+        _ => owner_of_unnamed(task, &BTreeMap::new(), path),
+    };
+    runtime::volumes::owned_name(&owner, &key)
+}
+
+/// The owner of a volume without a name, and what tells it from the owner's others. A scratch volume is the pod's.
+fn owner_of_unnamed(task: &Task, labels: &BTreeMap<String, String>, path: &str) -> (String, String) {
+    match labels.get(swarm_core::model::LABEL_SCRATCH) {
+        Some(name) => (task.network_of.unwrap_or(task.id).to_string(), format!("scratch {name}")),
+        None => (task.id.to_string(), path.to_owned()),
     }
 }
 
@@ -267,9 +280,9 @@ struct Volume<'a> {
 impl Volume<'_> {
     async fn mount(self, place: &Place<'_>, target: &str) -> Result<Mount, EngineError> {
         let volumes = place.volumes;
-        let task = place.task.id.to_string();
+        let (owner, key) = owner_of_unnamed(place.task, &self.labels, target);
         let made = match self.name {
-            "" => volumes.create_owned(&task, target, self.labels, self.options).await,
+            "" => volumes.create_owned(&owner, &key, self.labels, self.options).await,
             name if place.is_standalone => volumes.create(name, self.labels, self.options).await,
             name => volumes.create_for_task(name, self.labels, self.options, place.task.volumes.get(name)).await,
         };

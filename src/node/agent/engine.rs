@@ -155,6 +155,20 @@ pub trait Engine: Send + Sync + 'static {
         None
     }
 
+    /// The volume plugins that answer now.
+    fn volume_drivers(&self) -> BoxFuture<'static, Vec<String>> {
+        Box::pin(async { Vec::new() })
+    }
+
+    /// Runs the init containers of a prepared task. After `given_up`, it returns once the running one has been stopped.
+    fn pre_start(
+        &self,
+        _task: Arc<Task>,
+        _given_up: tokio_util::sync::CancellationToken,
+    ) -> BoxFuture<'static, Result<(), EngineError>> {
+        Box::pin(async { Err(EngineError("this engine runs no init containers".to_owned())) })
+    }
+
     /// The named volumes of this host.
     fn volumes(&self) -> BoxFuture<'static, Result<Copies, EngineError>> {
         Box::pin(std::future::ready(Ok(Copies::new())))

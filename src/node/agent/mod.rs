@@ -537,12 +537,16 @@ impl Shell {
         let (gate, grace) = (self.gate(id), self.grace(id));
         let service = self.tasks.get(&id).map_or(ServiceId(0), |local| local.task.service);
         let lease = self.worker.lease_of(id).map(|until| self.clock.boot_ms(until));
+        let with_init = self.tasks.get(&id).filter(|local| !local.task.spec.container.pre_start.is_empty());
+        let init = with_init.map(|local| engine.pre_start(local.task.clone(), local.given_up.clone()));
         tokio::spawn(async move {
             let alone = gate.lock().await;
+            // Without a permit, since init containers may take long.
+            let initialised = futures_util::future::OptionFuture::from(init).await.unwrap_or(Ok(()));
             let permit = operations.acquire(service, true).await;
             let leased = match lease {
-                Some(until) => engine.lease(id, until, grace).await,
-                None => Ok(()),
+                Some(until) if initialised.is_ok() => engine.lease(id, until, grace).await,
+                Some(_) | None => initialised,
             };
             let result = match leased {
                 Ok(()) => engine.start(id).await,

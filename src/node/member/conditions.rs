@@ -13,6 +13,7 @@ use tokio::sync::watch;
 const POLL_INTERVAL: Duration = Duration::from_secs(10);
 /// Dead ports are urgent: the network is checked this often, and a change brings the next two polls forward.
 const NETWORK_POLL_INTERVAL: Duration = Duration::from_secs(1);
+const PLUGIN_POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 #[derive(Clone)]
 pub(super) struct Monitor {
@@ -26,7 +27,20 @@ pub(super) struct Monitor {
 }
 
 /// Runs until it is dropped.
-pub(super) async fn run(Monitor { data_dir, engine, fabric, session, tasks, introduction }: Monitor) {
+pub(super) async fn run(monitor: Monitor) {
+    tokio::join!(follow_plugins(&monitor), follow_conditions(monitor.clone()));
+}
+
+async fn follow_plugins(Monitor { engine, introduction, .. }: &Monitor) {
+    loop {
+        let drivers = engine.volume_drivers().await;
+        introduction
+            .send_if_modified(|told| swarm_core::model::Offer::VolumeDriver.set(&mut told.description, &drivers));
+        tokio::time::sleep(PLUGIN_POLL_INTERVAL).await;
+    }
+}
+
+async fn follow_conditions(Monitor { data_dir, engine, fabric, session, tasks, introduction }: Monitor) {
     let mut tracker = Conditions::default();
     let mut previous_faults = (None, None, Vec::new());
     loop {

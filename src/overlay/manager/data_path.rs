@@ -75,6 +75,7 @@ impl Manager {
             self.unsettled = true;
         }
         self.probe_direct_paths();
+        self.journal.sync();
         if self.data_path.check().is_err() {
             // Whatever the outcome, the next pass brings the troubles up to date.
             self.unsettled |= self.sync_data_path().is_ok() != self.troubles.is_empty();

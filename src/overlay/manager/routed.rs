@@ -37,7 +37,9 @@ impl Manager {
                 .shares
                 .routes()
                 .filter_map(|(addr, slot)| Some(((PEER_TABLE, addr), self.neighbours.get(&slot)?)));
-            let wanted = local.chain(remote).filter(|((_, addr), _)| addr.is_ipv4()).collect();
+            // A node may have joined from the network's subnet, and such a route would cut it off.
+            let is_node = |addr: &IpAddr| self.peers.values().any(|peer| peer.endpoint.ip() == *addr);
+            let wanted = local.chain(remote).filter(|((_, addr), _)| addr.is_ipv4() && !is_node(addr)).collect();
             routed.sync(&self.host_netlink, overlay_id, wanted).await?;
         }
         network.sync_hops(&self.data_path.narrow).await

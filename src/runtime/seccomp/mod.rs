@@ -7,6 +7,7 @@
 mod arch;
 mod bpf;
 mod custom;
+mod oci;
 mod profile;
 
 use std::collections::BTreeMap;
@@ -18,6 +19,7 @@ use swarm_core::seccomp::{Condition, Profile, ProfileError};
 use crate::caps::CapSet;
 
 pub use bpf::Instruction;
+pub(crate) use oci::describe;
 
 /// A compiled filter, ready to load. At most 4096 instructions (BPF_MAXINSNS).
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -15,6 +15,7 @@ use libcontainer::syscall::syscall::SyscallType;
 
 use super::descriptors::{receive, send};
 use super::executor::{Plan, RUNTIME_FAILED, Report, report, reset_signals};
+use super::external::External;
 use super::notes::Notes;
 use super::within::{self, Held};
 use super::{ulimits, userns};
@@ -35,6 +36,8 @@ pub(crate) enum Job {
     Container { held: Vec<Held>, staging: Option<userns::Staging> },
     /// A process in it, described by this file, and in this group below the container's.
     Exec { process: std::path::PathBuf, number: u64, below: Option<String> },
+    /// The start of the container, by another runtime.
+    Start,
 }
 
 /// A helper at work.
@@ -63,6 +66,9 @@ pub(crate) fn spawn(
             reset_signals();
             let fd = theirs.as_raw_fd();
             Notes::install(fd);
+            if let Some(external) = &plan.external {
+                external_helper(external, &job, &plan, stdio, tty);
+            }
             // The process inherits these cgroups before it gets a cgroup namespace, whose root they become.
             let result = match cgroup.adopt(std::process::id() as i32) {
                 Err(error) if matches!(job, Job::Container { .. }) => Err(chain(&error)),
@@ -79,15 +85,49 @@ pub(crate) fn spawn(
     }
 }
 
-fn work(run_dir: &Path, job: &Job, plan: Plan, stdio: Stdio, tty: bool) -> Result<(i32, Option<OwnedFd>), String> {
-    let number = match job {
-        Job::Container { .. } => 0,
-        Job::Exec { number, .. } => *number,
+/// The helper for another runtime, which joins the cgroup and confines the process itself.
+fn external_helper(external: &External, job: &Job, plan: &Plan, stdio: Stdio, tty: bool) -> ! {
+    let spawn = |number: u64, process: Option<&Path>, stdio: Stdio| {
+        prepare(plan)?;
+        let console =
+            tty.then(|| Console::listen(&external.run_dir, number)).transpose().map_err(|it| it.to_string())?;
+        // Relative, because the address of a socket is short.
+        let socket = console.as_ref().and_then(|console| console.path.file_name()).map(Path::new);
+        let pid = external.spawn(number, process, socket, stdio)?;
+        let master = console.map(Console::master).transpose().map_err(|error| error.to_string())?;
+        send_pid(plan.report, pid, master.as_ref().map(AsRawFd::as_raw_fd));
+        Ok(())
     };
+    // First, since the program may end before the runtime returns.
+    report(plan.report, &Report::Begun);
+    let result = match job {
+        Job::Container { held, .. } => {
+            within::place(held).map_err(|it| it.to_string()).and_then(|()| spawn(0, None, stdio))
+        }
+        Job::Exec { process, number, .. } => spawn(*number, Some(process), stdio),
+        Job::Start => external.run(0, &["start".as_ref()], None),
+    };
+    if let Err(message) = result {
+        report(plan.report, &Report::Failed { code: RUNTIME_FAILED, message });
+    }
+    // SAFETY: ends the helper without the exit handlers of the shim it was forked from.
+    unsafe { libc::_exit(0) }
+}
+
+/// What the process inherits from the helper.
+fn prepare(plan: &Plan) -> Result<(), String> {
     if plan.apparmor_profile.as_deref() == Some(apparmor::DEFAULT_PROFILE) {
         apparmor::ensure_default().map_err(|error| error.to_string())?;
     }
-    ulimits::set_defaults(&plan.own_ulimits).map_err(|error| format!("cannot set the default ulimits: {error}"))?;
+    ulimits::set_defaults(&plan.own_ulimits).map_err(|error| format!("cannot set the default ulimits: {error}"))
+}
+
+fn work(run_dir: &Path, job: &Job, plan: Plan, stdio: Stdio, tty: bool) -> Result<(i32, Option<OwnedFd>), String> {
+    let number = match job {
+        Job::Container { .. } | Job::Start => 0,
+        Job::Exec { number, .. } => *number,
+    };
+    prepare(&plan)?;
     new_keyring();
     if let Some(own) = &plan.userns {
         own.prepare(plan.oom_score_adj, userns::descriptors(&stdio)).map_err(|error| error.to_string())?;
@@ -116,6 +156,7 @@ fn work(run_dir: &Path, job: &Job, plan: Plan, stdio: Stdio, tty: bool) -> Resul
             container.set_status(ContainerStatus::Running).save().map_err(|error| chain(&error))?;
             container.pid().ok_or("the container has no process")?
         }
+        Job::Start => return Err("the shim starts the containers of the built-in runtime".to_owned()),
         Job::Exec { process, below, .. } => builder
             .as_tenant()
             .with_process(Some(process))

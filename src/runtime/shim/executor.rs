@@ -53,6 +53,8 @@ pub(crate) struct Plan {
     pub late: Late,
     pub init: bool,
     pub userns: Option<super::userns::Userns>,
+    /// If set, this runtime applies the plan instead.
+    pub external: Option<super::external::External>,
     /// Where to report; closed by a successful execve.
     pub report: i32,
 }

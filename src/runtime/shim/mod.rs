@@ -9,6 +9,7 @@ mod create;
 mod descriptors;
 mod executor;
 pub(crate) mod exit_file;
+mod external;
 mod init;
 mod joined;
 mod late;

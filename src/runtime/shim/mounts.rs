@@ -47,10 +47,21 @@ pub(super) fn mounts(spec: &ContainerSpec, cgroup: &Cgroup) -> Result<Mounts, Sp
             MountKind::Bind { propagation, .. } => Some(*propagation),
             MountKind::Within { .. } | MountKind::Tmpfs { .. } => None,
         };
-        let place =
-            late.destination(&placed.place, propagation.is_some(), propagation.unwrap_or(Propagation::Rprivate));
+        let place = match spec.runtime {
+            None => {
+                late.destination(&placed.place, propagation.is_some(), propagation.unwrap_or(Propagation::Rprivate))
+            }
+            Some(_) => placed.place.clone(),
+        };
         list.retain(|default| !default["destination"].as_str().is_some_and(|at| Path::new(at).starts_with(&place)));
-        own.push(own_mount(&place, &placed, is_older)?);
+        let mut one = own_mount(&place, &placed, is_older)?;
+        // For the built-in runtime, the executor sets these.
+        if let (Some(_), Some(options)) = (&spec.runtime, one["options"].as_array_mut()) {
+            options.extend(
+                propagation.map(Propagation::as_str).or(placed.mount.read_only.then_some("ro")).map(Value::from),
+            );
+        }
+        own.push(one);
         if propagation.is_none() && placed.in_rootfs && placed.covered.is_none() {
             // The tmpfs inherits this mode at the next start. libcontainer reports a mount point that cannot be created.
             let _ = rootfs::mount_point(&spec.rootfs, &placed.place, true).and_then(|dir| {
@@ -93,7 +104,7 @@ fn default_mounts(spec: &ContainerSpec, cgroup: &Cgroup) -> Vec<Value> {
         mount("/sys", "sysfs", "sysfs", &sealed),
     ];
     let cgroups = if has_writable_cgroups(spec) { safe.to_vec() } else { [&safe[..], &["ro"]].concat() };
-    if cgroup.hierarchy().is_v2() {
+    if cgroup.hierarchy().is_v2() || spec.runtime.is_some() {
         out.push(mount("/sys/fs/cgroup", "cgroup", "cgroup", &[&cgroups[..], &["relatime"]].concat()));
     } else {
         out.push(mount("/sys/fs/cgroup", "tmpfs", "tmpfs", &[&safe[..], &["mode=755"]].concat()));
@@ -120,6 +131,7 @@ fn default_mounts(spec: &ContainerSpec, cgroup: &Cgroup) -> Vec<Value> {
 fn own_mount(place: &Path, Placed { mount, covered, .. }: &Placed, is_older: bool) -> Result<Value, SpecError> {
     match &mount.kind {
         MountKind::Bind { source, propagation: _ } => {
+            crate::absent::check(source).map_err(SpecError::Absent)?;
             if !source.exists() {
                 return Err(SpecError::Source(source.clone()));
             }

@@ -62,6 +62,8 @@ pub(crate) enum SpecError {
     Dev,
     #[error("bind source path does not exist: {0}")]
     Source(PathBuf),
+    #[error("{0}")]
+    Absent(String),
     #[error("mount source {path} within {directory} {why}")]
     Within { directory: PathBuf, path: PathBuf, why: String },
     #[error("path {path} is mounted on {on} but it is not a shared mount")]

@@ -10,6 +10,7 @@ use swarm_core::standalone::cgroup::parent_path;
 
 use super::create::{self, Job, Stdio};
 use super::executor::{DEFAULT_PATH, Plan, RUNTIME_FAILED};
+use super::external::{self, External};
 use super::late::Late;
 use super::log::LogWriter;
 use super::protocol::{PID_FILE, Response, SOCKET, SPEC_FILE};
@@ -101,8 +102,10 @@ pub(super) fn create(arguments: &Arguments) -> Result<Shim, Failure> {
     if let Ok(shims) = Cgroup::new(hierarchy, &format!("{}/shims", arguments.cgroup_parent)) {
         let _ = shims.join(std::process::id() as i32);
     }
+    let external = External::of(&spec, arguments);
     let result = create_in(arguments, spec, &cgroup, &path);
     if result.is_err() {
+        external.iter().for_each(External::delete);
         let _ = cgroup.remove();
     }
     result
@@ -125,6 +128,14 @@ fn create_in(arguments: &Arguments, spec: ContainerSpec, cgroup: &Cgroup, path: 
     held.extend(joined::hold(&mut inside, &arguments.run_dir).map_err(|error| invalid(&error))?);
     let configured = ids.as_root(|| oci::container(&inside, &user, cgroup, path, &devices));
     let (mut config, late) = configured.map_err(|error| invalid(&error))?;
+    let plan = Plan {
+        late,
+        external: External::of(&spec, arguments),
+        ..plan(&spec, &spec.process, &user, userns.clone()).map_err(|error| invalid(&*error))?
+    };
+    if plan.external.is_some() {
+        external::complete(&mut config, &spec, &plan, &rules).map_err(|error| failed("use the runtime", error))?;
+    }
     let write_config =
         |text: &str| std::fs::write("config.json", text).map_err(|error| failed("write config.json", error));
     let unstaged = userns.is_some().then(|| config.to_string());
@@ -134,7 +145,6 @@ fn create_in(arguments: &Arguments, spec: ContainerSpec, cgroup: &Cgroup, path: 
     cgroup.create(&spec.resources, &rules).map_err(|error| failed("set the limits", chain(&error)))?;
     // Before the root becomes read-only. The executor reports a failure, unless a mount provides the directory.
     let _ = ids.as_root(|| crate::rootfs::create_dir(&spec.rootfs, Path::new(&spec.process.cwd)));
-    let plan = Plan { late, ..plan(&spec, &spec.process, &user, userns.clone()).map_err(|error| invalid(&*error))? };
     let (stdio, streams) = stdio(spec.process.tty, spec.open_stdin).map_err(|error| failed("create pipes", error))?;
     let helper =
         create::spawn(&arguments.run_dir, cgroup, Job::Container { held, staging }, plan, stdio, spec.process.tty)
@@ -200,6 +210,7 @@ pub(super) fn plan(
         init: spec.init && std::ptr::eq(process, &raw const spec.process),
         userns,
         report: -1,
+        external: None,
     })
 }
 

@@ -12,7 +12,7 @@ use super::open;
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// A resolved user.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct User {
     pub uid: u32,
     pub gid: u32,

@@ -27,6 +27,9 @@ impl Volumes {
         if volume.options.is_empty() {
             return Ok(volume);
         }
+        if volume.plugin().is_some() {
+            return self.hold_in_plugin(&volume, holder).await.map(|()| volume);
+        }
         let turn = self.turn(name).lock_owned().await;
         let (held, holder) = (volume.clone(), holder.to_owned());
         let dir = self.dir.join(name);
@@ -39,7 +42,12 @@ impl Volumes {
             if is_mounted(&held.mountpoint)? {
                 return Ok(Ok(()));
             }
-            let mounted = Device::new(&held.options, resolve).and_then(|device| device.mount(&held.mountpoint));
+            let mounted = Device::new(&held.options, resolve).and_then(|device| {
+                if device.flags.contains(MsFlags::MS_BIND) {
+                    crate::absent::check(Path::new(&device.source))?;
+                }
+                device.mount(&held.mountpoint)
+            });
             if mounted.is_err() {
                 std::fs::remove_file(&file)?;
             }
@@ -58,6 +66,7 @@ impl Volumes {
     /// `holder` needs no volume any more: what nobody else holds is unmounted.
     pub async fn let_go(&self, holder: &str) -> Result<()> {
         check(holder)?;
+        let of_plugins = self.let_go_of_plugins(holder).await;
         for (name, holders) in self.holders()? {
             if !holders.contains(holder) {
                 continue;
@@ -77,7 +86,20 @@ impl Volumes {
             });
             gone.await.map_err(failed("unmount", &dir))?;
         }
-        Ok(())
+        of_plugins
+    }
+
+    /// As [`Self::let_go`], for the volumes of plugins alone. What a plugin is not told now, [`Self::drivers`] tells it.
+    pub async fn let_go_of_plugins(&self, holder: &str) -> Result<()> {
+        let mut result = Ok(());
+        for (name, _) in self.holders()?.into_iter().filter(|(_, holders)| holders.contains(holder)) {
+            let Some(volume) = self.read(&name).ok().filter(|volume| volume.plugin().is_some()) else { continue };
+            let _turn = self.turn(&name).lock_owned().await;
+            // It may be gone by now.
+            let _ = std::fs::remove_file(self.dir.join(&name).join(HOLDERS).join(holder));
+            result = result.and(self.release_unheld(&volume).await);
+        }
+        result
     }
 
     /// Every volume with options that is held, and by whom: also by who has no container yet.
@@ -94,7 +116,7 @@ impl Volumes {
     }
 
     /// One at a time for each volume: a server that does not answer holds up its own volume alone.
-    fn turn(&self, name: &str) -> Arc<Mutex<()>> {
+    pub(super) fn turn(&self, name: &str) -> Arc<Mutex<()>> {
         let mut turns = self.turns.lock().unwrap_or_else(PoisonError::into_inner);
         turns.retain(|_, turn| Arc::strong_count(turn) > 1);
         Arc::clone(turns.entry(name.to_owned()).or_default())
@@ -102,7 +124,7 @@ impl Volumes {
 }
 
 /// Names in a directory; none when it is not there.
-fn names_in(dir: &Path) -> io::Result<BTreeSet<String>> {
+pub(super) fn names_in(dir: &Path) -> io::Result<BTreeSet<String>> {
     match std::fs::read_dir(dir) {
         Ok(entries) => Ok(entries.flatten().filter_map(|entry| entry.file_name().into_string().ok()).collect()),
         Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => {
@@ -112,7 +134,7 @@ fn names_in(dir: &Path) -> io::Result<BTreeSet<String>> {
     }
 }
 
-fn is_mounted(path: &Path) -> io::Result<bool> {
+pub(super) fn is_mounted(path: &Path) -> io::Result<bool> {
     Ok(mounts_below(path).map_err(io::Error::other)?.iter().any(|mount| mount == path))
 }
 

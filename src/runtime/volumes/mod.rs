@@ -9,12 +9,14 @@ pub mod files;
 mod fill;
 mod hold;
 mod owned;
+mod plugin;
 mod stamps;
 pub mod transfer;
 mod watch;
 
 pub use hold::unmount_all;
 pub use owned::owned_name;
+pub use plugin::{Plugins, with_driver};
 
 use crate::userns::IdMap;
 use fsutil::Fsync;
@@ -58,6 +60,8 @@ pub enum VolumeError {
     /// It is not mounted.
     #[error("cannot mount {device} as volume {name}: {why}")]
     Mount { name: String, device: String, why: String },
+    #[error("volume {name}: plugin {plugin}: {why}")]
+    Plugin { name: String, plugin: String, why: String },
     /// The volume may be there in part; the same call may be made again.
     #[error("cannot {action} {path}")]
     Io {
@@ -111,6 +115,7 @@ pub struct Volumes {
     turns: Arc<std::sync::Mutex<Turns>>,
     watches: Arc<watch::Watches>,
     changed: tokio::sync::watch::Sender<()>,
+    plugins: Plugins,
 }
 
 impl Volumes {
@@ -127,6 +132,7 @@ impl Volumes {
             turns: Arc::default(),
             watches: Arc::default(),
             changed: Default::default(),
+            plugins: Plugins::new(Vec::new()),
         })
     }
 
@@ -157,6 +163,7 @@ impl Volumes {
             Err(error) if is_damaged(&error) && (!options.is_empty() || self.holds_plain_data(name)) => {
                 tracing::warn!(volume = name, "rewriting the damaged record of a volume; its data is kept");
             }
+            Ok(found) if found.plugin().is_some() && !options.is_empty() => return plugin::reuse(found, &options),
             Ok(found) if !options.is_empty() && found.options != options => {
                 return Err(VolumeError::Differs(name.to_owned()));
             }
@@ -190,8 +197,19 @@ impl Volumes {
         std::fs::File::open(&self.dir)?.sync_all()?;
         if is_new && volume.owner.is_none() && volume.options.is_empty() {
             self.first_stamp(&volume, origin);
+        } else if volume.owner.is_none() {
+            self.changed.send_replace(());
         }
         Ok(volume)
+    }
+
+    /// The source of a bind mount. On a host without Docker, its volume directory means this one, as for Portainer's agent.
+    pub fn instead_of_docker(&self, source: &Path) -> PathBuf {
+        const DOCKER: &str = "/var/lib/docker/volumes";
+        match source.strip_prefix(DOCKER) {
+            Ok(below) if !Path::new(DOCKER).exists() => self.dir.join(below).components().collect(),
+            Ok(_) | Err(_) => source.to_owned(),
+        }
     }
 
     /// One volume. Of one whose record is damaged only the name and the mount point are known.
@@ -218,6 +236,10 @@ impl Volumes {
     /// Removes a volume and everything in it. The caller has made sure that no container uses it.
     pub async fn remove(&self, name: &str) -> Result<()> {
         check(name)?;
+        // Before the lock, which all volumes share.
+        if let Some(volume) = self.read(name).ok().filter(|volume| volume.plugin().is_some()) {
+            self.remove_from_plugin(&volume).await?;
+        }
         let _guard = self.changing.lock().await;
         self.read_or_placeholder(name)?;
         let dir = self.dir.join(name);
@@ -261,7 +283,9 @@ impl Volumes {
         in_use: impl FnOnce(&Path) -> bool + Send + 'static,
     ) -> Result<()> {
         check(name)?;
-        let _guard = self.changing.lock().await;
+        // A plugin's file system may hang, which must hold up only its own volume.
+        let lock = if self.read(name)?.plugin().is_some() { self.turn(name) } else { Arc::clone(&self.changing) };
+        let _guard = lock.lock().await;
         let volume = self.read(name)?;
         let data = volume.mountpoint;
         let (rootfs, target) = (rootfs.to_owned(), target.to_owned());

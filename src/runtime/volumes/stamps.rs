@@ -78,7 +78,17 @@ impl Volumes {
     ) -> Result<Volume> {
         let found = self.copy(name).await?;
         self.verdict(name, found.as_ref(), current)?;
-        self.make(name, labels, options, None, CopyOrigin::Image).await
+        // Placement and access rules know only what the service says.
+        let names_no_driver = options.is_empty();
+        let volume = self.make(name, labels, options, None, CopyOrigin::Image).await?;
+        match volume.plugin().filter(|_| names_no_driver) {
+            Some(plugin) => Err(VolumeError::Plugin {
+                name: name.to_owned(),
+                plugin: plugin.to_owned(),
+                why: "the service must name it as the volume's driver".to_owned(),
+            }),
+            None => Ok(volume),
+        }
     }
 
     /// Checks the volume again, and durably raises its generation. Called just before a task's container starts.
@@ -88,7 +98,8 @@ impl Volumes {
         self.locked(move |this| {
             let found = this.held(&name).filter(|copy| copy.content != CopyContent::Removed);
             let stamp = this.verdict(&name, found.as_ref(), current.as_ref())?;
-            stamp.map_or(Ok(()), |stamp| this.set_stamp(&name, &stamp))
+            let has_options = this.read(&name).is_ok_and(|volume| !volume.options.is_empty());
+            stamp.filter(|_| !has_options).map_or(Ok(()), |stamp| this.set_stamp(&name, &stamp))
         })
         .await
     }
@@ -148,8 +159,14 @@ impl Volumes {
         let Ok(volume) = self.read_or_placeholder(name) else {
             return held(read(&removed).filter(|_| !dir.exists())?.stamp, CopyContent::Removed);
         };
-        if !volume.options.is_empty() || volume.owner.is_some() || volume.labels.contains_key(ANONYMOUS_LABEL) {
+        if volume.plugin().is_some() || volume.owner.is_some() || volume.labels.contains_key(ANONYMOUS_LABEL) {
             return None;
+        }
+        // A service that names it as external takes it for a local volume. Its data is elsewhere and may be slow to reach,
+        // so its stamp says only that this host has it.
+        if !volume.options.is_empty() {
+            let host = serde_json::to_string(&RootId::of(&self.dir)).unwrap_or_default();
+            return held(stamp_from(&format!("{name} {host}")), CopyContent::Empty);
         }
         let is_empty = fs::read_dir(&volume.mountpoint).ok()?.next().is_none();
         let content = if is_empty || super::files::is_unwritten(&dir) { CopyContent::Empty } else { CopyContent::Data };
@@ -215,7 +232,11 @@ impl Volumes {
 /// A new stamp. It is not random, so that it stays the same while it cannot be written.
 fn derived(volume: &Volume, salt: u64) -> CopyStamp {
     let root = serde_json::to_string(&RootId::of(&volume.mountpoint)).unwrap_or_default();
-    let digest = Sha256::digest(format!("{} {} {root} {salt}", volume.name, volume.created_at));
+    stamp_from(&format!("{} {} {root} {salt}", volume.name, volume.created_at))
+}
+
+fn stamp_from(identity: &str) -> CopyStamp {
+    let digest = Sha256::digest(identity);
     CopyStamp::new(digest.iter().take(8).fold(0, |id, byte| id << 8 | u64::from(*byte)), CopyOrigin::Local)
 }
 
@@ -334,6 +355,25 @@ mod tests {
         start(&volumes, Some(&current)).await.unwrap();
         let sealed = volumes.seal("db", Seal { lineage: stamp.lineage, stamp }).await;
         assert!(matches!(sealed, Err(VolumeError::UsedMeanwhile(_))), "{sealed:?}");
+    }
+
+    #[tokio::test]
+    async fn a_task_restarts_on_an_external_volume_with_options_even_after_they_have_changed() {
+        let dir = tempfile::tempdir().unwrap();
+        let volumes = Volumes::open(dir.path()).await.unwrap();
+        let create = |device: &str| {
+            let options = [("type".to_owned(), "nfs".to_owned()), ("device".to_owned(), device.to_owned())];
+            volumes.create("db", BTreeMap::new(), options.into())
+        };
+        create(":/old").await.unwrap();
+        start(&volumes, None).await.unwrap();
+        let copy = volumes.copies().await.unwrap()["db"].clone();
+        assert_eq!(copy.content, CopyContent::Empty, "several hosts may have it");
+        let current = CurrentCopy::of(&copy.stamp);
+        start(&volumes, Some(&current)).await.unwrap();
+        volumes.remove("db").await.unwrap();
+        create(":/new").await.unwrap();
+        start(&volumes, Some(&current)).await.unwrap();
     }
 
     #[tokio::test]

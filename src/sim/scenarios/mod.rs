@@ -7,6 +7,7 @@ pub(crate) mod disks;
 pub(crate) mod maintenance;
 mod managers;
 mod moves;
+mod pods;
 pub(crate) mod schedules;
 pub(crate) mod secrets;
 mod updates;
@@ -67,6 +68,8 @@ pub const ALL: &[Scenario] = &[
     disks::REJOINED_HOST,
     disks::EXISTING_DATA,
     disks::RESTORED_ELSEWHERE,
+    pods::ROOM_FOR_SIDECARS,
+    pods::GROUP_OUTLASTS_LEADER,
 ];
 
 #[cfg(test)]

@@ -82,6 +82,9 @@ pub struct DaemonArgs {
     /// The most tasks that this node takes
     #[arg(long, value_name = "N", default_value = "1000")]
     pub max_tasks: std::num::NonZeroU32,
+    /// Add an OCI runtime with the command line of runc (repeatable)
+    #[arg(long = "add-runtime", value_name = "NAME=PATH", value_parser = super::runtimes::parse)]
+    pub runtimes: Vec<(String, runtime::spec::OciRuntime)>,
     /// Advertise a generic resource of this node, KIND=AMOUNT or KIND=NAME (repeatable)
     #[arg(long = "node-generic-resource", value_name = "KIND=VALUE")]
     pub generic_resources: Vec<String>,
@@ -222,6 +225,7 @@ impl DaemonArgs {
         self.engine_labels()?;
         self.gc_policy()?;
         self.default_log_driver()?;
+        self.runtimes.iter().try_for_each(|(name, _)| super::runtimes::check_name(name))?;
         self.add_generic_resources(&mut Resources::default())?;
         Group::find(self.group.as_deref())?;
         self.tls.given()?;

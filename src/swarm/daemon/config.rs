@@ -70,6 +70,7 @@ struct File {
     labels: Option<Vec<String>>,
     max_tasks: Option<std::num::NonZeroU32>,
     node_generic_resources: Option<Vec<String>>,
+    runtimes: Option<super::runtimes::Entries>,
     data_path_shards: Option<u8>,
     no_big_tso: Option<bool>,
     allow_upgrade: Option<bool>,
@@ -118,6 +119,7 @@ pub(super) fn changes_that_need_a_restart(old: &DaemonArgs, new: &DaemonArgs) ->
         ("metrics-addr", old.metrics_addr != new.metrics_addr),
         ("labels", old.labels != new.labels),
         ("max-tasks", old.max_tasks != new.max_tasks),
+        ("runtimes", old.runtimes != new.runtimes),
         ("node-generic-resources", old.generic_resources != new.generic_resources),
         ("data-path-shards", old.data_path_shards != new.data_path_shards),
         ("no-big-tso", old.no_big_tso != new.no_big_tso),
@@ -155,6 +157,7 @@ fn merge(flags: &DaemonArgs, file: File) -> DaemonArgs {
     fill(flags, "image_gc_min_age", &mut args.image_gc_min_age, file.image_gc_min_age);
     fill(flags, "labels", &mut args.labels, file.labels);
     fill(flags, "max_tasks", &mut args.max_tasks, file.max_tasks);
+    fill(flags, "runtimes", &mut args.runtimes, file.runtimes.map(super::runtimes::of_file));
     fill(flags, "generic_resources", &mut args.generic_resources, file.node_generic_resources);
     fill(flags, "data_path_shards", &mut args.data_path_shards, file.data_path_shards.map(Some));
     fill(flags, "no_big_tso", &mut args.no_big_tso, file.no_big_tso);

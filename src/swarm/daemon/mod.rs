@@ -12,6 +12,7 @@ mod listener;
 mod log;
 mod offline;
 mod reload;
+mod runtimes;
 mod systemd;
 mod upgrade;
 
@@ -418,12 +419,16 @@ async fn start_engine(
     }
     let volumes =
         Volumes::open(data.join("volumes")).await.map_err(|error| line("cannot open the volume store", &error))?;
+    let directories = vec![args.run_dir.join("plugins"), swarm_core::model::PLUGIN_DIRECTORY.into()];
+    let volumes = volumes.with_plugins(runtime::volumes::Plugins::new(directories));
+    let runtimes = runtimes::installed(&args.runtimes);
     let network = data.join("network");
     std::fs::create_dir_all(&network).map_err(|error| line("cannot create the network state directory", &error))?;
     let keys =
         overlay::keys::Keys::open(&network).map_err(|error| line("cannot load the overlay network key", &error))?;
     let mut description = host::description(labels);
     args.add_generic_resources(&mut description.resources)?;
+    swarm_core::model::Offer::Runtime.set(&mut description, &runtimes.keys().cloned().collect::<Vec<_>>());
     description.engine_labels.insert(swarm_core::model::LABEL_MAX_TASKS.to_owned(), args.max_tasks.to_string());
     description.wireguard_port = overlay::PORT_DEFAULT;
     let net = Net::new(
@@ -452,6 +457,7 @@ async fn start_engine(
             shipping,
             kept_logs: engine::tasks::KeptLogs::open(data.join("task-logs")),
             cni: engine::tasks::Cni::new(data.join("cni")),
+            runtimes: runtimes.into(),
             containers,
             volumes,
             net,

@@ -135,6 +135,8 @@ pub struct AccessScope {
     pub read_only: bool,
     #[prost(string, repeated, tag = "2")]
     pub stacks: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, tag = "140")]
+    pub scheduler: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AccessToken {
@@ -660,6 +662,12 @@ pub struct HostAccess {
     /// Feature level 2.
     #[prost(enumeration = "UsernsMode", optional, tag = "120")]
     pub userns: ::core::option::Option<i32>,
+    /// Feature level 3.
+    #[prost(bool, tag = "140")]
+    pub shares_pid: bool,
+    /// Feature level 3.
+    #[prost(bool, tag = "141")]
+    pub shares_ipc: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Hook {
@@ -673,6 +681,13 @@ pub struct Hook {
     pub dir: ::prost::alloc::string::String,
     #[prost(string, repeated, tag = "5")]
     pub env: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InitContainer {
+    #[prost(string, tag = "1")]
+    pub image: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub process: ::core::option::Option<Hook>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ContainerSpec {
@@ -773,6 +788,12 @@ pub struct ContainerSpec {
     /// Feature level 3.
     #[prost(bool, tag = "142")]
     pub keep_data: bool,
+    /// Feature level 3.
+    #[prost(string, tag = "143")]
+    pub runtime: ::prost::alloc::string::String,
+    /// Feature level 3.
+    #[prost(message, repeated, tag = "144")]
+    pub pre_start: ::prost::alloc::vec::Vec<InitContainer>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FilesMount {
@@ -877,6 +898,9 @@ pub struct Placement {
     /// Feature level 2. The largest value means never.
     #[prost(uint64, optional, tag = "6")]
     pub replace_after: ::core::option::Option<u64>,
+    /// Feature level 3.
+    #[prost(string, tag = "140")]
+    pub scheduler: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct NetworkTarget {
@@ -1370,6 +1394,9 @@ pub struct Service {
     /// Feature level 3.
     #[prost(bool, tag = "142")]
     pub awaits_client: bool,
+    /// Feature level 3.
+    #[prost(uint64, optional, tag = "143")]
+    pub repeated_revision: ::core::option::Option<u64>,
 }
 /// --- stack ---
 /// `own` is there when the network is the stack's.
@@ -1524,6 +1551,15 @@ pub struct RestartHistory {
     #[prost(uint64, tag = "3")]
     pub in_a_row: u64,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Proposal {
+    #[prost(bytes = "vec", tag = "1")]
+    pub node: ::prost::alloc::vec::Vec<u8>,
+    #[prost(uint64, tag = "2")]
+    pub group: u64,
+    #[prost(uint32, tag = "3")]
+    pub group_size: u32,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Task {
     #[prost(bytes = "vec", tag = "1")]
@@ -1601,6 +1637,12 @@ pub struct Task {
         ::prost::alloc::string::String,
         CurrentCopy,
     >,
+    /// Feature level 3.
+    #[prost(message, optional, tag = "143")]
+    pub reserved: ::core::option::Option<Resources>,
+    /// Feature level 3.
+    #[prost(message, optional, tag = "144")]
+    pub proposal: ::core::option::Option<Proposal>,
 }
 /// --- container without a service ---
 #[derive(Clone, PartialEq, ::prost::Message)]

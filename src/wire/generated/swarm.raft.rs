@@ -111,6 +111,9 @@ pub struct TaskAssignedChange {
         ::prost::alloc::string::String,
         super::objects::ResourceNames,
     >,
+    /// Feature level 3.
+    #[prost(message, optional, tag = "140")]
+    pub reserved: ::core::option::Option<super::objects::Resources>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct TaskAllocatedChange {

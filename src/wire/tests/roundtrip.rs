@@ -89,6 +89,8 @@ fn container(text: &str, number: u64) -> ContainerSpec {
             cgroup: Some(Namespace::Private),
             unmasked: true,
             userns: UsernsMode::Auto,
+            shares_ipc: false,
+            shares_pid: false,
         },
         post_start: vec![hook(text)],
         pre_stop: vec![hook(text), hook("x")],
@@ -104,6 +106,8 @@ fn container(text: &str, number: u64) -> ContainerSpec {
             file: "a".into(),
         }],
         keep_data: true,
+        pre_start: Vec::new(),
+        runtime: Default::default(),
     }
 }
 
@@ -186,6 +190,7 @@ fn service(text: &str, number: u64) -> Service {
                 platforms: vec![Platform { os: "linux".into(), architecture: "arm64".into() }],
                 priority: -3,
                 replace_after: Some(ReplaceAfter::Never),
+                scheduler: String::new(),
             },
             networks: vec![NetworkTarget {
                 target: NetworkId(11),
@@ -304,6 +309,7 @@ fn service(text: &str, number: u64) -> Service {
         removing: true,
         awaits_client: true,
         image_volumes: vec!["/data".into()],
+        repeated_revision: None,
     }
 }
 
@@ -411,6 +417,7 @@ fn changes(text: &str, number: u64) -> Vec<Change> {
             message: "m".into(),
             reason: text.into(),
             resources: [("gpu".into(), ResourceNames { names: vec!["a".into()] })].into(),
+            reserved: None,
         },
         Change::TaskAllocated {
             task: TaskId(1),

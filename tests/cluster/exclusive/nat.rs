@@ -67,18 +67,13 @@ fn a_join_that_fails_names_the_address_and_leaves_no_node() {
 }
 
 mod long {
-    use std::path::Path;
     use std::process::Command;
 
     use super::*;
     use crate::harness::builder::Builder;
-    use crate::harness::images::script;
+    use crate::harness::images::{example, script};
     use crate::harness::nat::shell;
     use crate::harness::{assert_success, tool};
-
-    fn example(path: &str) -> String {
-        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../compose").join(path).display().to_string()
-    }
 
     #[test]
     #[ignore = "long"]

@@ -16,6 +16,11 @@ fn scripts() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scripts")
 }
 
+/// The path of a file below `compose/`.
+pub fn example(path: &str) -> String {
+    scripts().join("../compose").join(path).display().to_string()
+}
+
 /// Runs a script of `scripts/`, which must succeed.
 pub fn script(name: &str, args: &[&str]) {
     let output = Command::new(scripts().join(name)).args(args).output().unwrap_or_else(|e| panic!("{name}: {e}"));

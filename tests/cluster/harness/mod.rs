@@ -18,6 +18,7 @@ pub mod power;
 pub mod probe;
 pub mod receiver;
 pub mod s3;
+pub mod server;
 pub mod terminal;
 pub mod witness;
 pub mod wrk;

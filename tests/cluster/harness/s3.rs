@@ -86,6 +86,14 @@ impl S3 {
         format!("s3:http://{}:{PORT}/{bucket}", self.address)
     }
 
+    /// Defines the remote `s3`.
+    pub fn rclone_config(&self) -> String {
+        let (key, secret, address) = (ENVIRONMENT[0].1, ENVIRONMENT[1].1, self.address);
+        format!(
+            "[s3]\ntype = s3\nprovider = SeaweedFS\naccess_key_id = {key}\nsecret_access_key = {secret}\nendpoint = http://{address}:{PORT}\n"
+        )
+    }
+
     /// Runs plain restic on a repository of the bucket `backups`.
     pub fn restic(&self, repository: &str, args: &[&str]) -> String {
         let mut restic = command(&self.namespace, "restic");

@@ -34,6 +34,7 @@ pub(super) fn read_extension(mut object: Object, view: &View, spec: &mut Service
     spec.task.placement.replace_after = read_replace_after(&mut object)?;
     spec.task.at_most_one = object.duration("AtMostOne")?.filter(|lease| !lease.is_zero());
     spec.task.autonomous = object.bool("Autonomous")?;
+    spec.task.placement.scheduler = object.string("Scheduler")?;
     spec.task.network_of = object.string("NetworkOf")?;
     spec.task.restart.backoff_max = object.duration("RestartBackoffMax")?.unwrap_or_default();
     spec.task.container.readiness =
@@ -164,6 +165,7 @@ pub(super) fn write_extension(spec: &ServiceSpec) -> Option<Value> {
         .opt("ReplaceAfter", spec.task.placement.replace_after.map(write_replace_after))
         .opt("AtMostOne", spec.task.at_most_one.map(nanos))
         .filled("Autonomous", spec.task.autonomous)
+        .filled("Scheduler", spec.task.placement.scheduler.as_str())
         .filled("NetworkOf", spec.task.network_of.as_str())
         .filled("RestartBackoffMax", nanos(spec.task.restart.backoff_max))
         .opt("Readiness", container.readiness.as_ref().map(write_probe))
@@ -250,6 +252,7 @@ pub fn keep_extension(old: &ServiceSpec, new: &mut ServiceSpec) {
     new.task.placement.replace_after = old.task.placement.replace_after;
     new.task.at_most_one = old.task.at_most_one;
     new.task.autonomous = old.task.autonomous;
+    new.task.placement.scheduler.clone_from(&old.task.placement.scheduler);
     new.task.network_of.clone_from(&old.task.network_of);
     new.task.restart.backoff_max = old.task.restart.backoff_max;
     new.task.container.readiness.clone_from(&old.task.container.readiness);

@@ -28,6 +28,8 @@ pub(super) fn read_host(object: &mut Object, task: &mut TaskSpec) -> Read<()> {
     container.pull_policy = object.word("PullPolicy", &PULL_POLICIES)?;
     container.post_start = object.objects("PostStart")?.into_iter().map(read_hook).collect::<Read<_>>()?;
     container.pre_stop = object.objects("PreStop")?.into_iter().map(read_hook).collect::<Read<_>>()?;
+    container.runtime = object.string("Runtime")?;
+    container.pre_start = object.objects("PreStart")?.into_iter().map(read_init).collect::<Read<_>>()?;
     let Some(mut host) = object.object("Host")? else { return Ok(()) };
     container.host = HostAccess {
         devices: host.objects("Devices")?.into_iter().map(read_device).collect::<Read<_>>()?,
@@ -38,6 +40,8 @@ pub(super) fn read_host(object: &mut Object, task: &mut TaskSpec) -> Read<()> {
         cgroup: host.word("CgroupnsMode", &CGROUPS)?,
         unmasked: host.bool("Unmasked")?,
         userns: host.word("UsernsMode", &UsernsMode::NAMES)?,
+        shares_pid: host.bool("SharesPid")?,
+        shares_ipc: host.bool("SharesIpc")?,
     };
     let profile = host.string("AppArmorProfile")?;
     if !profile.is_empty() {
@@ -63,6 +67,10 @@ fn read_device(mut object: Object) -> Read<Device> {
     Ok(device)
 }
 
+fn read_init(mut object: Object) -> Read<InitContainer> {
+    Ok(InitContainer { image: object.string("Image")?, process: read_hook(object)? })
+}
+
 fn read_hook(mut object: Object) -> Read<Hook> {
     let hook = Hook {
         command: object.exec_strings("Command")?,
@@ -84,6 +92,8 @@ pub(super) fn write_host(fields: Fields, task: &TaskSpec) -> Fields {
     let host = Fields::new()
         .filled("Devices", access.devices.iter().map(write_device).collect::<Vec<_>>())
         .filled("DeviceCgroupRules", &access.device_rules)
+        .filled("SharesPid", access.shares_pid)
+        .filled("SharesIpc", access.shares_ipc)
         .filled("PidMode", other(word_of(&NAMESPACES, &access.pid), access.pid == Namespace::Private))
         .filled("IpcMode", other(word_of(&IPC_MODES, &access.ipc), access.ipc == IpcMode::Private))
         .filled("UTSMode", other(word_of(&NAMESPACES, &access.uts), access.uts == Namespace::Private))
@@ -98,6 +108,15 @@ pub(super) fn write_host(fields: Fields, task: &TaskSpec) -> Fields {
     fields
         .filled("Domainname", container.domainname.as_str())
         .filled("PullPolicy", other(word_of(&PULL_POLICIES, &policy), policy == PullPolicy::Missing))
+        .filled("Runtime", container.runtime.as_str())
+        .filled(
+            "PreStart",
+            container
+                .pre_start
+                .iter()
+                .map(|init| write_hook(&init.process).filled("Image", init.image.as_str()))
+                .collect::<Vec<_>>(),
+        )
         .filled("PostStart", container.post_start.iter().map(write_hook).collect::<Vec<_>>())
         .filled("PreStop", container.pre_stop.iter().map(write_hook).collect::<Vec<_>>())
         .filled("Host", host)
@@ -131,6 +150,8 @@ pub(super) fn keep_host(old: &TaskSpec, new: &mut TaskSpec) {
     container.pull_policy = kept.pull_policy;
     container.post_start.clone_from(&kept.post_start);
     container.pre_stop.clone_from(&kept.pre_stop);
+    container.runtime.clone_from(&kept.runtime);
+    container.pre_start.clone_from(&kept.pre_start);
     container.host.clone_from(&kept.host);
     if container.apparmor_profile.is_empty() {
         named_profile(kept).clone_into(&mut container.apparmor_profile);

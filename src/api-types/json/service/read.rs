@@ -230,6 +230,7 @@ fn read_placement(mut object: Object) -> Read<Placement> {
         platforms,
         priority: 0,
         replace_after: None,
+        scheduler: String::new(),
     };
     object.finish()?;
     Ok(placement)

@@ -16,13 +16,15 @@ use swarm_core::{WallTime, plan};
 
 /// API `Service`. Specs have their defaults filled in.
 pub fn write_service(service: &Service, view: &View, now: WallTime, fields: Fields) -> Fields {
+    let is_repeated = service.repeated_revision == Some(service.revision);
+    let previous = if is_repeated { Some(&*service.spec) } else { service.previous_spec.as_deref() };
     let mut fields = fields
         .set("ID", service.id.to_string())
         .set("Version", write_version(service.meta))
         .set("CreatedAt", rfc3339_ms(service.meta.created.wall))
         .set("UpdatedAt", rfc3339_ms(service.meta.updated.wall))
         .set("Spec", spec_fields(&service.spec))
-        .opt("PreviousSpec", service.previous_spec.as_deref().map(spec_fields))
+        .opt("PreviousSpec", previous.map(spec_fields))
         .set("Endpoint", write_endpoint(service, view));
     fields = fields.filled("Contents", write_contents(service, view)).opt("PausedAt", service.paused.map(rfc3339_ms));
     if let Some(status) = &service.update_status {

@@ -97,6 +97,8 @@ pub(super) fn read_access(host: &mut Object) -> Read<HostAccess> {
         cgroup: host.word("CgroupnsMode", &cgroup)?,
         unmasked: masked,
         userns: host.word("UsernsMode", &UsernsMode::NAMES)?,
+        shares_ipc: false,
+        shares_pid: false,
     })
 }
 

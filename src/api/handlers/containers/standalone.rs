@@ -18,6 +18,17 @@ pub async fn create(mut call: Call) -> Outcome {
     if spec.container.image.is_empty() {
         return Err(ApiError::bad("no image specified"));
     }
+    let runtime = &spec.container.runtime;
+    if !matches!(runtime.as_str(), "" | "swarm")
+        && call.ports.local.info().await?.runtimes.iter().all(|it| it.0 != *runtime)
+    {
+        if !swarm_core::model::is_built_in_runtime(runtime) {
+            return Err(ApiError::bad(format!(
+                "HostConfig.Runtime: unknown runtime \"{runtime}\": add it to runtimes in daemon.json"
+            )));
+        }
+        warnings.push("Runtime is ignored: containers run with the built-in runtime, not runc".to_owned());
+    }
     if let Some(driver) = &spec.log_driver {
         check_log(driver, &call.ports.local.info().await?.log_driver, &mut warnings)?;
     }

@@ -30,6 +30,13 @@ pub fn check(scope: &Scope, access: Access, method: &str, path: &[&str]) -> Resu
     }
     let method = if method == "HEAD" { "GET" } else { method };
     let asked = format!("{method} /{}", path.join("/"));
+    if let Some(own) = scope.scheduler() {
+        return match path {
+            ["_ping" | "version"] => Ok(()),
+            ["schedulers", name, ..] if *name == own => Ok(()),
+            _ => Err(Denied(format!("token for scheduler {own}: {asked} is not allowed"))),
+        };
+    }
     let (Access::Read(level) | Access::Write(level)) = access else {
         return Err(Denied(format!("scoped token: {asked} requires full access")));
     };

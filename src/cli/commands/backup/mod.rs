@@ -236,7 +236,8 @@ fn report(answer: &Value) -> String {
         ("/Survivors", "Rejoining"),
         (
             "/Unreachable",
-            "Not responding (they rejoin when they return; \"swarm node rm\" removes lost ones once Down)",
+            "Not responding, or behind NAT (they rejoin when they return, and then stop containers that are newer than the \
+             backup; \"swarm node rm\" removes lost ones once Down)",
         ),
         ("/Unknown", "Not in the backup (run \"swarm leave --force\" there and join again)"),
     ] {

@@ -25,6 +25,12 @@ pub struct BeyondOptions {
     /// on its disk for that
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     autonomous: Option<bool>,
+    /// OCI runtime of the nodes that runs the tasks ("" for the built-in one)
+    #[arg(long, value_name = "NAME")]
+    runtime: Option<String>,
+    /// External scheduler that places the tasks ("" for the built-in one)
+    #[arg(long, value_name = "NAME")]
+    scheduler: Option<String>,
     /// Double the restart delay after each consecutive restart, up to this limit (0s turns backoff off)
     #[arg(long, value_name = "DURATION", value_parser = parse_duration_ns)]
     restart_backoff_max: Option<i64>,
@@ -50,6 +56,8 @@ impl BeyondOptions {
     pub fn apply(&self, spec: &mut Value) -> Result<()> {
         set_some(spec, "/Swarm/AtMostOne", self.at_most_one);
         set_some(spec, "/Swarm/Autonomous", self.autonomous);
+        set_some(spec, "/Swarm/Runtime", self.runtime.clone());
+        set_some(spec, "/Swarm/Scheduler", self.scheduler.clone());
         set_some(spec, "/Swarm/RestartBackoffMax", self.restart_backoff_max);
         set_some(spec, "/Swarm/NetworkOf", self.network_of.clone());
         set_some(spec, "/Swarm/Balance", self.balance.clone());

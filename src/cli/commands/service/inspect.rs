@@ -194,6 +194,11 @@ impl Page<'_> {
             0 => {}
             lease => self.line("At Most One:\t", &format!("lease {}", go_duration(lease))),
         }
+        for key in ["Runtime", "Scheduler"] {
+            if let Some(name) = self.service["Spec"]["Swarm"][key].as_str().map(str::to_owned) {
+                self.line(&format!("{key}:\t"), &name);
+            }
+        }
         if self.service["Spec"]["Swarm"]["Autonomous"] == true {
             self.line("Autonomous:\t", "true");
         }

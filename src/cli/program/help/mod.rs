@@ -33,7 +33,7 @@ const WORKLOAD_FLAGS: Sections = &[
     ),
     (
         "Scheduling",
-        "mode replicas autoscale max-concurrent constraint placement-pref priority replace-after at-most-one depends-on \
+        "mode replicas autoscale max-concurrent constraint placement-pref priority replace-after at-most-one autonomous scheduler runtime depends-on \
          schedule",
     ),
     (

@@ -271,6 +271,10 @@ impl Worker {
         if task.status.state.is_terminal() {
             return;
         }
+        // Preparing it would mount the volume while the task before it may still be writing on another node.
+        if task.desired < TaskState::Running && task.spec.container.uses_volume_plugin() {
+            return;
+        }
         let status = TaskStatus { err: String::new(), ..task.status.clone() };
         self.tasks.insert(id, Managed::new(task.clone(), status));
         if has_run(&task.status) {
@@ -452,6 +456,9 @@ impl Worker {
                 }
             }
             Phase::Preparing if stop => out.commands.push(Command::GiveUp(id)),
+            Phase::Starting if stop && !managed.task.spec.container.pre_start.is_empty() => {
+                out.commands.push(Command::GiveUp(id));
+            }
             Phase::Running if stop => managed.begin_drain(now),
             Phase::Prepared
             | Phase::Running

@@ -319,7 +319,11 @@ fn a_token_restricts_the_images_that_it_brings_into_a_stack() {
     let view = Store::restore(1, world.objects).view();
     let marks = |stacks: &[&str], new: Service| {
         let mut txn = Txn { changes: vec![Change::Replace(Object::Service(Arc::new(new)))], ..Txn::default() };
-        mark_images(&view, &Scope::of(&AccessScope { read_only: false, stacks: strings(stacks) }), &mut txn);
+        mark_images(
+            &view,
+            &Scope::of(&AccessScope { read_only: false, stacks: strings(stacks), scheduler: String::new() }),
+            &mut txn,
+        );
         let [Change::Replace(Object::Service(new))] = &txn.changes[..] else { panic!("{txn:?}") };
         new.token_images.clone()
     };

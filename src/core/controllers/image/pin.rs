@@ -8,6 +8,14 @@ use crate::store::View;
 
 /// If `spec` names a cluster image, adds its digest and platforms. `old` is the spec that it replaces.
 pub(crate) fn pin(view: &View, spec: &mut ServiceSpec, old: Option<&ServiceSpec>) -> Result<(), Refusal> {
+    for init in &mut spec.task.container.pre_start {
+        let is_own =
+            |stacks: &[String]| stack_of(&spec.labels).is_some_and(|stack| stacks.iter().any(|it| it == stack));
+        let found = resolve(view, &init.image).filter(|(image, version)| !version.restricted || is_own(&image.stacks));
+        if let Some((image, version)) = found.filter(|_| !init.image.contains('@')) {
+            init.image = image.reference(version);
+        }
+    }
     let Some((image, version)) = resolve(view, &spec.task.container.image) else { return Ok(()) };
     // Scaling a service that is older than the cluster image must not replace its tasks.
     if old.is_some_and(|old| is_unchanged(&old.task, &spec.task)) {

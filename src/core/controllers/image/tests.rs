@@ -31,7 +31,7 @@ pub(super) fn spec(image: &str, stack: Option<&str>) -> ServiceSpec {
 }
 
 fn token(stack: &str) -> Scope {
-    Scope::of(&AccessScope { read_only: false, stacks: vec![stack.to_owned()] })
+    Scope::of(&AccessScope { read_only: false, stacks: vec![stack.to_owned()], scheduler: String::new() })
 }
 
 fn upload(name: &str, stack: Option<&str>, platforms: Vec<PlatformImage>) -> Upload {

@@ -48,6 +48,17 @@ pub(super) fn affected(delta: &Delta, view: &View) -> BTreeSet<ServiceId> {
     for object in secrets.chain(configs) {
         services.extend(view.users(object).map(|service| service.id));
     }
+    if delta.tasks.iter().flat_map(Changed::both).any(|task| task.spec.container.uses_volume_plugin()) {
+        services.extend(view.global_services().filter(|it| it.spec.task.container.is_plugin()).map(|it| it.id));
+    }
+    // A pod stays with its sidecars' volumes, and follows them.
+    let concerned = view.sidecars().filter(|it| services.contains(&it.id) || delta.nodes.iter().any(matters));
+    let sidecars = concerned.chain(delta.services.iter().flat_map(Changed::both));
+    let with_mounts =
+        sidecars.filter(|it| !it.spec.task.network_of.is_empty() && !it.spec.task.container.mounts.is_empty());
+    let lenders: Vec<_> =
+        with_mounts.filter_map(|it| Some(view.service_by_name(&it.spec.task.network_of)?.id)).collect();
+    services.extend(lenders);
     services
 }
 

@@ -47,6 +47,14 @@ fn decided_on(view: &View, change: &Change) -> Vec<ObjectRef> {
             let may_complete = |task: &&Arc<Task>| task.job_iteration.is_some() && volume::is_live(task);
             view.task(*task).filter(may_complete).map(|task| ObjectRef::Task(task.id)).into_iter().collect()
         }
+        // A group is placed whole, and a proposal is never dropped by an older decision.
+        Change::TaskAssigned { task: id, node, .. }
+            if view.task(*id).is_some_and(|task| !task.spec.placement.scheduler.is_empty()) =>
+        {
+            let claims = view.task(*id).map(|task| volume::claims(view, task)).unwrap_or_default();
+            let volumes = claims.iter().map(|claim| ObjectRef::Volume(claim.id));
+            volumes.chain([ObjectRef::Task(*id)]).chain(node.map(ObjectRef::Node)).collect()
+        }
         // It must not start on the source of a move whose last pass has begun.
         Change::TaskAssigned { task, node: Some(_), .. } if feature::active(view) => {
             let claims = view.task(*task).map(|task| volume::claims(view, task)).unwrap_or_default();

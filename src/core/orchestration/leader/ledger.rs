@@ -281,7 +281,7 @@ impl Ledger {
         self.follow(&draft.view);
         let mut evictions = Vec::new();
         let changes = scheduler::place(&draft.view, &mut self.board, now, draft.room(), &mut evictions);
-        draft.take(each(changes));
+        draft.take(by_proposal(&draft.view, changes));
         for eviction in evictions {
             let changes = plan::evict(&draft.view, &eviction, rng);
             draft.take(vec![changes]);
@@ -343,6 +343,15 @@ fn is_guest(view: &View, service: ServiceId) -> bool {
 /// Nodes are evened out though nobody asks for it.
 fn evens_out(view: &View) -> bool {
     view.cluster().is_some_and(|cluster| cluster.spec.rebalance_moves_per_minute > 0)
+}
+
+/// Keeps the verdict on an external scheduler's group together.
+fn by_proposal(view: &View, changes: Vec<Change>) -> Vec<Vec<Change>> {
+    let group = |change: &Change| match change {
+        Change::TaskAssigned { task, .. } => Some(view.task(*task)?.proposal?.group),
+        _other => None,
+    };
+    changes.chunk_by(|one, next| group(one).is_some() && group(one) == group(next)).map(<[Change]>::to_vec).collect()
 }
 
 fn each(changes: Vec<Change>) -> Vec<Vec<Change>> {

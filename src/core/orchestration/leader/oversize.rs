@@ -116,6 +116,7 @@ impl Oversize {
                 message: view.task(task).map(|task| task.status.message.clone()).unwrap_or_default(),
                 reason: format!("its node assignment is {words}"),
                 resources: BTreeMap::new(),
+                reserved: None,
             }]),
             Subject::Endpoint(service) => Some(view.service(service).map_or_else(Vec::new, |service| {
                 let mut endpoint = service.endpoint.clone();

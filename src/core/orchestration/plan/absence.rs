@@ -66,7 +66,7 @@ fn is_shared_storage(mount: &Mount) -> bool {
         MountSource::Volume { driver_options, .. } => driver_options.get("type").is_some_and(|kind| kind != "tmpfs"),
         MountSource::Tmpfs { .. } => false,
     };
-    may_be_shared && !mount.read_only
+    (may_be_shared || mount.plugin().is_some()) && !mount.read_only
 }
 
 /// The change that takes a task on a down node out of its slot.

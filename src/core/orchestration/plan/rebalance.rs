@@ -223,6 +223,7 @@ impl<'a> Census<'a> {
                 && stays_until_moved(view, service, task)
                 && is_current(view, service, task)
                 && !volume::stays_with_data(view, task)
+                && task.spec.placement.scheduler.is_empty()
                 && !slot.tasks.iter().any(|task| was_vain(task, now))
             {
                 self.movable.entry(node).or_default().push(follower(service, task));

@@ -106,9 +106,19 @@ fn must_leave(view: &View, service: &Service, task: &Task, node: &Node) -> bool 
     };
     match node.spec.availability == Availability::Drain || !scheduler::fits(placement, node) {
         // It could start nowhere else, so it runs until its volume is moved or released.
-        true => volume::anchor(view, task).is_none(),
+        true => volume::anchor(view, task).is_none() && !serves_volumes(view, task, node),
         false => volume::is_misplaced(view, task) && volume::anchor(view, task).is_none(),
     }
+}
+
+/// A volume plugin leaves its node last, so that the other tasks can flush and unmount their volumes.
+fn serves_volumes(view: &View, task: &Task, node: &Node) -> bool {
+    let is_user =
+        |other: &Arc<Task>| volume::is_live(other) && other.id != task.id && other.spec.container.uses_volume_plugin();
+    task.slot == 0
+        && task.spec.container.is_plugin()
+        && volume::is_live(task)
+        && view.tasks_of_node(node.id).any(is_user)
 }
 
 /// Why a task is lost to its slot.

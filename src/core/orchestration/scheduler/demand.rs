@@ -50,7 +50,7 @@ impl<'a> Demand<'a> {
         let placement = &task.spec.placement;
         let constraints = Constraint::parse_all(&placement.constraints).map_err(|error| error.to_string())?;
         let spread = placement.spread.iter().filter_map(|text| SpreadKey::parse(text)).collect();
-        let reserved = &task.spec.resources.reservations;
+        let reserved = task.reservations();
         let packs = binpack && (reserved.nano_cpus > 0 || reserved.memory_bytes > 0);
         Ok(Self { task, constraints, spread, packs, replaced: BTreeMap::new() })
     }
@@ -85,7 +85,7 @@ impl<'a> Demand<'a> {
     }
 
     pub(super) fn reservations(&self) -> &'a Resources {
-        &self.task.spec.resources.reservations
+        self.task.reservations()
     }
 
     pub(super) fn host_ports(&self) -> &'a [PortConfig] {

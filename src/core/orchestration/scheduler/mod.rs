@@ -10,6 +10,7 @@
 
 mod board;
 mod demand;
+mod external;
 mod filter;
 mod nodes;
 mod place;
@@ -27,6 +28,7 @@ mod volumes;
 
 pub use board::Board;
 pub use demand::{Demand, fits, spread_path};
+pub use external::REFUSED;
 pub use filter::takes_tasks;
 pub use nodes::NodeInfo;
 pub use place::{place, takes};

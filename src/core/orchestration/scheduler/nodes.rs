@@ -43,7 +43,7 @@ struct Used {
 
 impl Used {
     fn change(&mut self, task: &Task, sign: i128) {
-        let wants = &task.spec.resources.reservations;
+        let wants = task.reservations();
         self.nano_cpus += sign * i128::from(wants.nano_cpus);
         self.memory_bytes += sign * i128::from(wants.memory_bytes);
         for (kind, amount) in &wants.generic {
@@ -102,7 +102,7 @@ struct Weight {
 
 impl Weight {
     fn change(&mut self, task: &Task, sign: i128) {
-        let wants = &task.spec.resources.reservations;
+        let wants = task.reservations();
         let or = |reserved: i64, assumed: i64| i128::from(if reserved > 0 { reserved } else { assumed });
         self.nano_cpus += sign * or(wants.nano_cpus, NANO_CPUS_ASSUMED);
         self.memory_bytes += sign * or(wants.memory_bytes, MEMORY_BYTES_ASSUMED);

@@ -2,7 +2,6 @@
 
 use super::board::Board;
 use super::demand::{Demand, is_replacement};
-use super::filter;
 use super::nodes::NodeInfo;
 use super::preempt::{Eviction, Room};
 use super::resume::Resume;
@@ -11,9 +10,10 @@ use super::stuck::Stuck;
 use super::table::NodeTable;
 use super::tally::{NO_NODE, Tally};
 use super::volumes::{Binding, NewHomes, with_sharers_constraints};
+use super::{external, filter};
 use crate::model::{Task, TaskOrigin, TaskStatus};
 use crate::store::{Change, View};
-use crate::{NodeId, WallTime, volume};
+use crate::{NodeId, WallTime, pod, volume};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -41,13 +41,27 @@ pub fn place(
     let binpack = view.cluster().is_some_and(|cluster| cluster.spec.binpack);
     let mut room = Room::of(view, stopping, now);
     let mut changes = Vec::new();
-    let mut waiting = waiting.values().peekable();
+    let all = &*waiting;
+    let mut waiting = all.values().peekable();
     let mut is_whole = true;
     let mut homes = NewHomes::default();
+    let mut judged = BTreeSet::new();
     while is_whole && let Some(first) = waiting.next() {
-        let claims = volume::claims(view, first);
-        if changes.len() < limit && (homes.concerns(view, first, &claims) || first.preferred_node.is_some()) {
-            let change = match narrowed(view, nodes, &mut homes, first, &claims, now) {
+        if changes.len() < limit && !first.spec.placement.scheduler.is_empty() && first.node.is_none() {
+            match first.proposal.map(|proposal| proposal.group) {
+                None => changes.extend(external::wait(first, now)),
+                Some(group) if judged.insert(group) => {
+                    let tasks = all.values().filter(|task| task.proposal.is_some_and(|it| it.group == group));
+                    changes.extend(external::judge(view, nodes, &mut homes, &tasks.collect::<Vec<_>>()));
+                }
+                Some(_) => {}
+            }
+            continue;
+        }
+        let (claims, members) = (volume::claims(view, first), pod::members(view, first));
+        let is_special = first.preferred_node.is_some() || first.network_of.is_some() || !members.is_empty();
+        if changes.len() < limit && (homes.concerns(view, first, &claims) || is_special) {
+            let change = match narrowed(view, nodes, &mut homes, first, (&claims, &members), now) {
                 Ok((task, context)) => {
                     let run = Run::of(view, nodes, stuck, &task, binpack, now);
                     Run { context, ..run }.place(nodes, stuck, resume, &task, room.as_mut())
@@ -55,7 +69,7 @@ pub fn place(
                 Err(reason) => explained(first, reason, now),
             };
             if let Some(Change::TaskAssigned { node: Some(node), .. }) = &change {
-                homes.note(&claims, *node);
+                homes.note_pod(view, &claims, &members, *node);
             }
             changes.extend(change);
             continue;
@@ -81,18 +95,24 @@ pub fn place(
     changes
 }
 
-/// The task as its volumes and its preferred node restrict it, with a prefix for the reason if it finds no node.
+/// The task as its pod, its volumes and its preferred node restrict it, with a prefix for the reason if it finds no node.
 /// Fails with the reason if it has to wait for a volume.
 fn narrowed(
     view: &View,
     nodes: &NodeTable,
     homes: &mut NewHomes,
     task: &Arc<Task>,
-    claims: &[volume::Claim],
+    (claims, members): (&[volume::Claim], &[Task]),
     now: WallTime,
 ) -> Result<(Arc<Task>, String), String> {
     let bound = |task: &Task, node: NodeId| Arc::new(Task { node: Some(node), ..task.clone() });
-    match homes.binding(view, task, claims) {
+    let binding = homes.pod_binding(view, task, claims, members);
+    let task = &match members {
+        [] if task.network_of.is_some() => Arc::new(pod::prepaid(view, task)),
+        [] => Arc::clone(task),
+        members => Arc::new(pod::as_one(task, members)),
+    };
+    match binding {
         Binding::Wait(reason) => Err(reason),
         Binding::To(node, data) => Ok((bound(task, node), format!("waiting for {data} on {}: ", view.node_name(node)))),
         Binding::Free => {
@@ -121,6 +141,7 @@ pub(super) fn is_alike(one: &Task, other: &Task) -> bool {
         && one.node.is_none()
         && other.node.is_none()
         && one.host_ports == other.host_ports
+        && one.reserved == other.reserved
         && same_spec()
 }
 
@@ -187,13 +208,7 @@ impl<'a> Run<'a> {
                 if let (Some(tree), Ok(demand)) = (&mut self.tree, &self.demand) {
                     tree.placed(nodes, demand, found);
                 }
-                Some(Change::TaskAssigned {
-                    task: task.id,
-                    node: Some(found.node),
-                    message: ASSIGNED_MESSAGE.to_owned(),
-                    reason: String::new(),
-                    resources: task.assigned_resources.clone(),
-                })
+                Some(assigned(&task, found.node))
             }
             Err(reason) => {
                 let reason = room.and_then(|room| self.make_room(nodes, task, room)).unwrap_or(reason);
@@ -255,6 +270,18 @@ impl<'a> Run<'a> {
     }
 }
 
+/// Gives the task the node, with the units and reservations that it has here.
+pub(super) fn assigned(task: &Task, node: NodeId) -> Change {
+    Change::TaskAssigned {
+        task: task.id,
+        node: Some(node),
+        message: ASSIGNED_MESSAGE.to_owned(),
+        reason: String::new(),
+        resources: task.assigned_resources.clone(),
+        reserved: task.reserved.clone(),
+    }
+}
+
 /// The task with the units of named resources it gets on the node.
 pub(super) fn with_units(nodes: &NodeTable, node: NodeId, task: &Arc<Task>) -> Arc<Task> {
     let wants = &task.spec.resources.reservations;
@@ -266,7 +293,7 @@ pub(super) fn with_units(nodes: &NodeTable, node: NodeId, task: &Arc<Task>) -> A
 }
 
 /// The change that tells why a task waits; `None` when it says so already.
-fn explained(task: &Task, reason: String, now: WallTime) -> Option<Change> {
+pub(super) fn explained(task: &Task, reason: String, now: WallTime) -> Option<Change> {
     let mut reason = match task.preempted_by.as_str() {
         "" => reason,
         by => format!("preempted by {by}; {reason}"),
@@ -279,6 +306,7 @@ fn explained(task: &Task, reason: String, now: WallTime) -> Option<Change> {
         message: task.status.message.clone(),
         reason: reason.clone(),
         resources: BTreeMap::new(),
+        reserved: None,
     };
     (reason != task.status.err && !is_told_again_soon(task, &reason, now)).then_some(told)
 }
@@ -306,6 +334,7 @@ pub(super) fn why_none(nodes: &NodeTable, demand: &Demand) -> String {
                 demand.task.spec.network_of
             )
         }
+        None if demand.task.reserved.is_some() => format!("{words}; the amounts include its sidecars"),
         None => words,
     }
 }

@@ -65,6 +65,7 @@ fn service(id: u128, priority: i32, once: bool) -> Service {
         removing: false,
         awaits_client: false,
         image_volumes: Vec::new(),
+        repeated_revision: None,
     }
 }
 

@@ -312,6 +312,7 @@ fn holds_the_same(one: &Task, other: &Task) -> bool {
         && one.service == other.service
         && one.host_ports == other.host_ports
         && one.assigned_resources == other.assigned_resources
+        && one.reserved == other.reserved
         && one.is_wanted() == other.is_wanted()
 }
 

@@ -21,7 +21,7 @@ pub(super) enum Binding {
 }
 
 /// What one pass has decided, which the view does not show yet.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct NewHomes {
     homes: BTreeMap<VolumeId, NodeId>,
     /// By service, the nodes that have data for it and no task of it, the best last.
@@ -120,7 +120,26 @@ impl NewHomes {
         }
     }
 
-    pub fn note(&mut self, claims: &[Claim], node: NodeId) {
+    /// As [`Self::binding`], for the task together with the other `members` of its pod.
+    pub fn pod_binding(&self, view: &View, task: &Task, claims: &[Claim], members: &[Task]) -> Binding {
+        let others = members.iter().map(|member| self.binding(view, member, &volume::claims(view, member)));
+        others.fold(self.binding(view, task, claims), |all, one| match (all, one) {
+            (wait @ Binding::Wait(_), _) | (_, wait @ Binding::Wait(_)) => wait,
+            (Binding::To(node, data), Binding::To(there, other)) if node != there => Binding::Wait(format!(
+                "{data} is on {}, but a sidecar needs {other} on {}; bring them together with \"swarm volume move\"",
+                view.node_name(node),
+                view.node_name(there)
+            )),
+            (bound @ Binding::To(..), _) | (Binding::Free, bound) => bound,
+        })
+    }
+
+    pub fn note_pod(&mut self, view: &View, claims: &[Claim], members: &[Task], node: NodeId) {
+        self.note(claims, node);
+        members.iter().for_each(|member| self.note(&volume::claims(view, member), node));
+    }
+
+    fn note(&mut self, claims: &[Claim], node: NodeId) {
         self.homes.extend(claims.iter().map(|claim| (claim.id, node)));
     }
 }

@@ -26,7 +26,7 @@ pub(super) fn check(view: &View, scope: &Scope, task: &TaskSpec, before: Option<
         at_most_one: _,
         autonomous: _,
         // Of its own stack or of none: see `dependency::network`.
-        network_of: _,
+        network_of,
         // Made from a service that the caller can see.
         one_off: _,
     } = task;
@@ -40,7 +40,25 @@ pub(super) fn check(view: &View, scope: &Scope, task: &TaskSpec, before: Option<
         return refuse(scope, "a positive priority");
     }
     log_driver.iter().try_for_each(|driver| check_log_driver(view, scope, driver))?;
+    if !placement.scheduler.is_empty() {
+        let what = format!("the scheduler {}", placement.scheduler);
+        require_use(view, scope, &what, |given| given.placement.scheduler == placement.scheduler)?;
+    }
+    // Through its processes, a sidecar would get what only an administrator could give that service.
+    let joined = view.service_by_name(network_of).filter(|_| container.host.shares_pid || container.host.shares_ipc);
+    joined.map_or(Ok(()), |other| check_container(view, scope, &other.spec.task.container))?;
     check_container(view, scope, container)
+}
+
+/// Allows what a service of the scope already has, since only an administrator can have given it that.
+fn require_use(view: &View, scope: &Scope, what: &str, has: impl Fn(&TaskSpec) -> bool) -> Result<(), Denied> {
+    if view.services().any(|service| scope.has(super::stack_of_service(service)) && has(&service.spec.task)) {
+        return Ok(());
+    }
+    Err(Denied(format!(
+        "{what} is not allowed for a token scoped to {}: ask an administrator to deploy one of the stack's services with it",
+        scope.stacks_in_words()
+    )))
 }
 
 /// The daemon connects to a collector from the host, as root. The allow list is what the scope's services already use,
@@ -114,8 +132,19 @@ fn check_container(view: &View, scope: &Scope, container: &ContainerSpec) -> Res
         // See `check_kept_volumes`.
         keep_data: _,
         pull_auth: _,
+        runtime,
+        pre_start,
     } = container;
-    if *privileged || post_start.iter().chain(pre_stop).any(|hook| hook.privileged) {
+    if !matches!(runtime.as_str(), "" | "swarm") {
+        require_use(view, scope, &format!("the runtime {runtime}"), |given| given.container.runtime == *runtime)?;
+    }
+    // Unlike a service's own image, it is not marked as the token's choice.
+    for image in container.init_images().filter(|image| crate::image::pinned(view, image).is_none()) {
+        let has_it = |given: &TaskSpec| given.container.init_images().any(|other| other == image);
+        require_use(view, scope, &format!("the init container image {image}"), has_it)?;
+    }
+    let inits = pre_start.iter().map(|init| &init.process);
+    if *privileged || post_start.iter().chain(pre_stop).chain(inits).any(|hook| hook.privileged) {
         return refuse(scope, "a privileged container or command");
     }
     if *seccomp != Seccomp::Default || !seccomp_profile.is_empty() {
@@ -139,7 +168,8 @@ fn check_container(view: &View, scope: &Scope, container: &ContainerSpec) -> Res
 
 /// Whether a container has nothing of its host.
 fn is_apart(host: &HostAccess) -> bool {
-    let HostAccess { devices, device_rules, pid, ipc, uts, cgroup, unmasked, userns: _ } = host;
+    let HostAccess { devices, device_rules, pid, ipc, uts, cgroup, unmasked, userns: _, shares_pid: _, shares_ipc: _ } =
+        host;
     let has_devices = !(devices.is_empty() && device_rules.is_empty());
     let of_host = [Some(*pid), Some(*uts), *cgroup].contains(&Some(Namespace::Host)) || *ipc == IpcMode::Host;
     !(has_devices || of_host || *unmasked)
@@ -148,6 +178,10 @@ fn is_apart(host: &HostAccess) -> bool {
 fn check_mount(view: &View, scope: &Scope, source: &MountSource) -> Result<(), Denied> {
     match source {
         MountSource::Bind { path, propagation: _, create: _ } => refuse(scope, &format!("a bind mount of {path}")),
+        MountSource::Volume { name, driver, .. } if is_plugin_driver(driver) => {
+            let has_it = |given: &TaskSpec| given.container.mounts.iter().any(|mount| mount.source == *source);
+            require_use(view, scope, &format!("volume {name} of the driver {driver}"), has_it)
+        }
         // With options the local driver mounts whatever they name, folders of the host among it.
         MountSource::Volume { driver_options, .. } if !driver_options.is_empty() => {
             refuse(scope, "a volume with driver options")

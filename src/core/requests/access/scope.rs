@@ -14,27 +14,45 @@ pub struct Scope {
     read_only: bool,
     /// `None`: all there is.
     stacks: Option<BTreeSet<String>>,
+    /// Only the routes of this external scheduler.
+    scheduler: Option<String>,
 }
 
 impl Scope {
     /// What a token lets its bearer do.
     pub fn of(token: &AccessScope) -> Self {
         let stacks = (!token.stacks.is_empty()).then(|| token.stacks.iter().cloned().collect());
-        Self { read_only: token.read_only, stacks }
+        Self {
+            read_only: token.read_only,
+            stacks,
+            scheduler: Some(token.scheduler.clone()).filter(|it| !it.is_empty()),
+        }
     }
 
     /// What both allow: of a caller that has shown two things.
     #[must_use]
     pub fn and(self, other: Self) -> Self {
+        if self.is_everything() || self == other {
+            return other;
+        }
+        if other.is_everything() {
+            return self;
+        }
+        // No scheduler has the empty name.
+        let scheduler = self.scheduler.or(other.scheduler).map(|_| String::new());
         let stacks = match (self.stacks, other.stacks) {
             (Some(one), Some(two)) => Some(one.intersection(&two).cloned().collect()),
             (one, two) => one.or(two),
         };
-        Self { read_only: self.read_only || other.read_only, stacks }
+        Self { read_only: self.read_only || other.read_only, stacks, scheduler }
     }
 
     pub fn is_everything(&self) -> bool {
         *self == Self::default()
+    }
+
+    pub fn scheduler(&self) -> Option<&str> {
+        self.scheduler.as_deref()
     }
 
     pub fn is_read_only(&self) -> bool {

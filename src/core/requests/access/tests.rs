@@ -86,7 +86,7 @@ impl World {
 
 fn scope(stacks: &[&str]) -> Scope {
     let stacks = stacks.iter().map(|stack| (*stack).to_owned()).collect();
-    Scope::of(&AccessScope { read_only: false, stacks })
+    Scope::of(&AccessScope { read_only: false, stacks, scheduler: String::new() })
 }
 
 #[test]
@@ -326,7 +326,7 @@ fn a_token_cannot_take_a_name_of_another_stack() {
 
 #[test]
 fn two_scopes_together_allow_what_both_do() {
-    let read_only = Scope::of(&AccessScope { read_only: true, stacks: Vec::new() });
+    let read_only = Scope::of(&AccessScope { read_only: true, stacks: Vec::new(), scheduler: String::new() });
     let both = scope(&["shop", "blog"]).and(scope(&["shop", "db"])).and(read_only.clone());
     assert!(both.has(Some("shop")) && !both.has(Some("blog")) && !both.has(None) && both.is_read_only());
     let none = scope(&["shop"]).and(scope(&["blog"]));
@@ -360,4 +360,33 @@ fn a_route_may_use_own_and_given_secrets_and_a_given_key_cannot_be_mounted() {
     let mut reader = service("shop_reader", "shop");
     reader.task.container.secrets = vec![secret(SHARED)];
     assert!(world.wish(&shop, reader).unwrap_err().contains("the content of secret"));
+}
+
+#[test]
+fn a_stack_s_token_uses_only_the_plugs_that_an_administrator_has_given_the_stack() {
+    let edits: [fn(&mut TaskSpec); 4] = [
+        |task| task.container.runtime = "runsc".into(),
+        |task| task.placement.scheduler = "gang".into(),
+        |task| task.container.pre_start = vec![InitContainer { image: "tools:1".into(), ..InitContainer::default() }],
+        |task| {
+            let (name, driver, (driver_options, labels, subpath)) =
+                ("shop_files".into(), "s3".into(), Default::default());
+            let source = MountSource::Volume { name, driver, driver_options, labels, no_copy: false, subpath };
+            task.container.mounts.push(Mount { target: "/files".into(), source, read_only: false });
+        },
+    ];
+    for edit in edits {
+        let mut world = World::new();
+        world.apply(Txn { changes: vec![Change::FeatureLevel { level: 3 }], ..Txn::default() });
+        let edited = |name, stack| {
+            let mut spec = service(name, stack);
+            edit(&mut spec.task);
+            spec
+        };
+        let wish = |world: &World| world.wish(&scope(&["shop"]), edited("shop_new", "shop"));
+        world.write(|view| control::create_service(view, edited("blog_given", "blog"), ServiceId(40), NOW));
+        assert!(wish(&world).unwrap_err().contains("ask an administrator to deploy"));
+        world.write(|view| control::create_service(view, edited("shop_given", "shop"), ServiceId(41), NOW));
+        assert_eq!(wish(&world), Ok(()));
+    }
 }

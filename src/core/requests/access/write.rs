@@ -9,7 +9,8 @@ use crate::store::{Change, Object, ObjectRef, Store, Txn, View};
 ///
 /// Looked at where a transaction leaves the API: whatever a handler made of a request, this is what would happen.
 pub fn check(view: &View, scope: &Scope, txn: &Txn) -> Result<(), Denied> {
-    if scope.is_read_only() && !txn.changes.is_empty() {
+    let is_proposal = |change: &Change| matches!(change, Change::Replace(Object::Task(task)) if task.proposal.is_some() && scope.scheduler() == Some(&task.spec.placement.scheduler));
+    if scope.is_read_only() && !txn.changes.iter().all(is_proposal) {
         return Err(Denied("read-only token: changes are not allowed".to_owned()));
     }
     if scope.stacks().is_none() {
@@ -189,7 +190,7 @@ fn new(view: &View, scope: &Scope, object: &Object) -> Result<(), Denied> {
             powers::check(view, scope, task, before)
         }
         Object::Network(network) if network.spec.ingress || network.spec.driver.is_exposed() => {
-            Err(scope.outside("an ingress, host or macvlan network"))
+            Err(scope.outside("an ingress, host, macvlan, ipvlan or cni network"))
         }
         Object::Network(network) if network.spec.wiring() == crate::model::Wiring::Routed => {
             Err(scope.outside("a routed network"))

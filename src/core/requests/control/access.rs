@@ -32,6 +32,14 @@ pub fn create_access_token(
              with a letter or digit"
         ));
     }
+    if !scope.scheduler.is_empty() {
+        crate::feature::require_level(view, 3, "a token for an external scheduler")?;
+        if !crate::spec::is_plug_name(&scope.scheduler) || scope.read_only || !scope.stacks.is_empty() {
+            return invalid("Scheduler: must be a scheduler's name, without ReadOnly or Stacks");
+        }
+        // What a release that ignores the field would allow.
+        scope.read_only = true;
+    }
     if old.access_tokens.iter().any(|token| token.name == name) {
         return Err(Refusal::Exists(format!("access token {name} already exists")));
     }
@@ -75,7 +83,14 @@ mod tests {
     fn create(view: &View, name: &str, id: u128, expires: Option<WallTime>) -> Result<Txn, Refusal> {
         let stacks = ["shop", "blog", "shop"].map(str::to_owned).to_vec();
         let key = AccessKey { id: AccessId(id), secret: TokenSecret::from_random([7; 16]) };
-        create_access_token(view, name.to_owned(), AccessScope { read_only: true, stacks }, &key, expires, NOW)
+        create_access_token(
+            view,
+            name.to_owned(),
+            AccessScope { read_only: true, stacks, scheduler: String::new() },
+            &key,
+            expires,
+            NOW,
+        )
     }
 
     #[test]

@@ -106,6 +106,27 @@ pub(super) fn check_rename(new: &ServiceSpec, left: &[Arc<Service>]) -> Result<(
     Ok(())
 }
 
+/// Rejects a plugin's volume that a service has with another driver or other options. A node could only refuse it, after
+/// the old task has stopped.
+pub(super) fn check_plugin_volumes(view: &View, new: &ServiceSpec) -> Result<(), Refusal> {
+    for mount in new.task.container.mounts.iter().filter(|mount| mount.plugin().is_some()) {
+        let MountSource::Volume { name, driver_options: options, .. } = &mount.source else { continue };
+        let differs = |other: &Mount| {
+            matches!(&other.source, MountSource::Volume { name: same, driver_options, .. } if same == name
+                && (other.plugin() != mount.plugin() || !options.is_empty() && !driver_options.is_empty() && options != driver_options))
+        };
+        let mut services = view.services().filter(|service| !service.removing);
+        if let Some(user) = services.find(|service| service.spec.task.container.mounts.iter().any(differs)) {
+            return Err(Refusal::NotNow(format!(
+                "service {} has volume {name} with another driver or other options, which cannot be changed; give the new \
+                 volume another name",
+                user.spec.name
+            )));
+        }
+    }
+    Ok(())
+}
+
 /// The named volumes and host directories that the service writes to, and that another service could name as well.
 fn stores(spec: &ServiceSpec) -> impl Iterator<Item = String> {
     let is_private = |name: &str| [".Service.", ".Task.ID", ".Task.Name"].iter().any(|field| name.contains(field));
@@ -157,8 +178,10 @@ fn hazards(view: &View, spec: &ServiceSpec) -> BTreeSet<String> {
                 found.extend(replicas_hazard(view, spec, name, mount.read_only));
                 found.extend(second_writer(view, spec, name).filter(|_| !mount.read_only));
             }
-            (MountSource::Volume { name, driver_options, .. }, None)
-                if name.is_empty() && driver_options.is_empty() =>
+            (MountSource::Volume { name, driver_options, labels, .. }, None)
+                if name.is_empty()
+                    && driver_options.is_empty()
+                    && !labels.contains_key(crate::model::LABEL_SCRATCH) =>
             {
                 found.insert(format!(
                     "{} is an anonymous volume, so its data is lost whenever a task is replaced; name the volume to keep it",

@@ -7,6 +7,7 @@
 mod access;
 pub mod alerting;
 pub mod backup;
+mod binding;
 mod cluster;
 mod content;
 mod credentials;
@@ -28,6 +29,7 @@ mod stack;
 pub mod volume;
 
 pub use access::{create_access_token, remove_access_token};
+pub use binding::{awaits_binding, binding_verdict, propose_bindings};
 pub use cluster::{KeyRotation, rotate_join_secrets, update_cluster};
 pub use content::{
     ContentWish, create_config, create_secret, remove_config, remove_secret, update_config, update_secret,

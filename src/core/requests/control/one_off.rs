@@ -105,6 +105,8 @@ fn run_task(view: &View, service: &Service) -> TaskSpec {
     let mut task = serving.map_or_else(|| service.task_spec(), |task| TaskSpec::clone(&task.spec));
     (task.at_most_one, task.autonomous, task.force_update) = (None, false, 0);
     task.placement.max_replicas_per_node = 0;
+    task.placement.scheduler.clear();
+    task.container.pre_start.clear();
     (task.resources.reservations.nano_cpus, task.resources.reservations.memory_bytes) = (0, 0);
     for network in &mut task.networks {
         *network = NetworkTarget::on(network.target);

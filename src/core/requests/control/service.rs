@@ -25,6 +25,7 @@ pub fn create_service(view: &View, mut spec: ServiceSpec, id: ServiceId, now: Wa
     calendar(&spec)?;
     fits::service(view, &spec, id)?;
     super::reach::buildable(view, &spec)?;
+    super::hazards::check_plugin_volumes(view, &spec)?;
     if view.service_by_name(&spec.name).is_some() {
         return Err(exists(&spec.name));
     }
@@ -112,6 +113,7 @@ pub fn update_service(
     }
     fits::service(view, &spec, id)?;
     super::reach::buildable(view, &spec)?;
+    super::hazards::check_plugin_volumes(view, &spec)?;
     // A job runs again only when what it runs changes (as `--force` does).
     let reruns = task_changed || has_new_credentials && was_rejected(view, old);
     let (job, runs) = schedule::respecified(view, old, &spec, reruns, now);
@@ -135,6 +137,7 @@ pub fn update_service(
         new.put_spec(Arc::new(spec), view.spec_history_limit());
     }
     new.spec_version = spec_version;
+    new.repeated_revision = (new.spec == old.spec && crate::feature::level(view) >= 3).then_some(new.revision);
     bound_history(&mut new);
     Ok(replace(old, new, now))
 }

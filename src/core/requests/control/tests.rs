@@ -373,7 +373,7 @@ fn what_nothing_would_carry_out_is_refused() {
     let mut wrong = spec("web");
     let source = MountSource::Volume {
         name: "data".to_owned(),
-        driver: "nfs".to_owned(),
+        driver: "../nfs".to_owned(),
         driver_options: Default::default(),
         labels: Labels::new(),
         no_copy: false,

@@ -114,7 +114,22 @@ pub(super) fn examine(view: &View, service: &Service, now: WallTime, found: &mut
     if let Some((since, message)) = running().find_map(|task| Some((task.meta.created.wall, conflict_warning(task)?))) {
         found.problems.push(new("files", since, message));
     }
+    found.problems.extend(lost_plugin(view, service).map(|message| Problem {
+        remedy: "start the plugin there; a task on a FUSE mount then needs a restart".to_owned(),
+        ..new("plugin", now, message)
+    }));
     is_complete
+}
+
+/// A task runs on a volume whose plugin no longer answers.
+fn lost_plugin(view: &View, service: &Service) -> Option<String> {
+    let running = view.tasks_of_service(service.id).filter(|task| task.is_wanted() && task.is_up());
+    running.into_iter().find_map(|task| {
+        let mut drivers = task.spec.container.mounts.iter().filter_map(Mount::plugin);
+        let node = || view.node(task.node?).filter(|node| node.status.state == NodeState::Ready);
+        let lost = drivers.find(|driver| node().is_some_and(|node| !Offer::VolumeDriver.is_on(node, driver)))?;
+        Some(format!("the volume plugin {lost} does not answer on {}", node()?.display_name()))
+    })
 }
 
 /// Why the service's present version will not start, if that is a job's failure.

@@ -13,6 +13,9 @@ pub struct AccessScope {
     pub read_only: bool,
     /// Only what is of these stacks; empty is everything.
     pub stacks: Vec<String>,
+    /// Only the routes of this external scheduler. Feature level 3.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub scheduler: String,
 }
 
 /// A token. What its bearer shows is not kept: a digest of the secret, or a certificate made out to the id.

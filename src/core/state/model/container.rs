@@ -215,6 +215,12 @@ pub struct ContainerSpec {
     /// that writes to a host directory is bound to its node. Feature level 3.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub keep_data: bool,
+    /// Extension: the name of an OCI runtime of the node; empty is the built-in one. Feature level 3.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub runtime: String,
+    /// Extension: run in order before each start. Feature level 3.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub pre_start: Vec<super::InitContainer>,
     /// Credentials for the registry, base64 of the API's `AuthConfig`; never shown.
     pub pull_auth: Option<crate::Sensitive<String>>,
 }

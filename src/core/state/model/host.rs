@@ -19,6 +19,12 @@ pub struct HostAccess {
     pub unmasked: bool,
     #[serde(default, skip_serializing_if = "UsernsMode::is_host")]
     pub userns: UsernsMode,
+    /// It is in the PID namespace of the task whose network it shares. Feature level 3.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub shares_pid: bool,
+    /// Likewise for IPC.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub shares_ipc: bool,
 }
 
 /// API `HostConfig.UsernsMode`.

@@ -97,7 +97,7 @@ impl ContainerSpec {
 
     /// Its own image and those of its project files.
     pub fn images(&self) -> impl Iterator<Item = &String> {
-        std::iter::once(&self.image).chain(self.files.iter().map(|files| &files.image))
+        std::iter::once(&self.image).chain(self.files.iter().map(|files| &files.image)).chain(self.init_images())
     }
 
     /// With [`Self::keep_data`], mounts a volume of the slot at each of the image's `VOLUME` paths that has no mount.

@@ -121,6 +121,9 @@ pub struct Placement {
     /// Extension: how long a task stays on a node that is down. `None`: by its mounts and the cluster's default.
     #[serde(default)]
     pub replace_after: Option<ReplaceAfter>,
+    /// Extension: the external scheduler that chooses the nodes. Feature level 3.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub scheduler: String,
 }
 
 /// When a task on a node that is down is replaced. Ordered from soonest to latest.
@@ -461,6 +464,10 @@ pub struct Service {
     /// A one-off job whose task must not start yet, because its client has not attached.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub awaits_client: bool,
+    /// The revision at which an update changed nothing. Until the next, the API shows `spec` as the previous one too, as
+    /// Docker does. Feature level 3.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub repeated_revision: Option<u64>,
     /// Removal was asked for: tasks are stopped, then the service goes.
     pub removing: bool,
 }
@@ -567,6 +574,7 @@ impl Service {
             image_volumes: Vec::new(),
             awaits_client: false,
             removing: false,
+            repeated_revision: None,
         }
     }
 

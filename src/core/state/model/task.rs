@@ -332,6 +332,12 @@ pub struct Task {
     /// The recorded volumes that it must find on its node, by name. Set by the store with the node, from feature level 3.
     #[serde(default)]
     pub volumes: BTreeMap<String, CurrentCopy>,
+    /// See [`Self::reservations`]. Set with the node, from feature level 3.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reserved: Option<Arc<super::Resources>>,
+    /// Feature level 3.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub proposal: Option<super::Proposal>,
 }
 
 impl Task {
@@ -369,6 +375,8 @@ impl Task {
             wake_port: None,
             paused: false,
             volumes: BTreeMap::new(),
+            proposal: None,
+            reserved: None,
         }
     }
 

@@ -17,9 +17,10 @@ pub struct LocalVolume<'a> {
     pub per_slot: bool,
 }
 
-/// The name in the spec. A volume with driver options is a mount of something else, such as NFS or tmpfs.
+/// The name in the spec. A volume with a plugin or driver options is a mount of something else, such as NFS or tmpfs.
 fn source(mount: &Mount) -> Option<&str> {
     match &mount.source {
+        _ if mount.plugin().is_some() => None,
         MountSource::Volume { name, driver_options, .. } if !name.is_empty() && driver_options.is_empty() => Some(name),
         MountSource::Volume { .. } | MountSource::Bind { .. } | MountSource::Tmpfs { .. } => None,
     }

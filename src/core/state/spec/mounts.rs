@@ -38,6 +38,9 @@ pub fn mounts(mounts: &[Mount], open: impl Fn(&str) -> bool) -> Result<(), Refus
                 if let Err(why) = volume_options(driver, driver_options) {
                     return invalid(format!("{place}.VolumeOptions.DriverConfig: {why}"));
                 }
+                if name.is_empty() && mount.plugin().is_some() {
+                    return invalid(format!("{place}.Source: a volume of a plugin needs a name"));
+                }
                 if !name.is_empty() && !open(name) && !name_pattern_holds(name, b"-_.", 255) {
                     return invalid(format!(
                         "{place}: \"{name}\" includes invalid characters for a local volume name, only \"[a-zA-Z0-9][a-zA-Z0-9_.-]\" are allowed"
@@ -76,7 +79,7 @@ pub(super) fn files(container: &ContainerSpec) -> Result<(), Refusal> {
         let (place, path) = (format!("Swarm.Files[{index}]"), clean_path(target));
         let is_other_kind = |mount: &Mount| match &mount.source {
             MountSource::Volume { name, driver_options, subpath, no_copy, .. } => {
-                name.is_empty() || !driver_options.is_empty() || subpath != file || !no_copy
+                name.is_empty() || !driver_options.is_empty() || mount.plugin().is_some() || subpath != file || !no_copy
             }
             MountSource::Bind { .. } | MountSource::Tmpfs { .. } => true,
         };

@@ -32,6 +32,7 @@ pub fn service(spec: &ServiceSpec) -> Result<(), Refusal> {
     restart(&spec.task.restart)?;
     dependencies(spec)?;
     at_most_one(spec)?;
+    super::plug::check(spec)?;
     network_of(spec)?;
     if let Some(update) = &spec.update {
         update_config("UpdateConfig", update)?;

@@ -7,8 +7,9 @@ const KNOWN: [&str; 3] = ["device", "o", "type"];
 
 /// Whether a volume can be made with these; the words are docker's where they say enough.
 pub fn volume_options(driver: &str, options: &BTreeMap<String, String>) -> Result<(), String> {
-    if !matches!(driver, "" | "local") {
-        return Err(format!("volume driver \"{driver}\" is not supported, use local"));
+    if crate::model::is_plugin_driver(driver) {
+        let why = || format!("{driver:?} is not a volume driver's name: give that of its socket, without .sock");
+        return if super::is_plug_name(driver) { Ok(()) } else { Err(why()) };
     }
     if options.contains_key("size") {
         return Err("quota size requested but no quota support".to_owned());
@@ -50,6 +51,6 @@ mod tests {
         assert_eq!(wrong(&[("device", ":/data")]), "missing required option: \"type\"");
         assert!(wrong(&[("foo", "bar")]).starts_with("invalid option: \"foo\""));
         assert!(wrong(&[("size", "1g")]).contains("no quota support"));
-        assert!(volume_options("rexray", &BTreeMap::new()).is_err());
+        assert!(volume_options("rexray/ebs:latest", &BTreeMap::new()).is_err());
     }
 }

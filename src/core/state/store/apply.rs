@@ -127,7 +127,7 @@ pub(super) fn change(view: &mut View, stamp: Stamp, change: &Change, events: &mu
                 None => Ok(()),
             }
         }
-        Change::TaskAssigned { task, node, message, reason, resources } => {
+        Change::TaskAssigned { task, node, message, reason, resources, reserved } => {
             // Decided before the node was paused, drained, lost or labelled otherwise: the task waits for another
             // decision.
             if node.is_some_and(|id| !takes(view, id, *task)) {
@@ -138,7 +138,9 @@ pub(super) fn change(view: &mut View, stamp: Stamp, change: &Change, events: &mu
                 if task.status.state == TaskState::Pending && node.is_some() {
                     task.volumes = expected.unwrap_or_default();
                     task.assigned_resources.clone_from(resources);
+                    task.reserved.clone_from(reserved);
                 }
+                task.proposal = None;
                 assign(task, stamp, *node, message, reason);
             });
             Ok(())

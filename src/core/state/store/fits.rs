@@ -144,6 +144,7 @@ pub fn service(view: &View, spec: &ServiceSpec, id: ServiceId) -> Result<(), Ref
     if spec.mode.is_job() && spec.task.restart.condition == RestartCondition::Any {
         feature::require(view, "a job with the restart condition \"any\"")?;
     }
+    spec.task.plug_in_use().map_or(Ok(()), |what| feature::require_level(view, 3, what))?;
     if spec.task.autonomous || spec.endpoint.balance == crate::model::Balance::Nearest {
         feature::require_level(view, 3, "Swarm.Autonomous or the balance \"nearest\"")?;
     }
@@ -254,6 +255,15 @@ pub fn network(view: &View, spec: &NetworkSpec, id: NetworkId, rules: u32) -> Re
         return Err(Refusal::Exists(format!("ingress network ({}) is already present{until}", present.id)));
     }
     for (at, IpamSubnet { subnet, .. }) in spec.ipam.iter().enumerate() {
+        let hosts =
+            view.nodes().filter(|_| spec.wiring() == crate::model::Wiring::Routed && view.network(id).is_none());
+        if let Some(node) = hosts.into_iter().find(|node| node.status.addr.is_some_and(|addr| subnet.contains(&addr))) {
+            return Err(Refusal::Forbidden(format!(
+                "IPAM.Config[{at}].Subnet: {subnet} contains the address of node {}: a routed network needs a subnet \
+                 that nothing else uses",
+                node.display_name()
+            )));
+        }
         // The subnet of one that is on its way out is waited for by the allocator.
         let mut others = view.networks().filter(|other| !other.removing && other.id != id && other.overlaps(subnet));
         if let Some(other) = others.find(|other| rules < SHARED_SUBNETS_SINCE || !spec.may_overlap(&other.spec)) {

@@ -298,6 +298,12 @@ fn reindex_service(view: &mut View, old: Option<&Arc<Service>>, new: Option<&Arc
         global(old).map(|id| view.global_services.remove(&id));
         global(new).map(|id| view.global_services.insert(id));
     }
+    let sidecar = |service: Option<&Arc<Service>>| {
+        let runs_on = |service: &&Arc<Service>| !service.removing && !service.spec.mode.is_job();
+        service.filter(runs_on).filter(|service| !service.spec.task.network_of.is_empty()).map(|service| service.id)
+    };
+    sidecar(old).map(|id| view.sidecars.remove(&id));
+    sidecar(new).map(|id| view.sidecars.insert(id));
     if was == is {
         return;
     }

@@ -139,6 +139,7 @@ fn an_assignment_decided_before_the_node_got_another_label_is_not_taken() {
         message: String::new(),
         reason: String::new(),
         resources: Default::default(),
+        reserved: None,
     };
     store.apply(2, 1, &txn(vec![assigned.clone()])).unwrap();
     let state = |store: &Store| store.view().task(TaskId(3)).map(|task| (task.status.state, task.node));

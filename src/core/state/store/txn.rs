@@ -166,6 +166,8 @@ pub enum Change {
         message: String,
         reason: String,
         resources: BTreeMap<String, ResourceNames>,
+        /// See `Task::reservations`. Feature level 3.
+        reserved: Option<Arc<Resources>>,
     },
     /// By the allocator: new to pending; `None` only explains why it still waits. With the task whose network it is to be
     /// in, and the node of that one; ignored when that one has gone.

@@ -59,6 +59,8 @@ pub struct View {
     pub(super) services_by_port: OrdMap<(Protocol, u16), OrdSet<ServiceId>>,
     /// Services and jobs with a task on every node that fits.
     pub(super) global_services: OrdSet<ServiceId>,
+    /// Services that run in another's network namespace, and are neither jobs nor being removed.
+    pub(super) sidecars: OrdSet<ServiceId>,
     pub(super) ingress: OrdSet<NetworkId>,
     pub(super) routes: OrdSet<super::routes::Key>,
     /// Bytes of all secrets and configs, earlier versions included.
@@ -96,7 +98,7 @@ impl View {
             self.disks_by_volume.clone(),
             self.users.clone(),
             self.services_by_port.clone(),
-            self.global_services.clone(),
+            (self.global_services.clone(), self.sidecars.clone()),
             self.ingress.clone(),
             self.routes.clone(),
         )
@@ -292,6 +294,10 @@ impl View {
     /// Services with a task on every node that fits, by id.
     pub fn global_services(&self) -> impl Iterator<Item = &Arc<Service>> {
         self.global_services.iter().filter_map(|id| self.services.get(id))
+    }
+
+    pub fn sidecars(&self) -> impl Iterator<Item = &Arc<Service>> {
+        self.sidecars.iter().filter_map(|id| self.services.get(id))
     }
 
     /// Services that publish the port, or are to, by id; also those that are being removed.

@@ -115,7 +115,11 @@ impl BoundBackups {
             let held = volumes.copy(name).await.map_err(|error| internal(&error))?;
             let stamp = held.as_ref().filter(|held| held.content != CopyContent::Removed).map(|held| &held.stamp);
             current.check(stamp).map_err(|why| Failure::Conflict(format!("volume {name} on its node {why}")))?;
-            directories.push(volumes.inspect(name).await.map_err(|error| internal(&error))?.mountpoint);
+            let volume = volumes.inspect(name).await.map_err(|error| internal(&error))?;
+            if !volume.options.is_empty() {
+                return Err(Failure::Conflict(format!("volume {name} has driver options, and cannot be backed up")));
+            }
+            directories.push(volume.mountpoint);
         }
         Ok(directories)
     }

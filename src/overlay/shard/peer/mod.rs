@@ -385,7 +385,10 @@ impl Peer {
             round_trip: self.path.as_ref().and_then(|path| path.round_trip(self.mono(Instant::now()))),
             relayed_bytes: self.relayed_bytes,
             name: self.known.name.clone(),
-            endpoint: self.endpoint,
+            endpoint: match self.route() {
+                Route::Direct(endpoint) => endpoint,
+                Route::Relay(_) => self.endpoint,
+            },
             last_handshake: self.wireguard.age(),
             silence: self.heard.elapsed(),
             aes_gcm: self.gcm.seals(),

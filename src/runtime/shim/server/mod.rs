@@ -17,6 +17,7 @@ use crate::cgroup::Cgroup;
 use crate::clock::boot_ms;
 use crate::shim::client::{Client, Role, retry};
 use crate::shim::executor::RUNTIME_FAILED;
+use crate::shim::external::External;
 use crate::shim::lease::{Due, Kept};
 use crate::shim::log::{LogWriter, Output, now_ns};
 use crate::shim::poll::{poll, poll_fd};
@@ -73,6 +74,7 @@ pub(super) struct Shim {
     pid: i32,
     /// Until the program runs.
     reports: Option<Reports>,
+    external: Option<External>,
     started: bool,
     started_at_ms: u64,
     error: Option<String>,
@@ -125,13 +127,16 @@ impl Shim {
         if let Some(master) = &streams.master {
             setup::nonblocking(master)?;
         }
+        let external = External::of(&spec, &arguments);
         let shim = Self {
+            // Another runtime's helper has ended by now, and its start has a new one.
+            reports: Some(reports).filter(|_| external.is_none()),
+            external,
             arguments,
             spec,
             cgroup,
             userns,
             pid,
-            reports: Some(reports),
             started: false,
             started_at_ms: 0,
             error: None,
@@ -363,6 +368,8 @@ impl Shim {
             }
             Err((code, message)) => {
                 self.error = Some(message.clone());
+                // The process of another runtime may still wait for its start.
+                self.external.iter().for_each(|_| drop(self.cgroup.kill()));
                 Response::Failed { code, message }
             }
         };
@@ -539,6 +546,7 @@ impl Shim {
             self.turn(left);
         }
         self.clients.clear();
+        self.external.iter().for_each(External::delete);
         let _ = self.cgroup.remove();
         if let Ok(file) = File::open(self.arguments.state_dir.join(EXIT_FILE)) {
             let _ = file.sync_all();

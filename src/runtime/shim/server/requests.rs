@@ -8,10 +8,10 @@ use super::{Shim, Starting};
 use crate::clock::boot_ms;
 use crate::shim::client::{Client, Role};
 use crate::shim::create::{self, Job};
-use crate::shim::executor::RUNTIME_FAILED;
+use crate::shim::executor::{Plan, RUNTIME_FAILED};
 use crate::shim::protocol::{Request, Response, decode};
 use crate::shim::reports::Reports;
-use crate::shim::{oci, setup, user};
+use crate::shim::{external, oci, setup, user};
 use crate::spec::ProcessSpec;
 
 /// Exec'd processes that may be starting at a time; each is a helper with a few megabytes for some milliseconds.
@@ -99,16 +99,34 @@ impl Shim {
 
     fn start(&mut self, index: usize) {
         let client = &mut self.clients[index];
-        if self.started || self.reports.is_none() {
+        if self.started
+            || self.error.is_some() && self.reports.is_none()
+            || self.reports.is_some() == self.external.is_some()
+        {
             return refuse(client, 0, "the container has already been started");
         }
         if self.lease.has_passed(boot_ms()) {
             return refuse(client, RUNTIME_FAILED, "its lease expired before it was started");
         }
-        if let Err(error) = create::start(&self.arguments.run_dir) {
-            return refuse(client, RUNTIME_FAILED, &format!("cannot start the created process: {error}"));
+        match self.begin() {
+            Ok(()) => self.clients[index].role = Role::Starting,
+            Err(error) => {
+                refuse(&mut self.clients[index], RUNTIME_FAILED, &format!("cannot start the created process: {error}"))
+            }
         }
-        client.role = Role::Starting;
+    }
+
+    fn begin(&mut self) -> Result<(), Box<dyn std::error::Error>> {
+        if self.external.is_none() {
+            return Ok(create::start(&self.arguments.run_dir)?);
+        }
+        let plan = Plan {
+            external: self.external.clone(),
+            ..setup::plan(&self.spec, &self.spec.process, &Default::default(), None)?
+        };
+        let helper = create::spawn(&self.arguments.run_dir, &self.cgroup, Job::Start, plan, None, false)?;
+        self.reports = Some(Reports::new(helper.report));
+        Ok(())
     }
 
     fn signal(&mut self, index: usize, signal: i32, pid: Option<i32>, all: bool) {
@@ -127,6 +145,10 @@ impl Shim {
         };
         if pid.is_none() && self.lease.has_sent(signal) {
             return finish(client, &Response::Done); // A second one makes many programs give up at once.
+        }
+        let through = self.external.as_ref().filter(|_| self.started && pid.is_none() && signal != libc::SIGKILL);
+        if through.is_some_and(|external| external.signal(signal).is_ok()) {
+            return finish(client, &Response::Done);
         }
         // SAFETY: plain numbers; the target is an unreaped child of this process.
         let result = unsafe { libc::kill(target, signal) };
@@ -189,8 +211,12 @@ impl Shim {
         let user = user::resolve(&self.spec.rootfs, &process.user, &process.additional_groups)
             .map_err(|error| error.to_string())?;
         let on_host = crate::shim::userns::on_host(&user, self.spec.id_map()).map_err(|error| error.to_string())?;
-        let config = oci::process(process, &on_host, &self.spec.ulimits).map_err(|error| error.to_string())?;
+        let mut config = oci::process(process, &on_host, &self.spec.ulimits).map_err(|error| error.to_string())?;
         let plan = setup::plan(&self.spec, process, &user, self.userns.clone()).map_err(|error| error.to_string())?;
+        let plan = Plan { external: self.external.clone(), ..plan };
+        if plan.external.is_some() {
+            external::complete_process(&mut config, &plan);
+        }
         let file = format!("exec-{number}.json");
         std::fs::write(&file, config.to_string()).map_err(|error| format!("cannot write {file}: {error}"))?;
         let process_file = self.arguments.run_dir.join(&file);

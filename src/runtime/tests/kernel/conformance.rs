@@ -304,6 +304,28 @@ async fn it_is_as_runc_makes_it() {
     }
 }
 
+#[tokio::test]
+async fn another_runtime_confines_as_ours_does() {
+    prereq::require!("runc");
+    let host = Host::new().await;
+    let runtime = Some(runtime::spec::OciRuntime { path: prereq::tool("runc"), args: Vec::new() });
+    let usual = host.shell(PROBES);
+    let mut narrowed =
+        ContainerSpec { no_new_privileges: true, cap_drop: vec!["MKNOD".into()], oom_score_adj: 500, ..usual.clone() };
+    (narrowed.process.user, narrowed.process.cwd) = ("web".into(), "/srv".into());
+    for spec in [usual, narrowed] {
+        let theirs = both(&host, &ContainerSpec { runtime: runtime.clone(), ..spec.clone() }).await;
+        for ((mut ours, mut theirs), who) in both(&host, &spec).await.into_iter().zip(theirs).zip(["init", "exec"]) {
+            // runc 1.1 leaves the tmpfs that holds the read-only v1 mounts writable.
+            for key in ["cgroup_mkdir", "mount /sys/fs/cgroup"].into_iter().filter(|_| !v2()) {
+                ours.remove(key);
+                theirs.remove(key);
+            }
+            assert_eq!(ours, theirs, "{who}");
+        }
+    }
+}
+
 /// Where the two may differ, each for its reason.
 fn not_compared(key: &str) -> bool {
     match key {

@@ -123,8 +123,7 @@ impl Cluster for BoundCluster {
             ..SwarmStatus::default()
         };
         if member.managers.is_removed() && member.writer.is_none() {
-            let error =
-                "This node was removed from the swarm: run \"swarm leave\", and join again if it is to take part";
+            let error = "This node was removed from the swarm: run \"swarm leave --force\", and join again if it is to take part";
             (out.state, out.error) = (SwarmState::Error, error.to_owned());
         }
         match &member.writer {

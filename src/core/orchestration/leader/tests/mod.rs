@@ -20,6 +20,7 @@ mod moves;
 mod network_of;
 mod once;
 mod pause;
+mod plug;
 mod priority;
 mod problems;
 mod project;

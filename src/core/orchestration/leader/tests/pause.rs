@@ -161,7 +161,9 @@ fn a_pause_needs_feature_level_2_and_write_access_to_the_stack() {
     let labels = [(LABEL_NAMESPACE.to_owned(), "shop".to_owned())].into();
     let id = world.create(ServiceSpec { labels, ..replicated("shop_web", "web:1", 1) });
     let txn = control::pause_service(&world.view(), id, true, world.now).expect("allowed");
-    let scope = |read_only, stack: &str| Scope::of(&AccessScope { read_only, stacks: vec![stack.to_owned()] });
+    let scope = |read_only, stack: &str| {
+        Scope::of(&AccessScope { read_only, stacks: vec![stack.to_owned()], scheduler: String::new() })
+    };
     let may = |read_only, stack| access::check(&world.view(), &scope(read_only, stack), &txn).is_ok();
     assert_eq!([may(false, "shop"), may(true, "shop"), may(false, "blog")], [true, false, false]);
 }

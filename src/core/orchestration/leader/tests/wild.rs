@@ -235,6 +235,7 @@ impl Wild {
                     .maybe(|w| vec![Platform { os: w.text(&["linux"]), architecture: w.text(&["amd64"]) }])
                     .unwrap_or_default(),
                 priority: self.pick(&[0, 0, 5], &[i32::MIN, i32::MAX]),
+                scheduler: String::new(),
             },
             networks: self
                 .maybe(|w| {

@@ -3,6 +3,7 @@
 mod constraints;
 mod host_ports;
 mod max_replicas;
+mod offers;
 mod platform;
 mod ready;
 mod resources;
@@ -22,6 +23,7 @@ pub(super) enum Filter {
     Ready,
     Platform,
     Version,
+    Offers,
     Constraints,
     MaxReplicas,
     TaskLimit,
@@ -30,10 +32,11 @@ pub(super) enum Filter {
 }
 
 impl Filter {
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::Ready,
         Self::Platform,
         Self::Version,
+        Self::Offers,
         Self::Constraints,
         Self::MaxReplicas,
         Self::TaskLimit,
@@ -46,6 +49,7 @@ impl Filter {
             Self::Ready => ready::accepts(node),
             Self::Platform => platform::accepts(demand, node),
             Self::Version => version::accepts(demand, node),
+            Self::Offers => offers::lacking(demand, node).is_none(),
             Self::Constraints => constraints::accepts(demand, node),
             Self::MaxReplicas => max_replicas::accepts(demand, node),
             Self::TaskLimit => task_limit::accepts(demand, node),
@@ -61,6 +65,9 @@ impl Filter {
             Self::Ready => one(ready::obstacle(node).map(Cause::Ready)),
             Self::Platform => one((!platform::accepts(demand, node)).then_some(Cause::Platform)),
             Self::Version => one((!version::accepts(demand, node)).then_some(Cause::Version)),
+            Self::Offers => {
+                one(offers::lacking(demand, node).map(|(offer, name)| Cause::Offer(offer, name.to_owned())))
+            }
             Self::Constraints => one(constraints::broken(demand, node).map(Cause::Constraint)),
             Self::MaxReplicas => one((!max_replicas::accepts(demand, node)).then_some(Cause::MaxReplicas)),
             Self::TaskLimit => one((!task_limit::accepts(demand, node)).then_some(Cause::TaskLimit)),
@@ -85,6 +92,7 @@ pub(super) enum Cause {
     Ready(Obstacle),
     Platform,
     Version,
+    Offer(crate::model::Offer, String),
     /// The first constraint it breaks, by its place.
     Constraint(usize),
     MaxReplicas,
@@ -102,6 +110,7 @@ impl Cause {
             Self::Ready(obstacle) => obstacle.word().to_owned(),
             Self::Platform => platform::words(demand),
             Self::Version => version::WORDS.to_owned(),
+            Self::Offer(offer, name) => format!("lack the {} {name}", offer.words()),
             Self::Constraint(at) => constraints::words(demand, *at),
             Self::MaxReplicas => max_replicas::words(demand),
             Self::TaskLimit => task_limit::WORDS.to_owned(),
@@ -125,7 +134,7 @@ pub(super) fn accepts(demand: &Demand, node: &NodeInfo) -> bool {
 
 /// The node would do, if only what is on it left.
 pub(super) fn could_accept(demand: &Demand, node: &NodeInfo) -> bool {
-    [Filter::Ready, Filter::Platform, Filter::Version, Filter::Constraints]
+    [Filter::Ready, Filter::Platform, Filter::Version, Filter::Offers, Filter::Constraints]
         .into_iter()
         .all(|filter| filter.accepts(demand, node))
 }

@@ -1,0 +1,77 @@
+//! Pods and external schedulers. Hosts 0, 1 and 2 have two, four and six CPUs.
+
+use super::Scenario;
+use crate::binding::SCHEDULER;
+use crate::script::*;
+use swarm_core::model::*;
+use swarm_core::store::View;
+use swarm_core::{control, feature, scheduler};
+
+fn reserving(name: &str, replicas: u64, cpus: i64) -> ServiceSpec {
+    let mut spec = ServiceSpec { name: name.to_owned(), ..web(ServiceMode::Replicated { replicas }, "runs:1") };
+    spec.task.resources.reservations.nano_cpus = cpus * 1_000_000_000;
+    spec
+}
+
+fn all(view: &View, service: &str, holds: impl Fn(&Task) -> bool) -> bool {
+    let mut tasks = view.tasks().filter(|task| task.service_name == service && task.is_wanted()).peekable();
+    tasks.peek().is_some() && tasks.all(|task| holds(task))
+}
+
+pub const ROOM_FOR_SIDECARS: Scenario = Scenario {
+    name: "a-pod-keeps-room-for-its-sidecar",
+    story: "A service went to a node that had no room for its sidecar, which then waited for ever. The first task of a \
+            pod now reserves for all of them.",
+    managers: 3,
+    workers: 0,
+    script: || {
+        let mut sidecar = reserving("sidecar", 1, 4);
+        sidecar.task.network_of = "app".to_owned();
+        let mut app = reserving("app", 1, 1);
+        app.task.container.image = "warms:1".to_owned();
+        vec![
+            until("all nodes are ready", |view| {
+                feature::level(view) >= 3 && view.nodes().all(|node| node.status.state == NodeState::Ready)
+            }),
+            create(sidecar),
+            create(app),
+            until("it has the largest node", |view| all(view, "app", |task| task.node == host(2)(view))),
+            create(reserving("rival", 1, 5)),
+            until("the sidecar runs", |view| all(view, "sidecar", Task::is_up)),
+            until("the rival waits", |view| all(view, "rival", |task| task.status.err.contains("lack CPUs"))),
+        ]
+    },
+};
+
+/// Proposes these hosts for the four tasks.
+fn bind(hosts: [usize; 4]) -> Step {
+    wish(format!("bind to {hosts:?}"), move |asked| {
+        let nodes = hosts.into_iter().filter_map(|number| host(number)(asked.view));
+        let bindings = asked.view.tasks().map(|task| task.id).zip(nodes).collect();
+        control::propose_bindings(asked.view, SCHEDULER, &bindings, hosts[0] as u64, asked.now)
+    })
+}
+
+pub const GROUP_OUTLASTS_LEADER: Scenario = Scenario {
+    name: "a-group-is-bound-whole-by-the-next-leader",
+    story: "A group of which one task does not fit is refused whole. The next is stored just before the leader is lost, \
+            and is placed by its successor.",
+    managers: 3,
+    workers: 2,
+    script: || {
+        let mut gang = reserving("gang", 4, 1);
+        SCHEDULER.clone_into(&mut gang.task.placement.scheduler);
+        vec![
+            until("the cluster has level 3", |view| feature::level(view) >= 3),
+            create(gang),
+            until("they wait", |view| all(view, "gang", |task| task.status.err.contains(SCHEDULER))),
+            bind([3, 3, 3, 4]),
+            until("none is placed", |view| all(view, "gang", |task| task.status.err.contains(scheduler::REFUSED))),
+            delay_next_decision(5),
+            bind([4, 4, 3, 3]),
+            lose_leader(),
+            until("all run", |view| all(view, "gang", Task::is_up)),
+            give_back(),
+        ]
+    },
+};
