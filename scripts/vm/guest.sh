@@ -44,12 +44,14 @@ runtime() {
 # Each in a process of its own, whose number its hosts are named after.
 # Only the modules that depend most on the kernel: the distribution's is older than a developer's, and has SCTP.
 overlay() {
-    modules='data_path|big_frames|services|shards|addresses|clients'
+    modules='data_path|big_frames|services|shards|addresses|clients' count=0
     for test in /tests/overlay-tests/*; do
-        for name in $("$test" --list $filter | sed -n 's/: test$//p' | grep -E "(^|::)($modules)::"); do
+        for name in $("$test" --list $filter | sed -n 's/: test$//p' | grep -E "(^|::)($modules)::|ipvlan"); do
+            count=$((count + 1))
             timeout -s KILL 300 "$test" --exact --nocapture "$name" || failed="$failed $name"
         done
     done
+    [ "$count" -gt 0 ] || failed="$failed no-overlay-test-matches"
 }
 swarm() { echo "vm: swarm"; timeout -s KILL 600 sh /tests/swarm.sh || failed="$failed swarm"; }
 
