@@ -26,6 +26,9 @@ const LOOK_US: u64 = SECOND;
 /// The longest update: as many slots as there may be, one at a time, each with its grace period and monitor time; and
 /// what was begun before the faults stopped runs into its own deadlines first.
 const BOUND_US: u64 = 400 * SECOND;
+/// An update of a global service has a slot for each host, so a large cluster gets this much more for each.
+const BOUND_PER_HOST_US: u64 = 5 * SECOND;
+const HOSTS_IN_BOUND: u64 = 50;
 /// From this long after the last fault, restart loops run in rounds. A round outlasts any container that exits by itself.
 const ROUNDS_FROM_US: u64 = 300 * SECOND;
 const ROUND_US: u64 = 20 * SECOND;
@@ -119,7 +122,7 @@ impl World {
             return;
         }
         let since = self.now - self.healed_at.unwrap_or(self.now);
-        if since < BOUND_US {
+        if since < BOUND_US + BOUND_PER_HOST_US * (self.hosts.len() as u64).saturating_sub(HOSTS_IN_BOUND) {
             self.push(LOOK_US, Event::Look);
             return;
         }
