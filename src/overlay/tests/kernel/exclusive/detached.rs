@@ -167,7 +167,8 @@ async fn another_binary_or_other_settings_replace_the_process_but_a_broken_binar
         echo(&stream, 1 << 20);
         assert_works(&near, &far);
         let new = process(&lab);
-        assert!(new != old && std::fs::read_link(format!("/proc/{new}/exe")).expect("it runs") == *program);
+        let running = std::fs::read_link(format!("/proc/{new}/exe")).expect("it runs");
+        assert!(new != old && running == program.canonicalize().expect("it exists"));
         assert_eq!(lab.host(1).fabric().status().await.expect("status").shards, usize::from(shards));
     }
 }
