@@ -383,7 +383,8 @@ for part in "$@"; do
         vm) packages cc=gcc qemu-system-x86_64=qemu-system-x86 mke2fs=e2fsprogs cpio=cpio depmod=kmod zstd=zstd strip=binutils \
             busybox=busybox-static ip=iproute2 nft=nftables ethtool=ethtool pgrep=procps ping=iputils-ping ;;
         vm-systemd) packages qemu-system-x86_64=qemu-system-x86 mmdebstrap=mmdebstrap mke2fs=e2fsprogs busybox=busybox-static
-            take_postgres || die "cannot get PostgreSQL" ;;
+            take_postgres || die "cannot get PostgreSQL"
+            take_conda restic restic=0.18 || die "cannot get restic: install it, or micromamba" ;;
         vm-arm64) packages qemu-system-aarch64=qemu-system-arm mmdebstrap=mmdebstrap mke2fs=e2fsprogs cpio=cpio depmod=kmod xz=xz-utils ;;
         cross) case $(uname -m) in
                 aarch64) packages cc=gcc x86_64-linux-gnu-gcc=gcc-x86-64-linux-gnu /usr/x86_64-linux-gnu/include/stdlib.h=libc6-dev-amd64-cross ;;

@@ -47,8 +47,8 @@ run() {
 systemd() {
     local dist=$1 release=$2 tests=$work/root/tests part; shift 2
     [ "$(uname -m)" = x86_64 ] || die "this scenario needs an x86_64 machine"
-    [ $# -gt 0 ] || set -- package release tarball rpm
-    for part; do [[ $part =~ ^(package|release|tarball|rpm)$ ]] || die "unknown part '$part'; known: package release tarball rpm"; done
+    [ $# -gt 0 ] || set -- package operations release tarball rpm
+    for part; do [[ $part =~ ^(package|operations|release|tarball|rpm)$ ]] || die "unknown part '$part'; known: package operations release tarball rpm"; done
     bootstrap --variant=apt --include=systemd-sysv,udev,dbus,linux-image-cloud-amd64,initramfs-tools,kmod,iproute2,procps,netbase \
         --include=apparmor,firewalld,nftables,nfs-kernel-server,docker-registry,postgresql-client,curl,busybox-static,ca-certificates,rpm
     cp -al "$root" "$work/root"
@@ -58,6 +58,7 @@ systemd() {
     strip -o "$tests/release-swarm" "$release"
     git -C "$top" show 85e9bac:vagrant/swarm.service > "$tests/release-swarm.service"
     "$top/scripts/demo-images.sh" postgres "$top/target/tools/postgres" "$tests/postgres.tar"
+    "$top/scripts/demo-images.sh" restic "$tests/restic.tar"
     # The same files under a higher version, to upgrade to.
     dpkg-deb --raw-extract "$tests"/dist/*_amd64.deb "$work/deb"
     sed -i 's/^Version: .*/&+next/' "$work/deb/DEBIAN/control"

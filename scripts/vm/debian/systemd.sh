@@ -129,6 +129,40 @@ package_rebooted() {
     purge
 }
 
+deploy_with_backups() {
+    mkdir -p /etc/swarm /srv/backups; echo '{"maintenance-command": "systemctl reboot"}' > /etc/swarm/daemon.json
+    dpkg -i dist/*_amd64.deb && swarm init && swarm load -i restic.tar &&
+        SWARM_BACKUP_PASSPHRASE='a passphrase for the test' swarm backup target create --restic-image restic:test disk /srv/backups &&
+        swarm stack deploy -c stack.yml -c operations.yml shop && fill_database
+}
+restore_database() { sql 'drop table kept' && swarm volume restore shop_data && eventually prints '^42$' sql 'select n from kept'; }
+get_route() { outside curl -fsS -m 10 -H 'Host: web.test' http://192.0.2.1/; }
+route_works() { eventually prints '^routed$' get_route; }
+# The reboot ends this script.
+maintain() { swarm node maintain --all --force --yes --detach && sleep 600 && false; }
+
+operations() {
+    step "a database with x-backup, and a route" deploy_with_backups || return
+    survives "a backup freezes the database" prints 'frozen for' swarm volume backup shop_data
+    step "a restore brings back a dropped table" restore_database
+    step "firewalld keeps the route's port closed" eval '! get_route'
+    step "the route answers once it is open" eval 'firewall-cmd --permanent --add-service=http && firewall-cmd --reload && route_works'
+    step "and after a restart of firewalld" eval 'systemctl restart firewalld && route_works'
+    step "and after nftables.conf has flushed all rules" eval 'flush_rules && route_works'
+    echo "operations_rebooted $(cat parts)" > parts
+    step "node maintain reboots the host" maintain
+}
+
+operations_rebooted() {
+    step "the run completes" eventually prints '"State": ?"completed"' swarm node maintain --status --format json
+    step "the node is active again" prints '^Ready Active$' swarm node ls --format '{{.Status}} {{.Availability}}'
+    step "the database is back with its data" eventually prints '^42$' sql 'select n from kept'
+    step "it had shut down cleanly" shut_down_cleanly
+    step "the route answers" route_works
+    step "status reports no problem" eventually swarm status
+    purge
+}
+
 # The last release, installed as its documentation said.
 start_release() {
     install release-swarm /usr/local/bin/swarm && cp release-swarm.service /etc/systemd/system/swarm.service &&
