@@ -120,7 +120,7 @@ test-all: ## run `make test`, then the kernel, cluster, dashboard and simulator 
 
 test-release: ## run `make check test-all` and every long target; takes hours
 	$(MAKE) --keep-going check test-all test-upgrade test-long test-log-drivers test-timers test-optimized \
-	  test-ageing test-docker test-buildx test-compose test-proxy-comparison test-webapps test-windows test-wan chaos fuzz test-vm test-vm-arm64
+	  test-ageing test-fleet test-docker test-buildx test-compose test-proxy-comparison test-webapps test-windows test-wan chaos fuzz test-vm test-vm-arm64
 
 test-unit: test-ui test-doc ## run each crate's and the dashboard's tests, without the cluster tests
 	scripts/test.sh profile default
@@ -187,6 +187,11 @@ test-ageing: ## check that a node does not grow under health checks, restarts, d
 	scripts/setup.sh bench-metrics
 	$(if $(BINARY),,$(CARGO) build --locked --workspace --bin swarm)
 	$(AS_ROOT) scripts/isolate.sh python3 -B tests/bench/ageing.py $(or $(BINARY),target/debug/swarm)
+
+.PHONY: test-fleet
+test-fleet: $(if $(BINARY),,build-optimized) ## 30 daemons with 600 containers: a deploy, a rolling update under requests, and a lost node
+	scripts/setup.sh bench-metrics
+	$(AS_ROOT) scripts/isolate.sh python3 -B tests/bench/fleet.py $(or $(BINARY),target/optimized/swarm)
 
 .PHONY: test-log-drivers
 test-log-drivers: ## ship 100,000 lines to rsyslog and journald, which are stopped for 30 s in between
