@@ -34,8 +34,6 @@ pub struct HostInfo {
     pub storage_driver: String,
     /// The other OCI runtimes, with their paths.
     pub runtimes: Vec<(String, String)>,
-    /// The volume plugins that answer.
-    pub volume_drivers: Vec<String>,
     /// `cgroupfs` or `systemd`.
     pub cgroup_driver: String,
     /// 1 or 2.

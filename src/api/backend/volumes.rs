@@ -37,6 +37,11 @@ pub trait Volumes: Send + Sync + 'static {
         Err(Failure::NotImplemented("running backups"))
     }
 
+    /// The volume plugins that answer now. One that hangs delays the answer.
+    fn volume_drivers(&self) -> Answer<'_, Vec<String>> {
+        Box::pin(async { Ok(Vec::new()) })
+    }
+
     /// Whether the leader last said that this volume must not be pruned.
     fn is_volume_reserved(&self, name: &str) -> bool;
 }

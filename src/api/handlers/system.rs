@@ -95,7 +95,7 @@ pub async fn info(call: Call) -> Outcome {
     let now = rfc3339_ms(call.ports.cluster.now());
     let stopped = count(ContainerState::Exited) + count(ContainerState::Created);
     let (swarm, data_path) = tokio::join!(swarm_info(&call), call.data_path());
-    let answer = write_host(&host)
+    let answer = write_host(&host, &call.ports.local.volume_drivers().await?)
         .set("Containers", containers.len())
         .set("ContainersRunning", count(ContainerState::Running))
         .set("ContainersPaused", count(ContainerState::Paused))
@@ -114,9 +114,9 @@ fn runtimes(host: &HostInfo) -> serde_json::Value {
     all.map(|(name, path)| (name.to_owned(), json!({ "path": path, "status": {} }))).collect()
 }
 
-fn write_host(host: &HostInfo) -> Fields {
+fn write_host(host: &HostInfo, volume_drivers: &[String]) -> Fields {
     let labels: Vec<_> = host.labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
-    let drivers = [&["local".to_owned()], &host.volume_drivers[..]].concat();
+    let drivers = [&["local".to_owned()], volume_drivers].concat();
     let plugins = json!({
         "Volume": drivers, "Network": ["bridge", "cni", "host", "ipvlan", "macvlan", "null", "overlay"], "Authorization": [],
         "Log": ["fluentd", "gelf", "journald", "json-file", "local", "loki", "syslog"],

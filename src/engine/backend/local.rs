@@ -46,15 +46,7 @@ impl Host for BoundLocal {
         Box::pin(async move {
             let runtimes =
                 self.engine.runtimes.iter().map(|(name, it)| (name.clone(), it.path.display().to_string())).collect();
-            let volume_drivers = self.engine.volumes.drivers().await;
-            Ok(HostInfo {
-                insecure_registries,
-                registry_mirrors,
-                forwarding_is_off,
-                runtimes,
-                volume_drivers,
-                ..(*self.info).clone()
-            })
+            Ok(HostInfo { insecure_registries, registry_mirrors, forwarding_is_off, runtimes, ..(*self.info).clone() })
         })
     }
 

@@ -71,6 +71,10 @@ impl Volumes for BoundLocal {
         Ok(Arc::new(self.backups.clone()))
     }
 
+    fn volume_drivers(&self) -> Answer<'_, Vec<String>> {
+        Box::pin(async { Ok(self.engine.volumes.drivers().await) })
+    }
+
     fn is_volume_reserved(&self, name: &str) -> bool {
         self.volume_data.transfers.is_reserved(name)
     }

@@ -57,7 +57,6 @@ pub fn info(args: &DaemonArgs, description: &NodeDescription, labels: BTreeMap<S
         log_driver: args.default_log_driver().unwrap_or_default(),
         warnings: lacks_memory_controller.then(|| warning.to_owned()).into_iter().collect(),
         runtimes: Default::default(),
-        volume_drivers: Vec::new(),
     }
 }
 
