@@ -1,6 +1,6 @@
 //! Keeps containers off the empty mount point of a file system that the host should have mounted, such as CephFS.
 
-use crate::image::layer::overlay::mounts_below;
+use crate::volumes::is_mounted;
 use std::path::{Path, PathBuf};
 
 const FSTAB: &str = "/etc/fstab";
@@ -13,8 +13,7 @@ pub fn check(source: &Path) -> Result<(), String> {
     let source = resolved(source);
     let mut expected = source.ancestors().filter(|point| point.parent().is_some());
     let is_expected = |point: &Path| has_unit(point) || points(&fstab).any(|listed| listed == point);
-    let is_mounted = |point: &Path| mounts_below(point).map_or(true, |all| all.iter().any(|it| it == point));
-    match expected.find(|point| is_expected(point) && !is_mounted(point)) {
+    match expected.find(|point| is_expected(point) && is_mounted(point).is_ok_and(|is| !is)) {
         None => Ok(()),
         Some(point) => Err(format!(
             "the file system at {} is not mounted on this host: mount it, or remove it from {FSTAB} and the mount units",

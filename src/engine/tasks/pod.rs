@@ -30,13 +30,19 @@ impl LocalEngine {
         if !host.shares_pid && !host.shares_ipc {
             return Ok(());
         }
-        let (Status::Running { pid, .. } | Status::Paused { pid, .. }) =
-            self.containers.status(&container_id(lender)).await.map_err(container_line)?
-        else {
-            return Err(EngineError(format!("the task of {} is no longer running", task.spec.network_of)));
-        };
+        let pid = self.pid_to_join(lender, &format!("the task of {}", task.spec.network_of)).await?;
         (spec.joined.pid, spec.joined.ipc) = (host.shares_pid.then_some(pid), host.shares_ipc.then_some(pid));
         Ok(())
+    }
+
+    /// The process whose namespaces are those of `task`. `name` is for the error.
+    pub(super) async fn pid_to_join(&self, task: TaskId, name: &str) -> Result<i32, EngineError> {
+        let (Status::Running { pid, .. } | Status::Paused { pid, .. }) =
+            self.containers.status(&container_id(task)).await.map_err(container_line)?
+        else {
+            return Err(EngineError(format!("{name} is no longer running")));
+        };
+        Ok(pid)
     }
 
     /// Gets and checks the image of an init container.

@@ -5,7 +5,6 @@ use super::{LocalEngine, Notes, blocking, container_id, container_line, contents
 use node::agent::engine::{Contents, EngineError, Prepared};
 use node::agent::probing;
 use overlay::AttachSpec;
-use runtime::container::Status;
 use runtime::image::{Image, Rootfs};
 use runtime::spec::{Mount, MountKind, Propagation};
 use std::collections::BTreeSet;
@@ -58,11 +57,7 @@ impl LocalEngine {
 
     /// Puts a debug container into the PID namespace of its task, and lets it inspect the processes of other users.
     async fn join_processes(&self, task: TaskId, spec: &mut runtime::spec::ContainerSpec) -> Result<(), EngineError> {
-        let (Status::Running { pid, .. } | Status::Paused { pid, .. }) =
-            self.containers.status(&container_id(task)).await.map_err(container_line)?
-        else {
-            return Err(EngineError("the task to debug is no longer running".to_owned()));
-        };
+        let pid = self.pid_to_join(task, "the task to debug").await?;
         (spec.joined.pid, spec.namespaces_of_host.pid) = (Some(pid), false);
         spec.cap_add.push("CAP_SYS_PTRACE".to_owned());
         Ok(())

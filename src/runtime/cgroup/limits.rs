@@ -10,7 +10,7 @@ use super::{Cgroup, CgroupError, Hierarchy, Result, write};
 use crate::spec::{BlockRate, RateOf, Resources};
 
 /// Scheduler period of a CPU limit, in microseconds: Docker's.
-const CPU_PERIOD_US: u64 = 100_000;
+pub(crate) const CPU_PERIOD_US: u64 = 100_000;
 /// Least quota the kernel takes, in microseconds.
 const CPU_QUOTA_US_MIN: u64 = 1_000;
 

@@ -12,6 +12,7 @@ mod pressure;
 mod stats;
 
 pub use devices::{DeviceKind, DeviceRule, default_rules, everything};
+pub(crate) use limits::CPU_PERIOD_US;
 pub use pressure::Pressure;
 pub(crate) use stats::read_at_once;
 pub use stats::{BlockFigures, Stats, Usage};

@@ -5,7 +5,7 @@
 
 use super::create::{ROOT, Stdio};
 use super::executor::Plan;
-use crate::cgroup::{DeviceKind, DeviceRule};
+use crate::cgroup::{CPU_PERIOD_US, DeviceKind, DeviceRule};
 use crate::spec::{ContainerSpec, OciRuntime, Resources};
 use serde_json::{Value, json};
 use std::ffi::OsStr;
@@ -15,7 +15,6 @@ use std::process::{self, Command};
 use std::time::{Duration, Instant};
 
 const DELETE_TIMEOUT: Duration = Duration::from_secs(10);
-const CPU_PERIOD_US: u64 = 100_000;
 
 /// One container of a runtime.
 #[derive(Clone)]

@@ -134,7 +134,7 @@ pub(super) fn names_in(dir: &Path) -> io::Result<BTreeSet<String>> {
     }
 }
 
-pub(super) fn is_mounted(path: &Path) -> io::Result<bool> {
+pub(crate) fn is_mounted(path: &Path) -> io::Result<bool> {
     Ok(mounts_below(path).map_err(io::Error::other)?.iter().any(|mount| mount == path))
 }
 

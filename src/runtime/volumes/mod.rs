@@ -14,6 +14,7 @@ mod stamps;
 pub mod transfer;
 mod watch;
 
+pub(crate) use hold::is_mounted;
 pub use hold::unmount_all;
 pub use owned::owned_name;
 pub use plugin::{Plugins, with_driver};
