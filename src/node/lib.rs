@@ -24,6 +24,7 @@ pub mod oplog;
 pub mod ports;
 pub mod raft;
 mod reserved;
+mod resume;
 pub mod storage;
 pub mod tracker;
 pub mod transport;

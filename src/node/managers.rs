@@ -111,9 +111,14 @@ impl Managers {
         self.cluster_size.store(nodes, Ordering::Relaxed);
     }
 
-    /// A random delay, up to the overload grace, so that the nodes of a large cluster do not all reconnect at once.
+    /// A random delay, up to half the overload grace, so that the nodes of a large cluster do not all reconnect at once.
     pub(crate) fn reconnect_jitter(&self) -> Duration {
-        self.overload_grace().mul_f64(rand::random())
+        (self.overload_grace() / 2).mul_f64(rand::random())
+    }
+
+    /// Waits for the overload grace, so that a handshake that can wait does not compete with other nodes' sessions.
+    pub(crate) async fn yield_to_sessions(&self) {
+        tokio::time::sleep(self.overload_grace()).await;
     }
 
     /// Waits until the session has found the leader, for at most the overload grace. Other protocols then dial it directly,
@@ -226,8 +231,8 @@ mod tests {
         assert_eq!(managers.reconnect_jitter(), Duration::ZERO);
         managers.set_cluster_size(1000);
         let delays: Vec<Duration> = (0..1000).map(|_| managers.reconnect_jitter()).collect();
-        let (grace, longest) = (overload_grace(1000), *delays.iter().max().unwrap());
-        assert!(*delays.iter().min().unwrap() < grace / 4 && grace / 2 < longest && longest <= grace);
+        let (window, longest) = (overload_grace(1000) / 2, *delays.iter().max().unwrap());
+        assert!(*delays.iter().min().unwrap() < window / 4 && window / 2 < longest && longest <= window);
     }
 
     #[tokio::test]

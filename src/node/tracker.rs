@@ -58,6 +58,9 @@ impl TrackerClient {
     /// Finds the leader, and returns the stream with the reply to `first`.
     pub async fn open(&self, first: Request) -> Result<(TrackerStream, Reply), NoTracker> {
         self.managers.await_leader().await;
+        if matches!(first, Request::Report(_)) {
+            self.managers.yield_to_sessions().await;
+        }
         let (began, first) = (Instant::now(), encode(first));
         loop {
             match self.open_once(&first).await {

@@ -238,6 +238,7 @@ impl World {
             Frame::Told(Message::Removed { tasks, confirmed }) => {
                 self.worker_input(host, Input::Removed { tasks, confirmed });
             }
+            Frame::Told(Message::Removing { tasks }) => self.worker_input(host, Input::Removing(tasks)),
             Frame::Told(Message::RestartAck) => self.finish_stop(host),
             Frame::Told(Message::Duplicate { .. }) => panic!("h{host} has one daemon, and is rejected as a duplicate"),
             Frame::Told(Message::End { .. }) => self.session_over(host, stream),

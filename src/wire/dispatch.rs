@@ -55,6 +55,7 @@ impl Wire for Assignments {
             fabric: self.fabric.to_wire(),
             more: false,
             removed_contents: removed_to_wire(self),
+            omitted: None,
         }
     }
 

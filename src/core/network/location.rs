@@ -18,7 +18,7 @@ const OUTBOUND_ONLY_LABEL: &str = "swarm.outbound-only";
 /// Addresses in each label.
 pub const ADDRESSES_MAX: usize = 4;
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Location {
     /// NAT or a firewall admits only replies.

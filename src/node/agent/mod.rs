@@ -153,8 +153,13 @@ impl Agent {
         spawn_until_stop(Box::pin(acknowledge.map(drop)));
         spawn(Box::pin(network::run(parts.fabric.clone(), fabric_seen.clone(), doubts_seen, applied, stop.clone())));
         spawn_until_stop(parts.fabric.follow_session(connected_seen.clone()));
-        let gossip_run =
-            network::follow_gossip(parts.gossip, shell.clock.clone(), fabric_seen, shell.down.subscribe(), doubts);
+        let gossip_run = network::follow_gossip(
+            parts.gossip,
+            shell.clock.clone(),
+            fabric_seen.clone(),
+            shell.down.subscribe(),
+            doubts,
+        );
         spawn_until_stop(Box::pin(gossip_run));
         let (endpoint, managers, me, clock) = (parts.endpoint, parts.managers, parts.introduction, shell.clock.clone());
         let outgoing = session::Outgoing {
@@ -167,7 +172,7 @@ impl Agent {
         spawn_until_stop(Box::pin(loads::forward_wakes(parts.fabric.wakes(), loads.clone())));
         let loads_run = loads::run(engine, parts.fabric, asked_seen, loads);
         spawn_until_stop(Box::pin(loads_run));
-        let wishes = session::Wishes { me, wish, control: parts.session };
+        let wishes = session::Wishes { me, wish, control: parts.session, network: fabric_seen };
         let sessions_run = session::run(endpoint, managers, clock, wishes, outgoing, inbox);
         spawn_until_stop(Box::pin(sessions_run));
         spawn(Box::pin(shell.run(requests_seen, observed, from_session, stop.clone())));
@@ -659,6 +664,7 @@ impl Shell {
             FromSession::Acked(_) => {}
             FromSession::Leased { sent } => self.input(Input::Leased { sent }),
             FromSession::TasksRemoved { tasks, confirmed } => self.input(Input::Removed { tasks, confirmed }),
+            FromSession::Removing(tasks) => self.input(Input::Removing(tasks)),
             FromSession::Cluster(info) => {
                 // Here, so that it applies to the assignments that follow.
                 self.engine.set_image_policy(info.image_policy.clone());

@@ -20,6 +20,7 @@ use std::time::Duration;
 use swarm_core::autoscale::{Loads, Sampling};
 use swarm_core::backoff::Backoff;
 use swarm_core::dispatch::Assignments;
+use swarm_core::fabric::FabricState;
 use swarm_core::model::{GossipKey, NodeDescription, NodeRole, TaskStatus};
 use swarm_core::{Mono, NodeId, TaskId};
 use tokio::sync::{mpsc, watch};
@@ -53,6 +54,8 @@ pub enum FromSession {
         tasks: Vec<TaskId>,
         confirmed: bool,
     },
+    /// These tasks still wait for nodes that have a session.
+    Removing(Vec<TaskId>),
     /// Reports up to this sequence are committed.
     Acked(u64),
     Cluster(ClusterInfo),
@@ -117,6 +120,8 @@ pub struct Wishes {
     pub me: watch::Receiver<Introduction>,
     pub wish: watch::Receiver<SessionWish>,
     pub control: SessionControl,
+    /// Only read when a session opens.
+    pub network: watch::Receiver<Option<FabricState>>,
 }
 
 /// Runs until the reports are closed.
@@ -299,6 +304,8 @@ async fn connect(endpoint: &Endpoint, managers: &Managers, wishes: &Wishes) -> R
 struct Opened {
     sender: FrameSender,
     receiver: FrameReceiver,
+    /// The network state whose digests were sent.
+    held: FabricState,
     period: Duration,
     accepts_restart: bool,
     confirms_removals: bool,
@@ -319,7 +326,9 @@ async fn try_one(
     let (_, stream) = endpoint.open(address, Expect::Node(node), &DISPATCH, within).await?;
     let (mut sender, mut receiver) = stream.split();
     let introduction = wishes.me.borrow().clone();
+    let held = wishes.network.borrow().clone().unwrap_or_default();
     let open = pb::dispatch::Open {
+        held: Some(crate::resume::digests(&held)),
         description: Some(introduction.description.to_wire()),
         addr: introduction.addr.map(|addr| addr.to_string()).unwrap_or_default(),
         certificates: Some(wishes.control.certificates.known()),
@@ -337,6 +346,7 @@ async fn try_one(
             Ok(Answer::Open(Box::new(Opened {
                 sender,
                 receiver,
+                held,
                 period,
                 confirms_removals,
                 accepts_restart: opened.accepts_restart,
@@ -381,7 +391,7 @@ impl std::fmt::Display for Over {
 }
 
 async fn converse(
-    Opened { mut sender, receiver, accepts_restart, confirms_removals, .. }: Opened,
+    Opened { mut sender, receiver, held, accepts_restart, confirms_removals, .. }: Opened,
     pulse: &mut Pulse,
     outgoing: &mut Outgoing,
     inbox: &mpsc::Sender<FromSession>,
@@ -390,7 +400,7 @@ async fn converse(
 ) -> Over {
     let (incoming, mut received) = mpsc::channel(INBOX);
     // Receiving is not cancel-safe: it has its own task, which ends with the session.
-    let reader = tokio::spawn(read(receiver, incoming));
+    let reader = tokio::spawn(read(receiver, held, incoming));
     let period = pulse.period;
     let mut beat = interval(period);
     beat.set_missed_tick_behavior(MissedTickBehavior::Delay);

@@ -304,7 +304,7 @@ async fn session(answering: Answering, current: CurrentTerm, peer: Peer, mut str
         Ok(Ok(Some(frame))) => opening(&frame),
         Ok(Ok(None) | Err(_)) | Err(_) => return,
     };
-    let Ok((description, addr, certificates)) = opening else {
+    let Ok((description, addr, open)) = opening else {
         tracing::warn!(
             node = %identity.node,
             "cannot decode the node's description (it may run a newer version of swarm)"
@@ -315,7 +315,8 @@ async fn session(answering: Answering, current: CurrentTerm, peer: Peer, mut str
         node: identity.node,
         addr: addr.unwrap_or(peer.address.ip().to_canonical()),
         description,
-        certificates,
+        certificates: open.certificates,
+        held: open.held,
         stream,
     });
     let rejected = {
@@ -333,17 +334,17 @@ async fn session(answering: Answering, current: CurrentTerm, peer: Peer, mut str
     }
 }
 
-type Opening = (NodeDescription, Option<IpAddr>, Option<pb::dispatch::KnownCertificates>);
+type Opening = (NodeDescription, Option<IpAddr>, pb::dispatch::Open);
 
 fn opening(frame: &[u8]) -> Result<Opening, wire::WireError> {
     let message = pb::dispatch::FromNode::decode(frame)?;
-    let Some(pb::dispatch::from_node::Message::Open(open)) = message.message else {
+    let Some(pb::dispatch::from_node::Message::Open(mut open)) = message.message else {
         return Err(wire::WireError::Missing("FromNode.open"));
     };
-    let description = open.description.ok_or(wire::WireError::Missing("Open.description"))?;
+    let description = open.description.take().ok_or(wire::WireError::Missing("Open.description"))?;
     let addr = match open.addr.as_str() {
         "" => None,
         text => Some(IpAddr::from_wire(text.to_owned())?),
     };
-    Ok((NodeDescription::from_wire(description)?, addr, open.certificates))
+    Ok((NodeDescription::from_wire(description)?, addr, open))
 }

@@ -39,15 +39,19 @@ pub struct SessionOffer {
     pub description: NodeDescription,
     /// `None` if its release takes no certificates.
     pub certificates: Option<pb::dispatch::KnownCertificates>,
+    /// The digests of its network state, if its release sends them.
+    pub held: Option<pb::dispatch::FabricDigests>,
     pub stream: Stream,
 }
 
-/// Boxed, because a channel allocates room for 32 at a time, and there is one for each node.
-type Frame = Box<pb::dispatch::ToNode>;
+/// An encoded `ToNode`, which takes a fraction of the message's memory while it waits.
+type Frame = Vec<u8>;
 
 struct Open {
     node: NodeId,
     outbox: mpsc::Sender<Frame>,
+    /// Until the first assignments have been sent.
+    held: Option<pb::dispatch::FabricDigests>,
     instruction: Option<Instruction>,
     told: Option<(Arc<ClusterInfo>, NodeRole)>,
 }
@@ -297,7 +301,8 @@ impl Shell {
         if !self.sampling.services.is_empty() {
             let _ = outbox.try_send(frame(pb::dispatch::to_node::Message::Sampling(self.sampling.to_wire())));
         }
-        self.sessions.insert(session, Open { node: offer.node, outbox, instruction: None, told: None });
+        self.sessions
+            .insert(session, Open { node: offer.node, outbox, held: offer.held, instruction: None, told: None });
         let (node, addr, description) = (offer.node, offer.addr, offer.description);
         self.tell_cluster(&view, session..);
         if self.dispatch.is_behind_for(node, &view) {
@@ -321,10 +326,10 @@ impl Shell {
 
     fn send(&mut self, session: SessionId, message: ToNode) {
         use pb::dispatch::to_node::Message as To;
-        let Some(open) = self.sessions.get(&session) else { return };
+        let Some(open) = self.sessions.get_mut(&session) else { return };
         let mut last = false;
         let frames = match message {
-            ToNode::Assign(assignments) => split(assignments).map(To::Assignments).collect(),
+            ToNode::Assign(assignments) => split(assignments, open.held.take()).map(To::Assignments).collect(),
             ToNode::HeartbeatAck => vec![To::HeartbeatAck(pb::dispatch::HeartbeatAck {
                 sequence: 0,
                 wall: self.parts.clock.host().wall().0,
@@ -335,6 +340,7 @@ impl Shell {
             ToNode::Removed { tasks, confirmed } => {
                 vec![To::Removed(pb::dispatch::Removed { tasks: tasks.iter().map(Wire::to_wire).collect(), confirmed })]
             }
+            ToNode::Removing { tasks } => vec![To::Removing(pb::dispatch::Draining { tasks: tasks.to_wire() })],
             ToNode::RestartAck => vec![To::RestartAck(pb::dispatch::RestartAck {})],
             ToNode::Duplicate { original } => {
                 tracing::warn!(node = %open.node, %original, "rejected a second daemon with this node's identity");
@@ -411,12 +417,17 @@ fn liveness(member: &GossipMember) -> Liveness {
 }
 
 fn frame(message: pb::dispatch::to_node::Message) -> Frame {
-    Box::new(pb::dispatch::ToNode { message: Some(message) })
+    pb::dispatch::ToNode { message: Some(message) }.encode_to_vec()
 }
 
-/// Assignments cut so that each part fits a frame.
-fn split(assignments: swarm_core::dispatch::Assignments) -> impl Iterator<Item = pb::dispatch::Assignments> {
-    let mut first = assignments.to_wire();
+/// Assignments without the tables that the node has `held`, cut so that each part fits a frame.
+fn split(
+    mut assignments: swarm_core::dispatch::Assignments,
+    held: Option<pb::dispatch::FabricDigests>,
+) -> impl Iterator<Item = pb::dispatch::Assignments> {
+    let state = assignments.fabric.as_mut().filter(|state| state.complete);
+    let omitted = state.zip(held).map(|(state, held)| crate::resume::omit(state, &held));
+    let mut first = pb::dispatch::Assignments { omitted, ..assignments.to_wire() };
     let tasks = std::mem::take(&mut first.tasks);
     let secrets = std::mem::take(&mut first.secrets);
     let configs = std::mem::take(&mut first.configs);
@@ -451,7 +462,7 @@ async fn send_all(mut sender: FrameSender, mut waiting: mpsc::Receiver<Frame>, m
     // `Opened` must be the first message.
     let mut next = waiting.recv().await;
     while let Some(message) = next {
-        match timeout(SEND, sender.send(message.encode_to_vec())).await {
+        match timeout(SEND, sender.send(message)).await {
             Ok(Ok(())) => {}
             Ok(Err(error)) => {
                 tracing::debug!(%error, "session stream failed");

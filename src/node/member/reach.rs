@@ -82,7 +82,10 @@ impl Checker {
             let news = async {
                 tokio::select! {
                     Ok(()) = self.own.changed() => {}
-                    Ok(()) = self.connected.changed(), if is_translated => {}
+                    Ok(()) = self.connected.changed(), if is_translated => {
+                        let _ = self.connected.wait_for(|connected| *connected).await.is_ok();
+                        self.managers.yield_to_sessions().await;
+                    }
                     true = self.gossip.wait_for(|now| now.own.generation != generation).map(|it| it.is_ok()) => {}
                     else => std::future::pending().await,
                 }

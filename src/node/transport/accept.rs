@@ -272,6 +272,7 @@ impl Acceptor {
         peer: Peer,
         registration: &Registration,
     ) {
+        let in_use = Arc::new(());
         loop {
             let halves = tokio::select! {
                 halves = connection.accept_bi() => halves,
@@ -299,7 +300,9 @@ impl Acceptor {
                 connection.close(Refusal::CertificateExpired.code(), b"");
                 return;
             }
-            let mut stream = Stream::new(conversation, peer.address, halves, None);
+            let mut stream = Stream::new(conversation, peer.address, halves, Some(Arc::clone(&in_use)));
+            // Each half of a stream has a reference.
+            super::config::raise_if_busy(connection, conversation, Arc::strong_count(&in_use) / 2);
             match Arc::clone(&registration.permits).try_acquire_owned() {
                 Ok(permit) => {
                     let (handler, thread) = (Arc::clone(&registration.handler), registration.thread.clone());

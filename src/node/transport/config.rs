@@ -10,7 +10,7 @@ use quinn::{
 };
 use ring::hmac;
 
-use super::conversation::{CONVERSATIONS, Conversation, DISPATCH, ENGINE, LOGS};
+use super::conversation::{CONVERSATIONS, Conversation, DISPATCH, ENGINE, IMAGE_TRACKER, LOGS};
 use super::error::TransportError;
 use crate::trust::tls::{self, FailureSlot};
 use crate::trust::{NodeIdentity, TrustError, random_bytes};
@@ -18,8 +18,8 @@ use swarm_core::trust::CaDigest;
 
 /// Streams a peer may have open at once on one connection.
 const STREAMS_PER_CONNECTION_MAX: u32 = 256;
-/// The limit until the peer is authenticated, and for sessions, which use one stream at a time. quinn allocates about
-/// 80 bytes for each stream that is allowed, and the leader has connections to every node.
+/// The limit until the peer is authenticated, and of the connections that every node keeps to the leader while they have
+/// few streams. quinn allocates about 100 bytes for each stream that is allowed.
 const INITIAL_STREAMS_MAX: u32 = 24;
 /// Bytes in flight towards us on one connection before the peer must wait: the product of 10 Gbit/s
 /// and 5 ms, rounded up.
@@ -134,7 +134,14 @@ pub(super) fn raise_limits(connection: &quinn::Connection, conversation: &Conver
     if carries_clients(conversation) {
         connection.set_receive_window(VarInt::MAX);
         connection.set_max_concurrent_bi_streams(VarInt::from_u32(u32::try_from(streams + 1).unwrap_or(u32::MAX)));
-    } else if conversation.alpn != DISPATCH.alpn {
+    } else if ![DISPATCH.alpn, IMAGE_TRACKER.alpn].contains(&conversation.alpn) {
+        connection.set_max_concurrent_bi_streams(VarInt::from_u32(STREAMS_PER_CONNECTION_MAX));
+    }
+}
+
+/// Raises the limit of a connection to the image tracker once it handles half as many streams as it may.
+pub(super) fn raise_if_busy(connection: &quinn::Connection, conversation: &Conversation, streams: usize) {
+    if *conversation == IMAGE_TRACKER && streams >= INITIAL_STREAMS_MAX as usize / 2 {
         connection.set_max_concurrent_bi_streams(VarInt::from_u32(STREAMS_PER_CONNECTION_MAX));
     }
 }

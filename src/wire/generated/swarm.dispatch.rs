@@ -47,6 +47,25 @@ pub struct Open {
     /// Absent from earlier releases, which are sent no `Certificates`.
     #[prost(message, optional, tag = "20")]
     pub certificates: ::core::option::Option<KnownCertificates>,
+    /// Absent from earlier releases, from whose assignments nothing is omitted.
+    #[prost(message, optional, tag = "21")]
+    pub held: ::core::option::Option<FabricDigests>,
+}
+/// Of the tables of the network state that the node has. They are only compared, so their encoding may change.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FabricDigests {
+    #[prost(bytes = "vec", tag = "1")]
+    pub peers: ::prost::alloc::vec::Vec<u8>,
+    #[prost(bytes = "vec", tag = "2")]
+    pub endpoints: ::prost::alloc::vec::Vec<u8>,
+}
+/// The tables of a complete `Fabric` that are left empty because they match `Open.held`.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FabricOmitted {
+    #[prost(bool, tag = "1")]
+    pub peers: bool,
+    #[prost(bool, tag = "2")]
+    pub endpoints: bool,
 }
 /// All named volumes of the node. Sent when a session opens and when they change.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -135,7 +154,7 @@ pub struct Loads {
 pub struct ToNode {
     #[prost(
         oneof = "to_node::Message",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 20, 110, 135, 136"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 20, 110, 135, 136, 137"
     )]
     pub message: ::core::option::Option<to_node::Message>,
 }
@@ -173,6 +192,9 @@ pub mod to_node {
         ConfirmNetwork(u64),
         #[prost(message, tag = "136")]
         Removed(super::Removed),
+        /// These tasks still wait for nodes that have a session. Earlier releases ignore it.
+        #[prost(message, tag = "137")]
+        Removing(super::Draining),
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -372,6 +394,8 @@ pub struct Assignments {
     pub more: bool,
     #[prost(message, repeated, tag = "11")]
     pub removed_contents: ::prost::alloc::vec::Vec<super::objects::ContentVersion>,
+    #[prost(message, optional, tag = "12")]
+    pub omitted: ::core::option::Option<FabricOmitted>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FabricPeer {

@@ -19,7 +19,7 @@ enum Goal {
     Zero,
 }
 
-const ROWS: [(&str, &str, &str, Goal); 21] = [
+const ROWS: [(&str, &str, &str, Goal); 22] = [
     ("join", "All nodes joined and ready", "s", Goal::Linear),
     ("gossip", "Every node knows every other by gossip", "s", Goal::None),
     ("deploy", "Deploy, all tasks running", "s", Goal::Linear),
@@ -33,6 +33,7 @@ const ROWS: [(&str, &str, &str, Goal); 21] = [
     ("deploy_cpu", "Leader's CPU time: deploy", "s", Goal::None),
     ("update_cpu", "Leader's CPU time: update", "s", Goal::None),
     ("failover_cpu", "Leader's CPU time: node killed", "s", Goal::None),
+    ("leader_change_cpu", "Leader's CPU time: change of leader", "s", Goal::None),
     ("new_manager_cpu", "Leader's CPU time: new manager", "s", Goal::None),
     ("manager_peak", "Largest peak RSS of a manager", "MB", Goal::Linear),
     ("leader_memory", "Idle leader, RSS", "MB", Goal::Linear),

@@ -225,10 +225,14 @@ impl Round {
         self.note_peak(MANAGERS);
         let before = self.worker_versions(survivor);
         self.request(&Request::Mark);
+        let managers: Vec<_> = (0..MANAGERS).map(|host| self.cluster.processes(host)).collect();
+        let cpu: Vec<f64> = managers.iter().map(|processes| cpu_seconds(processes)).collect();
         let start = Instant::now();
         self.cluster.kill(old);
         self.wait_for_nodes("the nodes have reconnected", |counts| counts.connected == nodes);
         report("leader_change", start.elapsed().as_secs_f64());
+        let survivors = (0..MANAGERS).filter(|host| *host != old);
+        report("leader_change_cpu", survivors.map(|host| cpu_seconds(&managers[host]) - cpu[host]).fold(0.0, f64::max));
         self.wait_for_ready(survivor, nodes);
         self.cluster.restart(old);
         self.wait_for_voters(old, MANAGERS);

@@ -35,6 +35,8 @@ pub enum Input {
     Leased { sent: Mono },
     /// The leader's answer to [`Worker::draining`]. `confirmed`: every node has stopped sending to these tasks.
     Removed { tasks: Vec<TaskId>, confirmed: bool },
+    /// The leader still waits for connected nodes to stop sending to these tasks.
+    Removing(Vec<TaskId>),
     /// Whether the node has a session with the leader.
     Connected(bool),
     /// Time has passed.
@@ -127,7 +129,8 @@ enum Phase {
     /// Signalled after this time.
     Draining {
         until: Mono,
-        awaits_leader: bool,
+        /// Since when the leader's confirmation is awaited, if it is.
+        awaited_since: Option<Mono>,
     },
     Stopping,
     Ended,
@@ -224,6 +227,7 @@ impl Worker {
             Input::Observed { task, what } => self.observed(now, wall, task, what, out),
             Input::Leased { sent } => self.leased(now, wall, sent, out),
             Input::Removed { tasks, confirmed } => self.removed(now, &tasks, confirmed),
+            Input::Removing(tasks) => self.removing(now, &tasks),
             Input::Connected(is_connected) => {
                 self.alone_since = self.alone_since.or(Some(now)).filter(|_| !is_connected)
             }

@@ -115,6 +115,21 @@ fn without_a_confirmation_a_task_waits_a_fixed_time() {
 }
 
 #[test]
+fn a_task_waits_longer_while_the_leader_reports_slow_nodes() {
+    for (reports, seconds) in [(1, 5), (10, 13), (100, 30)] {
+        let mut bench = Bench::new();
+        bench.run(1);
+        bench.assign(&task(1, TaskState::Shutdown));
+        let stopped_at = (1..100).find(|second| {
+            bench.now = bench.now + std::time::Duration::from_secs(1);
+            let input = if *second <= reports { Input::Removing(vec![TaskId(1)]) } else { Input::Tick };
+            matches!(bench.give(input).commands[..], [Command::Stop { .. }])
+        });
+        assert_eq!(stopped_at, Some(seconds));
+    }
+}
+
+#[test]
 fn a_sidecar_is_not_signalled_while_nodes_may_send_to_its_network() {
     let sidecar = |desired| {
         Arc::new(Task { network_of: Some(TaskId(2)), attachments: Vec::new(), ..Task::clone(&task(1, desired)) })

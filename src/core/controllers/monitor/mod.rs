@@ -14,6 +14,7 @@ mod traffic;
 pub use observation::{Fault, Observation, Traffic};
 
 use crate::controller::{CallError, Controller, Effects, Input, Now, OpId};
+use crate::dispatch::overload_grace;
 use crate::health::{self, Measurements};
 use crate::model::{MonitorRecord, NodeState};
 use crate::store::{Change, ObjectRef, Precondition, Txn, View};
@@ -51,7 +52,8 @@ pub struct Monitor {
     responses: BTreeMap<NodeId, Result<Observation, CallError>>,
     observer: Observer,
     tracker: Tracker,
-    poll_at: Mono,
+    /// `None` until the first input.
+    poll_at: Option<Mono>,
     assess_at: Mono,
     is_writing: bool,
 }
@@ -81,7 +83,9 @@ impl Controller for Monitor {
         if feature::level(view) < 3 {
             return;
         }
-        if self.asked.is_empty() && effects.is_due(self.poll_at, now) {
+        // A poll takes a handshake with every node, so the first one lets their sessions go first.
+        let poll_at = *self.poll_at.get_or_insert_with(|| now.mono + overload_grace(view.nodes().count()));
+        if self.asked.is_empty() && effects.is_due(poll_at, now) {
             self.poll(now, view, effects);
         }
         if !self.is_writing && effects.is_due(self.assess_at, now) {
@@ -104,7 +108,7 @@ impl Monitor {
             let forget = kept.copied().filter(|service| view.service(*service).is_none()).collect();
             self.asked.insert(effects.call(Request::Observe { node: node.id, forget }), Some(node.id));
         }
-        self.poll_at = now.mono + POLL_INTERVAL.max(POLL_TIME_PER_NODE * count(self.asked.len()));
+        self.poll_at = Some(now.mono + POLL_INTERVAL.max(POLL_TIME_PER_NODE * count(self.asked.len())));
     }
 
     fn assess(&mut self, now: Now, view: &View, effects: &mut Effects<Request>) {

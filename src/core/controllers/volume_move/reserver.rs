@@ -6,6 +6,7 @@
 use super::{Expected, Inventory, plan};
 use crate::control::volume::forget_stale;
 use crate::controller::{CallError, Controller, Effects, Input, Now, OpId};
+use crate::dispatch::overload_grace;
 use crate::model::{Node, NodeState};
 use crate::store::View;
 use crate::{Mono, NodeId, feature};
@@ -27,6 +28,8 @@ pub struct SendList {
 #[derive(Debug, Default)]
 pub struct Reserver {
     is_reading: bool,
+    /// An empty list only releases volumes, so a new leader sends the first ones after the nodes' sessions.
+    empty_from: Option<Mono>,
     sent: BTreeMap<NodeId, Sent>,
     calls: BTreeMap<NodeId, Call>,
 }
@@ -52,6 +55,7 @@ impl Controller for Reserver {
     type Response = Result<Option<Inventory>, CallError>;
 
     fn input(&mut self, now: Now, view: &View, input: Input<Self::Response>, effects: &mut Effects<SendList>) {
+        self.empty_from.get_or_insert_with(|| now.mono + overload_grace(view.nodes().count()));
         if input.op().is_some() {
             effects.wake_at(now.mono + Self::INTERVAL);
         }
@@ -111,9 +115,9 @@ impl Reserver {
         let reports = |node: &Node| feature::level(view).min(feature::supported_by(node)) >= 3;
         let is_known = |node: &Node| !reports(node) || view.disk(node.id).is_some_and(|disk| !disk.is_outdated);
         let idle = ready.filter(|node| is_known(node) && !self.calls.contains_key(&node.id));
-        let is_due = |(node, list): &(NodeId, Option<Expected>)| {
-            let sent = self.sent.get(node);
-            sent.is_none_or(|sent| sent.list != *list || sent.again.is_some_and(|at| effects.is_due(at, now)))
+        let is_due = |(node, list): &(NodeId, Option<Expected>)| match self.sent.get(node) {
+            Some(sent) => sent.list != *list || sent.again.is_some_and(|at| effects.is_due(at, now)),
+            None => list.is_some() || self.empty_from.is_some_and(|at| effects.is_due(at, now)),
         };
         idle.map(|node| (node.id, lists.remove(&node.id))).filter(is_due).collect()
     }

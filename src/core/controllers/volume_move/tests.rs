@@ -3,7 +3,7 @@ use super::reserver::Reserver;
 use super::*;
 use crate::controller::testing::Harness;
 use crate::controller::{CallError, CallErrorKind, Controller};
-use crate::model::{MovePhase, Volume, VolumeMove};
+use crate::model::{MovePhase, Node, Volume, VolumeMove};
 use crate::store::View;
 use crate::{ClusterId, NodeId, WallTime};
 
@@ -89,6 +89,21 @@ fn lists_are_retried_after_a_failure_and_refreshed_only_where_there_are_volumes(
         }
     });
     assert_eq!(lists, [2, 13, 1]);
+}
+
+#[test]
+fn a_new_leader_of_many_nodes_delays_only_the_empty_lists() {
+    let ready = Node::clone(moving::<Reserver>(MovePhase::Copy).store.view().node(SOURCE).unwrap());
+    let others = (4..=128).map(|id| Node { id: NodeId(id), ..ready.clone() }.into());
+    let mut harness = Harness::new(Reserver::default(), others.chain([Volume::new("data", SOURCE).into()]));
+    for (seconds, count) in [(1, 1), (3, 127)] {
+        let mut nodes = Vec::new();
+        harness.run(seconds, |request| {
+            nodes.push(request.node);
+            Ok(None)
+        });
+        assert_eq!((nodes.len(), nodes.contains(&SOURCE)), (count, count == 1));
+    }
 }
 
 #[test]

@@ -41,7 +41,7 @@ use std::net::{IpAddr, SocketAddr};
 pub const PORT_DEFAULT: u16 = 4789;
 
 /// A host of the overlay.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct FabricPeer {
     pub name: String,
     /// Where its overlay listens (UDP).
@@ -137,7 +137,7 @@ pub struct FabricService {
 }
 
 /// A task that can be reached.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct FabricEndpoint {
     pub service: ServiceId,
     pub node: NodeId,

@@ -154,6 +154,10 @@ pub enum Message {
         tasks: Vec<TaskId>,
         confirmed: bool,
     },
+    /// These tasks still wait for nodes that have a session.
+    Removing {
+        tasks: Vec<TaskId>,
+    },
     /// The announced restart is committed.
     RestartAck,
     /// Another daemon with the same identity holds the node's session. [`Message::End`] follows.
@@ -367,6 +371,7 @@ impl Dispatch {
                 if let Some(open) = self.sessions.get_mut(&session) {
                     open.hear(heard);
                     out.sends.push((session, Message::HeartbeatAck));
+                    self.report_slow_removals(session, out);
                     self.ask_lease(session, sequence, out);
                     self.reject_contenders(session, heard, out);
                 } else if self.contenders.contains_key(&session) {

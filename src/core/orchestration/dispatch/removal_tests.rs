@@ -278,3 +278,17 @@ fn a_node_that_lost_other_endpoints_is_asked_only_if_they_were_too_many_to_remem
         assert_eq!(sent(&stop_on(&mut bench, 50, 1)).0, expected);
     }
 }
+
+#[test]
+fn a_heartbeat_is_told_of_a_removal_only_while_that_waits_for_a_connected_node() {
+    let mut bench = bench(&[]);
+    let asked = stop(&mut bench, 1);
+    acknowledge(&mut bench, &asked, &[1, 3], true);
+    let is_told = |bench: &mut Bench, session| {
+        let out = bench.give(Input::Heartbeat { session: SessionId(session), sequence: 1, heard: bench.now });
+        out.sends.contains(&(SessionId(session), Message::Removing { tasks: vec![TASK] }))
+    };
+    assert!(is_told(&mut bench, 1) && !is_told(&mut bench, 3));
+    lose(&mut bench, 2, NodeState::Disconnected);
+    assert!(!is_told(&mut bench, 1));
+}

@@ -2,7 +2,8 @@
 //!
 //! The node names the tasks. Once the store shows that a task is out of load balancing for good, every node that has it
 //! as an endpoint is asked to acknowledge the network state it was last sent. Nothing is stored: a node names its tasks
-//! again in each new session, and stops waiting by its own timeout.
+//! again in each new session, and stops waiting by its own timeout. That is extended while the leader says that it
+//! waits for nodes that are connected, and so only slow.
 //!
 //! The state that a node was last sent is not all that it may have in effect. So a node is also asked if it has not
 //! acknowledged a state that took the task's endpoint away, or any state in its present session.
@@ -144,6 +145,16 @@ impl Dispatch {
         }
         let node = open.node;
         self.recheck(wall, [node], out);
+    }
+
+    /// In answer to a heartbeat.
+    pub(super) fn report_slow_removals(&self, session: SessionId, out: &mut Effects) {
+        let rounds = self.removals.rounds.range((session, 0)..=(session, u64::MAX)).map(|(_, round)| round);
+        let slow = rounds.filter(|round| round.waiting.iter().any(|node| self.session_of(*node).is_some()));
+        let tasks: Vec<TaskId> = slow.flat_map(|round| round.tasks.iter().copied()).collect();
+        if !tasks.is_empty() {
+            out.sends.push((session, Message::Removing { tasks }));
+        }
     }
 
     /// After a commit that changed `nodes`, once its assignments have been sent.

@@ -26,7 +26,7 @@ impl Dispatch {
             // An agent speaks for the tasks of its own node only.
             let own = self.view.task(task).is_some_and(|known| known.node == Some(node));
             let newer = self.reports.get(&task).is_none_or(|pending| pending.state <= status.state);
-            if own && newer {
+            if own && newer && !self.is_repeated(task, &status) {
                 if self.view.task(task).is_some_and(|known| is_urgent(&self.view, known, &status)) {
                     self.report_due = Some(now);
                 }
@@ -35,6 +35,15 @@ impl Dispatch {
         }
         self.waiting.insert(session, sequence);
         self.report_due.get_or_insert(now + REPORT_DELAY);
+    }
+
+    /// A new session reports every task again. Before a task runs, the leader may be writing a status of its own.
+    fn is_repeated(&self, task: TaskId, status: &TaskStatus) -> bool {
+        let is_being_written = self.writing.as_ref().is_some_and(|writing| writing.reports.contains_key(&task));
+        status.state >= TaskState::Running
+            && !is_being_written
+            && !self.reports.contains_key(&task)
+            && self.view.has_status(task, status)
     }
 }
 

@@ -146,6 +146,31 @@ fn reports_are_acknowledged_only_when_they_are_committed() {
 }
 
 #[test]
+fn a_stored_status_is_written_again_only_after_another() {
+    let mut bench = Bench::new();
+    let out = bench.open(SESSION);
+    bench.commit(out.write.expect("state"));
+    let report = |bench: &mut Bench, sequence, status| {
+        bench.give(Input::Reported {
+            session: SESSION,
+            heard: bench.now,
+            sequence,
+            reports: vec![(TaskId(5), status)],
+        });
+        bench.pass(REPORT_DELAY)
+    };
+    let first = report(&mut bench, 1, running());
+    bench.commit(first.write.expect("a new status"));
+    let again = report(&mut bench, 2, running());
+    assert!(again.write.is_none() && again.sends.contains(&(SESSION, Message::ReportsAck { sequence: 2 })));
+
+    let other = report(&mut bench, 3, TaskStatus { message: "other".to_owned(), ..running() });
+    report(&mut bench, 4, running());
+    let back = bench.commit(other.write.expect("another status"));
+    assert_eq!(back.write, Some(vec![Change::TaskStatus { task: TaskId(5), status: running() }]));
+}
+
+#[test]
 fn a_report_about_a_task_of_another_node_is_not_taken() {
     let mut bench = Bench::new();
     let out = bench.open(SESSION);

@@ -83,7 +83,7 @@ pub enum PublishMode {
 }
 
 /// API `EndpointPortConfig`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct PortConfig {
     pub name: String,
     pub protocol: Protocol,

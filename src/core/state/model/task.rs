@@ -225,7 +225,7 @@ impl TaskStatus {
 }
 
 /// A task's place on one network.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct TaskAttachment {
     pub network: NetworkId,
     /// Of IPv4 where the network has that.

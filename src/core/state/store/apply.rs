@@ -284,6 +284,18 @@ fn takes(view: &View, node: NodeId, task: TaskId) -> bool {
         && constraints.iter().all(|constraint| constraint.matches(node))
 }
 
+impl View {
+    /// Whether a [`Change::TaskStatus`] with this status would change nothing.
+    pub(crate) fn has_status(&self, id: TaskId, status: &TaskStatus) -> bool {
+        let has_times = |task: &Task| {
+            (!task.is_up() || task.up_since.is_some()) && (!task.status.state.is_terminal() || task.ended.is_some())
+        };
+        self.task(id).is_some_and(|task| task.status == *status && has_times(task))
+            && volumes::new_image_volumes(self, id).is_none()
+            && volumes::new_host_node(self, id).is_none()
+    }
+}
+
 /// Keeps when a task came up and when it ended, each once.
 fn note_times(task: &mut Task, stamp: Stamp) {
     if task.is_up() && task.up_since.is_none() {

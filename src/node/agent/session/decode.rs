@@ -5,6 +5,7 @@ use crate::transport::FrameReceiver;
 use std::net::SocketAddr;
 use swarm_core::autoscale::Sampling;
 use swarm_core::dispatch::Assignments;
+use swarm_core::fabric::FabricState;
 use swarm_core::model::NodeRole;
 use swarm_core::{NodeId, WallTime};
 use tokio::sync::mpsc;
@@ -26,11 +27,16 @@ pub(super) enum Heard {
     Duplicate(SocketAddr),
 }
 
-pub(super) async fn read(mut receiver: FrameReceiver, incoming: mpsc::Sender<Result<Option<Heard>, String>>) {
+/// `held`: the network state whose digests opened the session.
+pub(super) async fn read(
+    mut receiver: FrameReceiver,
+    mut held: FabricState,
+    incoming: mpsc::Sender<Result<Option<Heard>, String>>,
+) {
     let mut parts = None;
     loop {
         let message = match receiver.receive().await {
-            Ok(Some(frame)) => understand(&frame, &mut parts),
+            Ok(Some(frame)) => understand(&frame, &mut parts, &mut held),
             Ok(None) => return,
             Err(error) => Err(error.to_string()),
         };
@@ -43,7 +49,11 @@ pub(super) async fn read(mut receiver: FrameReceiver, incoming: mpsc::Sender<Res
 
 /// A message of the manager; `None` for a mere sign of life, and for a part whose rest (gathered in `parts`) is
 /// still to come.
-fn understand(frame: &[u8], parts: &mut Option<pb::dispatch::Assignments>) -> Result<Option<Heard>, String> {
+fn understand(
+    frame: &[u8],
+    parts: &mut Option<pb::dispatch::Assignments>,
+    held: &mut FabricState,
+) -> Result<Option<Heard>, String> {
     use pb::dispatch::to_node::Message as To;
     let wrong = |error: WireError| {
         format!("cannot decode the manager's message (it may run a newer version of swarm): {error}")
@@ -60,7 +70,12 @@ fn understand(frame: &[u8], parts: &mut Option<pb::dispatch::Assignments>) -> Re
                 *parts = Some(whole);
                 return Ok(None);
             }
-            Some(FromSession::Assigned(Box::new(Assignments::from_wire(whole).map_err(wrong)?)))
+            let (omitted, held) = (whole.omitted, std::mem::take(held));
+            let mut assignments = Assignments::from_wire(whole).map_err(wrong)?;
+            if let Some((state, omitted)) = assignments.fabric.as_mut().zip(omitted) {
+                crate::resume::restore(state, omitted, &held);
+            }
+            Some(FromSession::Assigned(Box::new(assignments)))
         }
         Some(To::StatusesAck(ack)) => Some(FromSession::Acked(ack.sequence)),
         Some(To::Cluster(info)) => Some(FromSession::Cluster(cluster_info(info).map_err(wrong)?)),
@@ -73,6 +88,7 @@ fn understand(frame: &[u8], parts: &mut Option<pb::dispatch::Assignments>) -> Re
             let tasks = removed.tasks.into_iter().map(Wire::from_wire).collect::<Result<_, _>>().map_err(wrong)?;
             Some(FromSession::TasksRemoved { tasks, confirmed: removed.confirmed })
         }
+        Some(To::Removing(it)) => Some(FromSession::Removing(Wire::from_wire(it.tasks).map_err(wrong)?)),
         Some(To::RestartAck(_)) => return Ok(Some(Heard::RestartAck)),
         Some(To::Maintenance(wanted)) => {
             return Ok(Some(Heard::Maintenance(Wire::from_wire(wanted.instruction).map_err(wrong)?)));

@@ -271,6 +271,17 @@ async fn closing_is_said_to_the_peers() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_connection_to_the_tracker_gets_more_streams_when_it_needs_them() {
+    let cluster = TestCluster::new(1);
+    let ((server, address), (client, _)) = (bind(cluster.manager(10)), bind(cluster.worker(11)));
+    let _serving = server.serve(&IMAGE_TRACKER, |_: Peer, mut stream: Stream| async move {
+        let _ = stream.receive().await;
+    });
+    let opens = (0..200).map(|_| client.open(address, Expect::Manager, &IMAGE_TRACKER, WITHIN));
+    futures_util::future::try_join_all(opens).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stalled_streams_of_api_clients_block_no_other_stream() {
     /// Sends 1.5 MiB, which fits the window of one stream. Eight of these exceed the default window of a connection.
     async fn flood(stream: &mut Stream) {

@@ -1,0 +1,111 @@
+//! Leaves the peers and endpoints that a node already has out of the first message of its session.
+//!
+//! After a change of leader, every node needs a complete network state, which is mostly the one that it has. So it opens
+//! its session with a digest of each large table. The leader omits a table with the same digest, and the node puts its
+//! own copy back. Neither side trusts a log index, which a restore can reuse.
+
+use ring::digest::{SHA256, digest};
+use std::hash::{Hash, Hasher};
+use swarm_core::fabric::{FabricDelta, FabricState};
+use wire::pb::dispatch::{FabricDigests, FabricOmitted};
+
+/// What a node sends.
+pub(crate) fn digests(held: &FabricState) -> FabricDigests {
+    FabricDigests { peers: digest_of(held.peers.iter()), endpoints: digest_of(held.endpoints.iter()) }
+}
+
+/// The leader's side, for a complete state.
+pub(crate) fn omit(state: &mut FabricDelta, held: &FabricDigests) -> FabricOmitted {
+    let peers = digest_of(state.peers.iter()) == held.peers;
+    let endpoints = digest_of(state.endpoints.iter()) == held.endpoints;
+    if peers {
+        state.peers.clear();
+    }
+    if endpoints {
+        state.endpoints.clear();
+    }
+    FabricOmitted { peers, endpoints }
+}
+
+/// The node's side. `held` is the state whose digests it sent.
+pub(crate) fn restore(state: &mut FabricDelta, omitted: FabricOmitted, held: &FabricState) {
+    if omitted.peers {
+        state.peers = held.peers.iter().map(|(id, peer)| (*id, peer.clone())).collect();
+    }
+    if omitted.endpoints {
+        state.endpoints = held.endpoints.iter().map(|(id, endpoint)| (*id, endpoint.clone())).collect();
+    }
+}
+
+/// [`Hash`] covers every field. Its encoding may differ between builds, and then the table is sent.
+fn digest_of(entries: impl Iterator<Item = impl Hash>) -> Vec<u8> {
+    let mut encoded = Encoded(Vec::new());
+    entries.for_each(|entry| entry.hash(&mut encoded));
+    digest(&SHA256, &encoded.0).as_ref().to_vec()
+}
+
+struct Encoded(Vec<u8>);
+
+impl Hasher for Encoded {
+    fn write(&mut self, bytes: &[u8]) {
+        self.0.extend_from_slice(bytes);
+    }
+
+    /// Not called: the bytes go to SHA-256.
+    fn finish(&self) -> u64 {
+        0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use swarm_core::fabric::{FabricEndpoint, FabricPeer};
+    use swarm_core::{NodeId, ServiceId, TaskId};
+    use wire::Wire;
+
+    fn state(key: u8, receives: bool) -> FabricState {
+        let peer = FabricPeer {
+            name: "host1".to_owned(),
+            endpoint: "192.0.2.1:4789".parse().unwrap(),
+            wireguard_key: [key; 32],
+            aes_gcm: true,
+            location: Some(Default::default()),
+        };
+        let endpoint = FabricEndpoint {
+            service: ServiceId(2),
+            node: NodeId(1),
+            name: "web.1".to_owned(),
+            attachments: Vec::new(),
+            receives,
+            host_ports: Vec::new(),
+            hostname: String::new(),
+            stopping: false,
+            spec_version: 0,
+            passes: Vec::new(),
+        };
+        let mut state = FabricState::default();
+        state.peers.insert(NodeId(1), peer);
+        state.endpoints.insert(TaskId(3), endpoint);
+        state
+    }
+
+    #[test]
+    fn only_an_equal_table_is_omitted_and_the_node_gets_the_leaders_state() {
+        let current = state(1, true);
+        for (held, peers, endpoints) in [
+            (state(1, true), true, true),
+            (state(2, true), false, true),
+            (state(1, false), true, false),
+            (FabricState::default(), false, false),
+        ] {
+            let mut sent = FabricDelta::complete(&current);
+            let omitted = omit(&mut sent, &digests(&held));
+            assert_eq!(omitted, FabricOmitted { peers, endpoints });
+            assert_eq!((sent.peers.is_empty(), sent.endpoints.is_empty()), (peers, endpoints));
+            let mut received = FabricDelta::from_wire(sent.to_wire()).unwrap();
+            restore(&mut received, omitted, &held);
+            assert_eq!(received, FabricDelta::complete(&current));
+        }
+    }
+}
