@@ -44,9 +44,10 @@ fn a_pod_shares_scratch_space_and_namespaces_after_its_init_containers() {
     image: app:1
     init: true
     volumes: ['work:/tmp']
+    oom_score_adj: 300
     pre_start:
       - {image: 'app:2', command: [cp, /www/index.html, /tmp/log]}
-      - {command: [sh, -c, 'cat /www/index.html >> /tmp/log']}
+      - {command: [sh, -c, 'cat /www/index.html >> /tmp/log; cat /proc/self/oom_score_adj > /tmp/score']}
   side:
     image: app:1
     command: [sleep, '600']
@@ -61,6 +62,7 @@ volumes:
     cluster.deploy(1, "s", stack);
     let (app, side) = (container(&cluster, "s_app"), container(&cluster, "s_side"));
     assert_eq!(sh(&cluster, &side, "cat /shared/log"), "app 2\napp 1\n");
+    assert_eq!(sh(&cluster, &side, "cat /shared/score"), "300\n");
     let namespaces = "readlink /proc/self/ns/pid; readlink /proc/self/ns/ipc";
     assert_eq!(sh(&cluster, &app, namespaces), sh(&cluster, &side, namespaces));
     let file = cluster.dir.path().join("t.yml");

@@ -79,12 +79,22 @@ impl Helper {
 
     /// `spec` gets its root file system from `image`, whose name is `image_name`.
     pub async fn start(&mut self, mut spec: ContainerSpec, image: &Image, image_name: &str) -> Result<(), Failure> {
+        // Under pressure, the services come first.
+        (spec.resources.cpu_shares, spec.oom_score_adj) = (256, 800);
+        self.start_as_specified(spec, image, image_name).await
+    }
+
+    /// [`Self::start`] with the CPU weight and OOM score of `spec`.
+    pub async fn start_as_specified(
+        &mut self,
+        mut spec: ContainerSpec,
+        image: &Image,
+        image_name: &str,
+    ) -> Result<(), Failure> {
         let (images, id, of) = (self.engine.images.clone(), self.id.clone(), image.clone());
         spec.rootfs = blocking(move || images.prepare(&id, &of).map_err(|error| internal(&error))).await?.path;
         // restic takes a lock for stale if its own host name is on it and the PID is free.
         spec.hostname = format!("swarm-{}-{}", self.purpose, &self.id[..12]);
-        // Under pressure, the services come first.
-        (spec.resources.cpu_shares, spec.oom_score_adj) = (256, 800);
         let (name, image, image_id) = (spec.hostname.clone(), image_name.to_owned(), image.id.to_string());
         Notes { name, image, image_id, ..Notes::default() }
             .put(&mut spec)

@@ -113,7 +113,7 @@ impl LocalEngine {
         };
         let (mut helper, mut last) = (Helper::new(self, "init"), VecDeque::new());
         let run = async {
-            helper.start(spec, &image, name).await?;
+            helper.start_as_specified(spec, &image, name).await?;
             while let Some((_, text)) = helper.line().await? {
                 last.push_back(text);
                 last.drain(..last.len().saturating_sub(LAST_LINES));

@@ -10,7 +10,7 @@ use super::{Cgroup, CgroupError, Hierarchy, Result, write};
 use crate::spec::{BlockRate, RateOf, Resources};
 
 /// Scheduler period of a CPU limit, in microseconds: Docker's.
-pub(crate) const CPU_PERIOD_US: u64 = 100_000;
+const CPU_PERIOD_US: u64 = 100_000;
 /// Least quota the kernel takes, in microseconds.
 const CPU_QUOTA_US_MIN: u64 = 1_000;
 
@@ -84,7 +84,7 @@ impl Cgroup {
 }
 
 /// CPU time in a period, and the period, in microseconds; `None` where nothing was asked, no time where there is no limit.
-fn cpu_time(resources: &Resources) -> Option<(Option<u64>, u64)> {
+pub(crate) fn cpu_time(resources: &Resources) -> Option<(Option<u64>, u64)> {
     let period = if resources.cpu_period_us > 0 { resources.cpu_period_us } else { CPU_PERIOD_US };
     match (resources.nano_cpus, resources.cpu_quota_us) {
         (0, 0) => (resources.cpu_period_us > 0).then_some((None, period)),

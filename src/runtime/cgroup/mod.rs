@@ -12,7 +12,7 @@ mod pressure;
 mod stats;
 
 pub use devices::{DeviceKind, DeviceRule, default_rules, everything};
-pub(crate) use limits::CPU_PERIOD_US;
+pub(crate) use limits::cpu_time;
 pub use pressure::Pressure;
 pub(crate) use stats::read_at_once;
 pub use stats::{BlockFigures, Stats, Usage};

@@ -5,7 +5,7 @@
 
 use super::create::{ROOT, Stdio};
 use super::executor::Plan;
-use crate::cgroup::{CPU_PERIOD_US, DeviceKind, DeviceRule};
+use crate::cgroup::{DeviceKind, DeviceRule, cpu_time};
 use crate::spec::{ContainerSpec, OciRuntime, Resources};
 use serde_json::{Value, json};
 use std::ffi::OsStr;
@@ -159,9 +159,8 @@ fn resources(limits: &Resources, rules: &[DeviceRule]) -> Value {
     if limits.memory > 0 {
         resources["memory"] = json!({ "limit": limits.memory });
     }
-    if limits.nano_cpus > 0 {
-        resources["cpu"] =
-            json!({ "quota": limits.nano_cpus / (1_000_000_000 / CPU_PERIOD_US), "period": CPU_PERIOD_US });
+    if let Some((Some(quota), period)) = cpu_time(limits) {
+        resources["cpu"] = json!({ "quota": quota, "period": period });
     }
     if limits.pids_limit > 0 {
         resources["pids"] = json!({ "limit": limits.pids_limit });
