@@ -279,3 +279,24 @@ fn a_route_builds_the_ingress_network_and_opens_only_its_own_tasks_to_the_proxy(
     assert_eq!(share.proxied, [attachment(9, 6).addr, attachment(9, 7).addr].into());
     assert_eq!(share.proxy_source, Some(End([248, 0, 0, 1].into())));
 }
+
+#[test]
+fn the_nearest_tasks_are_on_this_node_then_in_its_zone_then_anywhere() {
+    let mut state = state();
+    state.services.get_mut(&ServiceId(1)).expect("web").balance = swarm_core::model::Balance::Nearest;
+    state.endpoints.insert(TaskId(5), endpoint(NodeId(3), 9, &[1], true));
+    for (node, zone) in [(ME, "east"), (OTHER, "east"), (NodeId(3), "west")] {
+        let location = Some(swarm_core::location::Location { zone: zone.into(), ..Default::default() });
+        let (name, endpoint) = (String::new(), ([192, 0, 2, 1], 4789).into());
+        let peer = swarm_core::fabric::FabricPeer { name, endpoint, wireguard_key: [0; 32], aes_gcm: false, location };
+        state.peers.insert(node, peer);
+    }
+    for (task, host) in [(1, 5), (2, 6), (5, 9)] {
+        let mut catalog = Catalog::of(&state);
+        catalog.locate(ME);
+        let plan = Plan::default().next(&catalog, ME, [].iter());
+        let (_, share) = Shares::default().renew(&catalog, &plan.networks[&1], |_| Some(1));
+        assert_eq!(share.fronts[&Front::Vip([10, 0, 1, 2].into())].receiving, [attachment(1, host).addr]);
+        state.endpoints.get_mut(&TaskId(task)).expect("an endpoint").receives = false;
+    }
+}
