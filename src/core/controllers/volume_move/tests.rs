@@ -93,16 +93,17 @@ fn lists_are_retried_after_a_failure_and_refreshed_only_where_there_are_volumes(
 
 #[test]
 fn a_new_leader_of_many_nodes_delays_only_the_empty_lists() {
-    let ready = Node::clone(moving::<Reserver>(MovePhase::Copy).store.view().node(SOURCE).unwrap());
+    let small = moving::<Reserver>(MovePhase::Copy);
+    let ready = Node::clone(small.store.view().node(SOURCE).unwrap());
     let others = (4..=128).map(|id| Node { id: NodeId(id), ..ready.clone() }.into());
-    let mut harness = Harness::new(Reserver::default(), others.chain([Volume::new("data", SOURCE).into()]));
-    for (seconds, count) in [(1, 1), (3, 127)] {
+    let mut harness = Harness::new(Reserver::default(), others.chain([record(&small).into()]));
+    for (seconds, expected) in [(1, 1..=2), (3, 3..=128)] {
         let mut nodes = Vec::new();
         harness.run(seconds, |request| {
-            nodes.push(request.node);
+            nodes.push(request.node.0);
             Ok(None)
         });
-        assert_eq!((nodes.len(), nodes.contains(&SOURCE)), (count, count == 1));
+        assert_eq!(nodes, Vec::from_iter(expected));
     }
 }
 

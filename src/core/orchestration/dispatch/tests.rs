@@ -166,7 +166,8 @@ fn a_stored_status_is_written_again_only_after_another() {
 
     let other = report(&mut bench, 3, TaskStatus { message: "other".to_owned(), ..running() });
     report(&mut bench, 4, running());
-    let back = bench.commit(other.write.expect("another status"));
+    assert!(other.write.is_some());
+    let back = bench.give(Input::Written { committed: true });
     assert_eq!(back.write, Some(vec![Change::TaskStatus { task: TaskId(5), status: running() }]));
 }
 

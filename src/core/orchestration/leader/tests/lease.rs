@@ -389,7 +389,7 @@ impl Run {
                 }
             }
             Message::End { .. } => self.hosts[host].session = None,
-            Message::ConfirmNetwork { .. } | Message::Removed { .. } => {}
+            Message::ConfirmNetwork { .. } | Message::Removed { .. } | Message::Removing { .. } => {}
             Message::HeartbeatAck | Message::ReportsAck { .. } | Message::RestartAck | Message::Duplicate { .. } => {}
         }
     }
