@@ -309,7 +309,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
     ("maintenance", &["consensus", "controller", "plan", "scheduler", "store", "volume"]),
     ("managers", &["consensus", "dispatch", "location", "maintenance", "spec", "store", "units"]),
     ("membership", &["path"]),
-    ("monitor", &["canary", "controller", "feature", "health", "notify", "store", "trust"]),
+    ("monitor", &["canary", "controller", "dispatch", "feature", "health", "notify", "store", "trust"]),
     ("notify", &["backoff", "controller", "health", "monitor", "store"]),
     ("path", &["location"]),
     (
@@ -368,6 +368,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
             "control",
             "controller",
             "copies",
+            "dispatch",
             "distribution",
             "feature",
             "plan",

@@ -42,7 +42,7 @@ const EXTENSIONS: &[(&str, &str)] = &[
     ),
     (
         "deploy.x-balance",
-        "[Balancing](networking.md#load-balancing): `round-robin` (default), `source-hash` or `least-connections`.",
+        "[Balancing](networking.md#load-balancing): `round-robin` (default), `source-hash`, `least-connections` or `nearest`.",
     ),
     (
         "deploy.x-placement",
@@ -90,8 +90,8 @@ const RESTRICTED: &[(&str, &str)] = &[
     ("external_links", "Rejected at deployment. Use an external network and `aliases`."),
     ("network_mode", "Only `bridge`, `default`, `host`, `none` and `service:NAME`."),
     ("container_name", "A DNS alias on each of the service's networks. Containers are named after their tasks."),
-    ("ipc", "Not `service:NAME` or `container:NAME`."),
-    ("pid", "Not `service:NAME` or `container:NAME`."),
+    ("ipc", "`service:NAME` only [in a pod](services.md#pods). Not `container:NAME`."),
+    ("pid", "`service:NAME` only [in a pod](services.md#pods). Not `container:NAME`."),
     (
         "pull_policy",
         "`daily`, `weekly` and `every_*` mean `always` for `swarm deploy`; `stack deploy` rejects them. `build` [builds](images.md#building) at every deploy.",
