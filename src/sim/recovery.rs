@@ -212,6 +212,15 @@ impl World {
             if view.is_node_lost(record.node) && holders.iter().all(is_delivered) {
                 continue;
             }
+            // A disk that is lost during a volume's first start gets a new copy when that task starts again. The first
+            // may have been written to without a report, so a user has to adopt the second.
+            let is_made_again = record.current.as_ref().is_some_and(|current| {
+                let is_recorded = |(_, copy): (_, &HeldCopy)| copy.stamp.lineage == current.lineage;
+                current.generation == 0 && !view.copies(&record.name).any(is_recorded)
+            });
+            if is_right && is_made_again {
+                continue;
+            }
             if !holders.is_empty() && holders.iter().all(is_member) && (!is_right || problem.is_some()) {
                 found.push(format!(
                     "{} is recorded on {:.8}, and on {holders:?}: {problem:?}",
