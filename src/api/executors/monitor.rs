@@ -16,8 +16,7 @@ use swarm_core::{NodeId, ServiceId};
 
 /// A poll waits for its slowest node.
 const OBSERVE_TIMEOUT: Duration = Duration::from_secs(3);
-/// A larger cluster is polled so rarely that a handshake costs no more than the keep-alives in between, and each
-/// connection takes 60 kB.
+/// In a larger cluster each poll takes a new handshake, because a kept connection takes 60 kB.
 const KEPT_CONNECTIONS_MAX: usize = 512;
 
 /// The executor of [`Monitor`](swarm_core::monitor::Monitor).

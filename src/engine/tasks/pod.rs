@@ -25,12 +25,12 @@ pub(super) fn lender_of(spec: &ContainerSpec) -> Option<TaskId> {
 impl LocalEngine {
     /// Puts a sidecar into the PID and IPC namespaces that it asks for.
     pub(super) async fn join_pod(&self, task: &Task, spec: &mut ContainerSpec) -> Result<(), EngineError> {
-        let (Some(lender), host) = (task.network_of, &task.spec.container.host) else { return Ok(()) };
-        spec.annotations.insert(LENDER_ANNOTATION.to_owned(), lender.to_string());
+        let (Some(owner), host) = (task.network_of, &task.spec.container.host) else { return Ok(()) };
+        spec.annotations.insert(LENDER_ANNOTATION.to_owned(), owner.to_string());
         if !host.shares_pid && !host.shares_ipc {
             return Ok(());
         }
-        let pid = self.pid_to_join(lender, &format!("the task of {}", task.spec.network_of)).await?;
+        let pid = self.pid_to_join(owner, &format!("the task of {}", task.spec.network_of)).await?;
         (spec.joined.pid, spec.joined.ipc) = (host.shares_pid.then_some(pid), host.shares_ipc.then_some(pid));
         Ok(())
     }
