@@ -119,11 +119,6 @@ pub async fn dial(
     Err(failure)
 }
 
-/// Stops keeping the connections to `node` for the next [`dial`]. Each closes with its last stream.
-pub fn release(endpoint: &Endpoint, node: NodeId, addresses: &[SocketAddr]) {
-    addresses.iter().for_each(|address| endpoint.release(*address, Expect::Node(node), &ENGINE));
-}
-
 async fn greet(
     endpoint: &Endpoint,
     node: NodeId,

@@ -117,9 +117,6 @@ pub trait Cluster: Send + Sync + 'static {
     /// A connection to another node's API, `within` a time. `Unavailable` when it is not reached, with the reason.
     fn dial(&self, node: NodeId, within: Duration) -> Answer<'_, Dialled>;
 
-    /// Stops keeping the connection to a node for the next [`Self::dial`]. Open streams go on.
-    fn release(&self, _node: NodeId) {}
-
     /// Commits a transaction; forwarded to the leader. `Ok` once it is applied here.
     fn submit(&self, txn: Txn) -> BoxFuture<'_, Result<(), SubmitError>>;
 

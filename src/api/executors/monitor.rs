@@ -16,20 +16,13 @@ use swarm_core::{NodeId, ServiceId};
 
 /// A poll waits for its slowest node.
 const OBSERVE_TIMEOUT: Duration = Duration::from_secs(3);
-/// In a larger cluster each poll takes a new handshake, because a kept connection takes 60 kB.
-const KEPT_CONNECTIONS_MAX: usize = 512;
 
 /// The executor of [`Monitor`](swarm_core::monitor::Monitor).
 pub async fn poll(ports: Ports, request: Request) -> Response {
     match request {
         Request::Measure => Response::Measured(measure(&ports).await),
         Request::Observe { node, forget } => {
-            let seen = on(node, within(OBSERVE_TIMEOUT, observation_of(&ports, node, forget))).await;
-            let [nodes, ..] = ports.cluster.known().unwrap_or_default().counts();
-            if nodes > KEPT_CONNECTIONS_MAX {
-                ports.cluster.release(node);
-            }
-            Response::Observed(seen)
+            Response::Observed(on(node, within(OBSERVE_TIMEOUT, observation_of(&ports, node, forget))).await)
         }
     }
 }

@@ -187,12 +187,6 @@ impl Cluster for BoundCluster {
         })
     }
 
-    fn release(&self, node: NodeId) {
-        if let Ok((member, writer)) = self.writer() {
-            node::carry::release(&member.endpoint, node, &member.addresses.all_of(&writer.feed.view(), node));
-        }
-    }
-
     fn submit(&self, txn: Txn) -> BoxFuture<'_, Result<(), SubmitError>> {
         Box::pin(async move {
             let (_, writer) = self.writer().map_err(|failure| SubmitError::Unavailable(failure.to_string()))?;
