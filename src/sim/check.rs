@@ -435,9 +435,9 @@ impl Checks {
     }
 
     /// A leader found nothing to do, or nothing yet when it `waits`; `missed` changes are found by looking at everything.
-    pub fn looked(&mut self, view: &View, missed: usize, waits: bool) {
-        if missed > 0 {
-            self.fail(LEDGER, format!("at {}: {missed} changes", view.index()));
+    pub fn looked(&mut self, view: &View, missed: &[Txn], waits: bool) {
+        if let Some(first) = missed.iter().flat_map(|txn| &txn.changes).next() {
+            self.fail(LEDGER, format!("at {}, first: {first:?}", view.index()));
         }
         self.violations.extend(if waits { audit_resting(view) } else { audit_settled(view) });
     }

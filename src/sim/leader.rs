@@ -193,8 +193,7 @@ impl World {
             // On its own generator: a look for the check must not change the run.
             let rng = &mut <StdRng as rand::SeedableRng>::seed_from_u64(1);
             let missed = anew.step(view, wall, rng);
-            let missed = missed.txns.iter().map(|txn| txn.changes.len()).sum();
-            self.check.looked(view, missed, decided.wake_at.is_some());
+            self.check.looked(view, &missed.txns, decided.wake_at.is_some());
         }
         match self.settings.mutation {
             Some(Mutation::ReuseAddress) => reuse_addresses(view, &mut decided.txns),

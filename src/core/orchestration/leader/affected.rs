@@ -51,8 +51,10 @@ pub(super) fn affected(delta: &Delta, view: &View) -> BTreeSet<ServiceId> {
     if delta.tasks.iter().flat_map(Changed::both).any(|task| task.spec.container.uses_volume_plugin()) {
         services.extend(view.global_services().filter(|it| it.spec.task.container.is_plugin()).map(|it| it.id));
     }
-    // A pod stays with its sidecars' volumes, and follows them.
-    let concerned = view.sidecars().filter(|it| services.contains(&it.id) || delta.nodes.iter().any(matters));
+    // A pod stays with its sidecars' volumes, and follows them. No index leads from the volume of a slot to a sidecar
+    // that has no task in that slot.
+    let concerns_all = !delta.volumes.is_empty() || delta.nodes.iter().any(matters);
+    let concerned = view.sidecars().filter(|it| concerns_all || services.contains(&it.id));
     let sidecars = concerned.chain(delta.services.iter().flat_map(Changed::both));
     let with_mounts =
         sidecars.filter(|it| !it.spec.task.network_of.is_empty() && !it.spec.task.container.mounts.is_empty());

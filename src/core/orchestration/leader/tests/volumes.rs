@@ -338,3 +338,21 @@ fn an_update_that_could_never_be_placed_stops_nothing() {
         );
     }
 }
+
+#[test]
+fn a_pod_follows_the_volume_of_a_slot_in_which_its_sidecar_has_no_task() {
+    let mut world = World::upgraded(3);
+    let mut spec = with_volume("sidecar", 2, "data-{{.Task.Slot}}");
+    spec.task.network_of = "app".into();
+    let (sidecar, app) = (world.create(spec), world.create(replicated("app", "app:1", 2)));
+    world.settle();
+    world.update(sidecar, |spec| spec.mode = ServiceMode::Replicated { replicas: 1 });
+    world.settle();
+    let record = Volume::clone(world.view().volume_by_name("data-2").expect("a record"));
+    assert_eq!(world.view().tasks_of_volume(record.id).count(), 0);
+    assert_ne!(record.node, NodeId(3));
+
+    world.change(vec![Change::Replace(Volume { node: NodeId(3), ..record }.into())]);
+    world.settle();
+    assert!(world.running(app).iter().any(|task| (task.slot, task.node) == (2, Some(NodeId(3)))));
+}
