@@ -98,7 +98,9 @@ sleep "$seconds"
 [ "$(versions)" = "$before" ] || die "a node's status changed from $before to $(versions)"
 [ "$(logged 'node is down')" = 0 ] || die "gossip declared a node down $(logged 'node is down') times"
 echo "no node was down in $seconds s"
-echo "leader terms: $(logged 'this manager leads'); sessions lost: $(logged 'session with the manager ended')"
+terms=$(logged 'this manager is now the leader')
+[ "$terms" != 0 ] || die "the logs do not show that a manager became the leader"
+echo "leader terms: $terms; sessions lost: $(logged 'session with the manager ended')"
 
 killed=$SECONDS
 "$swarm" dev kill --name "$name" 4
