@@ -200,7 +200,7 @@ pub fn problem(view: &View, record: &Volume) -> Option<String> {
     }
     let remedy = match mismatch? {
         CopyMismatch::Missing => {
-            format!("bring its disk back, restore the data, or run \"swarm volume release {name}\" to start without it")
+            format!("bring its disk back, or {}", loss_remedy(name))
         }
         CopyMismatch::HandedOver { to } => format!(
             "bring {} back, which received the data, or run {} to use the old copy",
@@ -212,6 +212,13 @@ pub fn problem(view: &View, record: &Volume) -> Option<String> {
         }
     };
     Some(format!("volume {name} on {holder} {}; {remedy}", mismatch?))
+}
+
+/// The ways to continue without a volume's copy, the one that keeps its data first.
+pub fn loss_remedy(name: &str) -> String {
+    format!(
+        "run \"swarm backup restore TARGET\" if it has a backup, or \"swarm volume release {name}\" to start without its data"
+    )
 }
 
 /// A node that may still be up and has not reported since a recovery. It could have the newest copy of any volume.

@@ -112,8 +112,9 @@ impl NewHomes {
         match volume::obstacle(view, node).or(in_another_network.then_some("is not the node that the task is bound to"))
         {
             Some(obstacle) if view.node(node).is_none() => Binding::Wait(format!(
-                "{}; run \"swarm volume release {name}\" to start without its data",
-                volume::waiting_for(view, name, node, obstacle)
+                "{}; {}",
+                volume::waiting_for(view, name, node, obstacle),
+                copies::loss_remedy(name)
             )),
             Some(obstacle) => Binding::Wait(volume::waiting_for(view, name, node, obstacle)),
             None => Binding::To(node, format!("volume {name}")),

@@ -30,11 +30,6 @@ pub(super) fn problems(view: &View, now: WallTime) -> Vec<Problem> {
 }
 
 fn of_volume(view: &View, volume: &Volume) -> Option<String> {
-    let name = &volume.name;
-    let removed = || {
-        format!(
-            "its node was removed; join that host again, or run \"swarm volume release {name}\" to start without it"
-        )
-    };
+    let removed = || format!("its node was removed; join that host again, or {}", copies::loss_remedy(&volume.name));
     copies::problem(view, volume).or_else(|| view.node(volume.node).is_none().then(removed))
 }
