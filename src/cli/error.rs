@@ -119,7 +119,7 @@ fn daemon_hint(message: &str) -> Option<&'static str> {
         return Some("create a cluster with \"swarm init\", or join one with \"swarm join\"");
     }
     if message.starts_with("This node is already part of a swarm") {
-        return Some("run \"swarm leave\" before joining another cluster");
+        return Some("run \"swarm leave\" before joining another cluster; add --force if this node was removed");
     }
     if message.contains("does not have a leader") {
         return Some(

@@ -401,7 +401,7 @@ pub async fn leave(context: &Context, args: LeaveArgs) -> Result<()> {
     // Asked before: afterwards there are none. Leaving does not depend on the answer.
     let containers = client.list("/containers/json", &[]).await.unwrap_or_default();
     let info = client.get("/info").await.unwrap_or_default();
-    client.post("/swarm/leave", &[("force", args.force.then_some("1"))], None).await?;
+    client.post("/swarm/leave", &[("force", args.force.then_some("1"))], None).await.map_err(suggest_force)?;
     write_out("Node left the swarm.\n");
     if let Some(words) = left_behind(&containers, &info) {
         eprintln!("{words}");
@@ -416,6 +416,15 @@ pub async fn leave(context: &Context, args: LeaveArgs) -> Result<()> {
         );
     }
     Ok(())
+}
+
+fn suggest_force(error: CliError) -> CliError {
+    match &error {
+        CliError::Daemon { message, .. } if message.contains("no manager responded") => {
+            CliError::hinted(error.to_string(), "\"swarm leave --force\" leaves without notifying the managers")
+        }
+        _ => error,
+    }
 }
 
 /// What became of the tasks that ran here. `info` is the daemon's from before it left.
@@ -491,6 +500,13 @@ pub async fn join_token(context: &Context, args: JoinTokenArgs) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn force_is_suggested_only_when_no_manager_responds() {
+        let hint = |message: &str| suggest_force(CliError::Daemon { status: 503, message: message.into() }).hint();
+        assert!(hint("no manager responded within 15 s: timeout").is_some_and(|hint| hint.contains("--force")));
+        assert_eq!(hint("This node is not part of a swarm"), None);
+    }
 
     #[test]
     fn who_leaves_with_tasks_is_told_how_to_do_so_without_a_gap() {
