@@ -274,16 +274,22 @@ impl Plan {
         }
         let path = self.env.iter().rev().find_map(|entry| entry.strip_prefix("PATH=")).unwrap_or(DEFAULT_PATH);
         let mut found = None;
-        for directory in path.split(':').filter(|directory| !directory.is_empty()) {
-            let Ok(candidate) = CString::new(format!("{directory}/{shown}")) else { continue };
+        let mut candidates =
+            path.split(':').filter(|it| !it.is_empty()).map(|directory| format!("{directory}/{shown}"));
+        for candidate in candidates.clone() {
+            let Ok(candidate) = CString::new(candidate) else { continue };
             let error = execve(&candidate, args, env);
             match error.raw_os_error() {
                 Some(libc::ENOENT | libc::ENOTDIR) => {}
                 _ => found = Some(error),
             }
         }
-        match found {
-            Some(error) => refused(&shown, error),
+        if let Some(error) = found {
+            return refused(&shown, error);
+        }
+        // Only after every attempt has failed, because a seccomp filter may forbid stat.
+        match candidates.find(|candidate| Path::new(candidate).is_file()) {
+            Some(file) => refused(&file, io::Error::from_raw_os_error(libc::ENOENT)),
             None => {
                 Failure { code: NOT_FOUND, message: format!("exec: \"{shown}\": executable file not found in $PATH") }
             }
@@ -301,6 +307,11 @@ pub(super) fn set_oom_score_adj(score: i32) -> io::Result<()> {
 
 fn refused(program: &str, error: io::Error) -> Failure {
     let (code, reason) = match error.raw_os_error() {
+        Some(libc::ENOENT) if Path::new(program).is_file() => (
+            NOT_FOUND,
+            "no such file or directory (the file exists, but its dynamic loader or the interpreter in its #! line does not; \
+             check for CRLF line endings)".to_owned(),
+        ),
         Some(libc::ENOENT) => (NOT_FOUND, "no such file or directory".to_owned()),
         Some(libc::ENOTDIR) => (NOT_FOUND, "not a directory".to_owned()),
         Some(libc::EACCES) => (CANNOT_RUN, "permission denied".to_owned()),

@@ -1,5 +1,6 @@
 //! A container's life: create, start, output, exit codes, signals, limits.
 
+use std::os::unix::fs::PermissionsExt;
 use std::time::Duration;
 
 use crate::support::{self, Host};
@@ -67,7 +68,12 @@ async fn a_container_that_runs_is_given_other_limits() {
 async fn a_program_that_cannot_run_says_why_as_docker_does() {
     let host = Host::new().await;
     std::fs::write(host.rootfs.join("tmp/text"), "no program").expect("write");
+    let script = host.rootfs.join("bin/crlf");
+    std::fs::write(&script, "#!/bin/sh\r\n").expect("write");
+    std::fs::set_permissions(&script, std::fs::Permissions::from_mode(0o755)).expect("chmod");
     let table = [
+        ("crlf", 127, "\"/bin/crlf\": no such file or directory (the file exists"),
+        ("/bin/crlf", 127, "no such file or directory (the file exists"),
         ("no-such-program", 127, "executable file not found in $PATH"),
         ("/no/such/program", 127, "no such file or directory"),
         ("/tmp/text", 126, "permission denied"),
