@@ -135,6 +135,7 @@ class Comparison:
         hosts = {"=".join(reversed(line.split())) for line in ours["hosts"]}
         self.same("extra_hosts", set(theirs.pop("extra_hosts", [])), hosts)
         self.same("shm_size", int(theirs.pop("shm_size", 0)), ours["shm_size_bytes"])
+        self.same("runtime", theirs.pop("runtime", None), ours.get("runtime"))
         limits = theirs.pop("ulimits", {}).items()
         limits = {name: (n, n) if isinstance(n, int) else (n.get("soft", 0), n.get("hard", 0)) for name, n in limits}
         self.same("ulimits", limits, {it["name"]: (it["soft"], it["hard"]) for it in ours["ulimits"]})

@@ -125,7 +125,6 @@ const COMPOSE_ONLY: &[(&str, &str)] = &[
     ("cpu_period", CPU_LIMIT),
     ("cpu_count", CPU_LIMIT),
     ("mac_address", "Applies to the service's first network by name."),
-    ("runtime", "Only `runc`."),
     ("use_api_socket", "Only `false`."),
     (
         "volumes_from",
