@@ -367,7 +367,7 @@ bench-dashboard: $(if $(BINARY),,build) ## measure the dashboard in Chromium wit
 .PHONY: bench-scale
 bench-scale: $(if $(BINARY),,build) ## measure three managers with 10, 100 and 1,000 lightweight nodes; SIZES="10 300", ROUNDS=n, WRITE=1 updates docs/internals/benchmarks.md
 	scripts/setup.sh bench-scale
-	CARGO_PROFILE_BENCH_LTO=off CARGO_PROFILE_BENCH_CODEGEN_UNITS=16 $(CARGO) bench --locked -p node --bench scale -- \
+	$(CARGO) bench --locked --profile optimized -p node --bench scale -- \
 	  $(abspath $(or $(BINARY),$(SWARM))) $(SIZES:%=--nodes %) $(ROUNDS:%=--rounds %) $(if $(WRITE),--write $(CURDIR)/docs/internals/benchmarks.md)
 
 clean: ## remove build output

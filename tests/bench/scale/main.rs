@@ -119,7 +119,11 @@ async fn benchmark(options: &Options) -> Result<(), String> {
         missed => format!("Missed goals:\n\n- {}\n", missed.join("\n- ")),
     };
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    let text = format!("Measured on {cores} cores. Rounds: {}.\n\n{}", options.rounds, report::table(&results));
+    let cpu = std::fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
+    let model = cpu.lines().find_map(|line| line.strip_prefix("model name")?.split_once(": "));
+    let model = model.map_or(std::env::consts::ARCH, |(_, model)| model);
+    let text =
+        format!("Measured on {cores} cores ({model}). Rounds: {}.\n\n{}", options.rounds, report::table(&results));
     print!("{text}\n{goals}");
     if let Some(file) = &options.write {
         write(file, &(text + &unfinished)).map_err(|error| format!("{}: {error}", file.display()))?;
