@@ -183,6 +183,8 @@ mod long {
         assert_success("init --restore-from", &restored);
         println!("{}", String::from_utf8_lossy(&restored.stdout));
         assert_eq!(wait_for("the shop", SOON * 3, || page(4, "/orders")), "Orders: 0\n");
+        let tasks = cluster.swarm(4, &["stack", "ps", "--no-trunc", "shop"]);
+        assert!(!tasks.contains("Rejected"), "tasks wait for their images:\n{tasks}");
         assert_eq!(pebble.orders_and_certificates(), (1, 1));
         let balances = String::from_utf8(run(4, &["psql", "-Atc", BALANCES]).stdout).expect("text");
         let balances: Vec<i64> = balances.trim().split('|').map(|sum| sum.parse().expect("a number")).collect();

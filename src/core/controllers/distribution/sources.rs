@@ -95,6 +95,16 @@ impl<'a> Search<'a> {
         Ok(found)
     }
 
+    /// What to wait for if a holder of the cluster image is unreachable. It may return, or a backup may replace it, and
+    /// failing meanwhile would use up the task's restart attempts.
+    pub(super) fn awaited(&self, inventory: &Inventory) -> Option<String> {
+        let holders = self.cluster_image?.holders.iter().filter_map(|id| self.view.node(*id));
+        let absent = holders.filter(|it| self.is_fresh(it.id) && !it.has_left() && !inventory.has_reported(it.id));
+        let names: Vec<String> = absent.take(NAMED_MAX).map(|node| node.display_name()).collect();
+        let remedy = "if it is lost, upload it again or run \"swarm backup restore\"";
+        (!names.is_empty()).then(|| format!("waiting for a node that has the image ({}); {remedy}", names.join(", ")))
+    }
+
     fn is_fresh(&self, node: NodeId) -> bool {
         node != self.node && !self.query.tried.contains(&node) && self.view.node(node).is_some()
     }

@@ -79,6 +79,42 @@ impl World {
 }
 
 #[test]
+fn a_cluster_image_is_awaited_while_a_holder_may_return() {
+    let mut world = World::new(2, "app:1@sha256:a", false);
+    let platform = Platform { os: "linux".into(), architecture: "amd64".into() };
+    for object in &mut world.objects {
+        if let Object::Node(node) = object {
+            Arc::make_mut(node).description =
+                Some(NodeDescription { platform: platform.clone(), ..Default::default() });
+        }
+    }
+    let ask = |world: &mut World, holders: &[u128], tried: &[u128]| {
+        let ids = |nodes: &[u128]| nodes.iter().copied().map(NodeId).collect();
+        let (name, digest) = ("app:1".to_owned(), "sha256:a".to_owned());
+        let content = PlatformImage {
+            platform: platform.clone(),
+            id: digest.clone(),
+            holders: ids(holders),
+            ..Default::default()
+        };
+        let (current, platforms, id) = (digest.clone(), vec![content], crate::ImageNameId::of(&name));
+        let versions =
+            vec![ImageVersion { digest, uploaded: crate::WallTime(0), published: true, restricted: false, platforms }];
+        let image =
+            Object::Image(Arc::new(Image { id, meta: Meta::default(), name, stacks: Vec::new(), current, versions }));
+        let view = Store::restore(1, [world.objects.clone(), vec![image]].concat()).view();
+        let query = Query { tried: ids(tried), ..world.query(&[]) };
+        world.tracker.query(NOW, &view, 1, NodeId(1), &query)
+    };
+    assert!(matches!(ask(&mut world, &[2], &[]), Answer::Wait(reason) if reason.contains("(n2)")));
+    assert!(matches!(ask(&mut world, &[9], &[]), Answer::Unavailable(_)), "the holder was removed");
+    assert!(matches!(ask(&mut world, &[2, 1], &[]), Answer::Peer(source) if source.node == NodeId(1)), "restored");
+    world.tracker.report(NodeId(2), Vec::new());
+    assert!(matches!(ask(&mut world, &[2], &[]), Answer::Peer(source) if source.node == NodeId(2)));
+    assert!(matches!(ask(&mut world, &[2], &[2]), Answer::Unavailable(_)), "the holder has lost it");
+}
+
+#[test]
 fn names_are_looked_up_in_the_familiar_form() {
     let key = |image: &str, resolved| Key::new(image, resolved).text().to_owned();
     assert_eq!(key("docker.io/library/web", None), "web:latest");

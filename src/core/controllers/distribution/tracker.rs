@@ -131,6 +131,9 @@ impl Tracker {
             Ok(_) => String::new(),
             Err(note) => note,
         };
+        if let Some(reason) = search.awaited(&self.inventory) {
+            return Ok(Answer::Wait(reason));
+        }
         if let Key::Id(_) = search.key {
             return Err(if note.is_empty() { "no other node can supply it".to_owned() } else { note });
         }
