@@ -79,7 +79,7 @@ make_root() {
     local dir program
     rm -rf "$root"; mkdir -p "$root"/{usr/{bin,sbin,lib,lib64},proc,sys,dev,run,tmp,etc,root,var/lib,tests}
     for dir in bin sbin lib lib64; do ln -s "usr/$dir" "$root/$dir"; done
-    for program in busybox mount umount unshare ip nft tar; do put "$(found $program)" "/usr/bin/$program"; done
+    for program in busybox mount umount unshare ip nft tar cp; do put "$(found $program)" "/usr/bin/$program"; done
     ln -s ../bin/busybox "$root/usr/sbin/modprobe"  # where the kernel looks for it
     unpack runc; put "$vm/runc/usr/sbin/runc" /usr/sbin/runc
     [ ! -x "$top/target/tools/docker-registry" ] || put "$top/target/tools/docker-registry" /usr/bin/docker-registry
@@ -89,29 +89,30 @@ make_root() {
     install -m 755 "$top"/scripts/vm/*.sh "$root/tests/"
 }
 
-# put_tests CRATE PROGRAM [CARGO ARG]...: its tests and the program that they start, stripped: the disk holds a copy.
+# The whole workspace, as for `make test`: a single crate has other features, so its dependencies would be built again.
+build() {
+    say "building the tests"
+    (cd "$top" && cargo test --locked --workspace --no-run --message-format json-render-diagnostics) > "$vm/built.json"
+}
+
+# put_tests CRATE PROGRAM [TEST]: its tests and the program that they start, stripped: the disk holds a copy.
 put_tests() {
-    local crate=$1 program=$top/target/debug/$2 test path; shift 2
-    say "building the $crate's tests"
-    path=$(cd "$top" && cargo build --locked --quiet -p "$crate" --bins && cargo test --locked -p "$crate" --no-run "$@" 2>&1) \
-        || die "the tests do not build: $path"
-    for test in $(sed -n 's/.*Executable .*(\(.*\))/\1/p' <<< "$path"); do
-        path=$(basename "$test"); put "$top/$test" "/tests/$crate-tests/${path%-*}"
-    done
+    local crate=$1 program=$top/target/debug/$2 tests test
+    tests=$(sed -n "\|/src/$crate/Cargo.toml|s|.*\"executable\":\"[^\"]*/deps/\(${3-}[^\"]*\)\".*|\1|p" "$vm/built.json")
+    [ -n "$tests" ] || die "cargo built no tests of $crate"
+    for test in $tests; do put "$top/target/debug/deps/$test" "/tests/$crate-tests/${test%-*}"; done
     put "$program"
     strip "$root/tests/$crate-tests"/* "$root$program"
 }
 
 put_overlay() {
     local program
-    put_tests overlay overlay-holder --test kernel
+    put_tests overlay overlay-holder kernel
     for program in ethtool nstat ss pgrep ping; do put "$(found $program)" "/usr/bin/$program"; done
     ln -s ../run "$root/var/run"
 }
 
 put_swarm() {
-    say "building swarm"
-    (cd "$top" && cargo build --locked --quiet -p swarm)
     put "$top/target/debug/swarm" /usr/bin/swarm; strip "$root/usr/bin/swarm"
     mkdir -p "$vm/image/bin"; cp "$root/usr/bin/busybox" "$vm/image/bin/"
     local name; for name in sh sleep echo cat httpd wget; do ln -sf busybox "$vm/image/bin/$name"; done
@@ -145,7 +146,7 @@ run_machine() {
 }
 
 found qemu-system-x86_64 >/dev/null
-mkdir -p "$vm"; fetch_kernel; make_root
+mkdir -p "$vm"; fetch_kernel; build; make_root
 for part in "$@"; do
     case $part in
         runtime) put_tests runtime runtime-shim; mkdir -p "$root$top/src/runtime"; put "$top/fuzz/seeds/volume/two-passes" ;;
