@@ -254,6 +254,8 @@ async fn serve(
         background.serve_metrics(listener, ports.clone());
     }
     background.register_controllers(&ports, system_tasks);
+    #[cfg(target_env = "gnu")]
+    background.spawn("heap", (), |()| heap::trim_after_growth());
     background.spawn("change-log", ports.cluster.clone(), changes::run);
     background.spawn("image-holds", ports.clone(), api::release_images_after_leaving);
     background.spawn("staged-binaries", installation, upgrade::Installation::expire_staged);
