@@ -24,14 +24,16 @@ struct Seen {
 
 /// Returns whether the whole input was served as requests.
 pub fn check(input: &[u8]) -> bool {
-    let (read_size, bytes) = super::split(input);
-    let violation = scan(bytes, read_size);
-    assert_eq!(violation, scan(bytes, usize::MAX), "the result depends on the read size");
+    let (read_size, sent) = super::split(input);
+    // The scanner replaces the bytes that hyper would reject in a target, so the unchecked server gets its output.
+    let mut bytes = sent.to_vec();
+    let violation = scan(&mut bytes, usize::MAX);
+    assert_eq!(violation, scan(&mut sent.to_vec(), read_size), "the result depends on the read size");
     let allowed = violation.map_or(bytes.len(), |violation| violation.at);
 
-    let peer = Peer::client(bytes, 1);
+    let peer = Peer::client(&bytes, 1);
     let unchecked = serve(&peer.position.clone(), peer);
-    let peer = Peer::client(bytes, read_size);
+    let peer = Peer::client(sent, read_size);
     let mut checked = serve(&peer.position.clone(), Socket::new(Box::new(peer), true)).into_iter();
 
     let mut start = 0;
@@ -48,15 +50,21 @@ pub fn check(input: &[u8]) -> bool {
         let Some(end) = end else { break };
         assert!(ends_at_boundary(&bytes[start..end]), "the request ends earlier for hyper");
         assert!(!ends_at_boundary(&bytes[start..end - 1]), "the request ends later for hyper");
+        assert_eq!(around_target(&bytes[start..end]), around_target(&sent[start..end]), "more than a target changed");
         start = end;
     }
     assert!(checked.next().is_none(), "a request was served despite {violation:?}");
     start == bytes.len()
 }
 
-fn scan(bytes: &[u8], read_size: usize) -> Option<Violation> {
+fn around_target(request: &[u8]) -> [Option<&[u8]>; 2] {
+    let mut parts = request.splitn(3, |byte| *byte == b' ');
+    [parts.next(), parts.nth(1)]
+}
+
+fn scan(bytes: &mut [u8], read_size: usize) -> Option<Violation> {
     let mut scanner = Scanner::default();
-    bytes.to_vec().chunks_mut(read_size).enumerate().find_map(|(index, read)| {
+    bytes.chunks_mut(read_size).enumerate().find_map(|(index, read)| {
         scanner.scan(read).err().map(|violation| Violation { at: index * read_size + violation.at, ..violation })
     })
 }
