@@ -96,9 +96,16 @@ fn finish(view: &View, service: &Service, slot: &Slot, plan: &mut Plan) {
     // An update that was overtaken left two, and the one that goes on may not get to this slot for long.
     let is_leaving = |task: &Task| ground(view, service, task) == Ground::Leaving;
     let goes_on = |task: &Task| task.is_up() && (!is_leaving(task) || stays_until_moved(view, service, task));
-    let newer_serves =
-        |old: &Task| slot.wanted().skip_while(|task| task.id != old.id).skip(1).any(|task| goes_on(task));
-    for old in slot.wanted().filter(|old| is_leaving(old) && newer_serves(old)) {
+    let is_outdated = |task: &Task| !is_current(view, service, task);
+    // The newer task is not moved while the slot has another outdated one.
+    let blocks_move = |old: &Task, new: &Task| {
+        is_leaving(new) && is_outdated(old) && is_outdated(new) && moved(view, service, slot, new).is_none()
+    };
+    let is_superseded = |old: &Task| {
+        let mut newer = slot.wanted().skip_while(|task| task.id != old.id).skip(1);
+        newer.any(|new| goes_on(new) && (is_leaving(old) || blocks_move(old, new)))
+    };
+    for old in slot.wanted().filter(|old| is_superseded(old)) {
         if stays_until_moved(view, service, old) {
             plan.add(vec![desire(old, TaskState::Shutdown)]);
         }

@@ -262,7 +262,7 @@ fn an_old_task_that_is_not_ready_for_a_while_goes_on_until_the_new_one_is_up() {
 
 #[test]
 fn a_drained_node_is_left_also_where_an_update_was_overtaken_by_one_that_waits() {
-    for is_successor_drained_too in [false, true] {
+    for (is_old_drained, is_successor_drained) in [(true, false), (true, true), (false, true)] {
         let mut world = World::new(3);
         let id = up(&mut world, 2, start_first(2), |_| ());
         world.fate("web:2", Fate::ReadyAfter(10 * SECOND));
@@ -279,17 +279,25 @@ fn a_drained_node_is_left_also_where_an_update_was_overtaken_by_one_that_waits()
             tasks.find(|task| task.slot == 2 && task.spec.container.image == "web:1" && task.is_wanted())
         };
         let from = old(&world).and_then(|task| task.node).expect("the first version serves on").0;
-        if is_successor_drained_too {
+        let mut drained = Vec::new();
+        if is_successor_drained {
             world.pass(20 * SECOND);
             assert!(old(&world).is_some(), "the update has not got to this slot");
             let successor =
                 world.tasks(id).into_iter().find(|task| task.slot == 2 && task.spec.container.image == "web:2");
-            drain(&mut world, successor.and_then(|task| task.node).expect("it is placed").0);
+            drained.push(successor.and_then(|task| task.node).expect("it is placed").0);
         }
-        drain(&mut world, from);
+        if is_old_drained {
+            drained.push(from);
+        }
+        for &node in &drained {
+            drain(&mut world, node);
+        }
         world.pass(20 * SECOND);
         assert_eq!(old(&world), None, "its successor is up elsewhere");
-        assert!(world.running(id).iter().any(|task| task.slot == 2), "and serves");
+        let running = world.running(id);
+        let nodes: Vec<_> = running.iter().filter(|task| task.slot == 2).filter_map(|task| task.node).collect();
+        assert!(matches!(nodes[..], [node] if !drained.contains(&node.0)), "runs on {nodes:?}, drained {drained:?}");
     }
 }
 
