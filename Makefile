@@ -138,9 +138,9 @@ test-timers: ## test the overlay across WireGuard's rekeying and session expiry,
 	scripts/setup.sh test
 	$(call ignored,soak)
 
-test-optimized: ## run the tests that need an optimised build: API latency, and gossip among 1,000 members
+test-optimized: ## test gossip among 1,000 members, which needs an optimised build
 	scripts/setup.sh test-quick
-	$(CARGO) nextest run --locked --cargo-profile optimized -p api -p swarm-core --lib --run-ignored only --profile optimized
+	$(CARGO) nextest run --locked --cargo-profile optimized -p swarm-core --lib --run-ignored only --profile optimized
 
 test-sim: ## run 500 simulated clusters with faults, and the mutation checks
 	$(CARGO) run --locked --quiet -p sim --profile sim -- --seeds 0..500

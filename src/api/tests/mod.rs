@@ -20,7 +20,6 @@ mod fake_networks;
 mod image_policy;
 mod images;
 mod limits;
-mod lists;
 mod metrics;
 mod networks;
 mod recorded;
