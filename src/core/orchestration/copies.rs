@@ -30,9 +30,20 @@ impl<'a> Survey<'a> {
         Some(Self { view, record, current, own })
     }
 
+    /// Whether a move has sealed the holder's copy. Its host may report that as a new node.
+    fn is_handed_over(&self) -> bool {
+        let Self { view, record, current, own } = self;
+        let has_rejoined_as = |node: NodeId| {
+            view.is_node_lost(record.node) && !view.is_node_lost(node) && is_same_host(view, node, record.node)
+        };
+        let rejoined = view.copies(&record.name).filter(|(node, _)| has_rejoined_as(*node));
+        let mut verdicts = rejoined.map(|(_, copy)| current.check(Some(&copy.stamp))).chain(own.clone());
+        verdicts.any(|verdict| matches!(verdict, Err(CopyMismatch::HandedOver { .. })))
+    }
+
     /// The copies on other nodes that could take the place of the holder's.
     fn rivals(&self) -> impl Iterator<Item = Located<'a>> {
-        let is_handed_over = matches!(self.own, Some(Err(CopyMismatch::HandedOver { .. })));
+        let is_handed_over = self.is_handed_over();
         usable(self.view, &self.record.name).filter(move |(node, HeldCopy { stamp, .. })| {
             // The source of a cancelled move may have been written since, and not have reported it.
             let is_cancelled = self.record.stale.contains(node)
@@ -40,6 +51,7 @@ impl<'a> Survey<'a> {
             *node != self.record.node
                 // An adopted copy keeps its handover until it is used, and its host may join again before that.
                 && (stamp.handover.is_none() || is_same_host(self.view, *node, self.record.node))
+                && !is_abandoned_restore(self.view, self.record, *node, stamp)
                 && self.current.check(Some(stamp)).is_ok()
                 && (stamp.origin != CopyOrigin::Move || is_handed_over || !is_cancelled)
         })
@@ -81,6 +93,20 @@ impl<'a> Survey<'a> {
     fn successor(&self) -> Option<Located<'a>> {
         self.best_rival().filter(|rival| report(self.view, rival.0).is_some() && self.has_yielded_to(*rival))
     }
+}
+
+/// Whether a restore installed this copy and no task has used it. The restore may have been cancelled, so the copy must
+/// not displace the data that it was to replace. A move of an unused volume gives the same stamp, but leaves its source.
+fn is_unused_restore(view: &View, name: &str, stamp: &CopyStamp) -> bool {
+    let is_source = |(_, copy): Located<'_>| copy.stamp.delivered() == *stamp;
+    stamp.origin == CopyOrigin::Move && stamp.generation == 1 && !view.copies(name).any(is_source)
+}
+
+/// Whether `node` has an unused restored copy that the record will not follow. One that was restored in place is followed.
+pub fn is_abandoned_restore(view: &View, record: &Volume, node: NodeId, stamp: &CopyStamp) -> bool {
+    record.current.as_ref().is_some_and(|current| stamp.parent == current.lineage)
+        && is_unused_restore(view, &record.name, stamp)
+        && !is_same_host(view, node, record.node)
 }
 
 fn is_same_host(view: &View, one: NodeId, other: NodeId) -> bool {
@@ -274,7 +300,10 @@ pub fn discover(view: &View, task: &Task, mounted: &LocalVolume<'_>) -> Option<D
     if volume::writers(view, mounted.id).next().is_some() {
         return None;
     }
-    let is_newest = |(_, copy): &Located<'_>| !usable(view, name).any(|(_, other)| other.stamp.supersedes(&copy.stamp));
+    let is_newest = |(_, copy): &Located<'_>| {
+        let mut stamps = usable(view, name).map(|(_, other)| &other.stamp);
+        !stamps.any(|other| other.supersedes(&copy.stamp) && !is_unused_restore(view, name, other))
+    };
     let newest: Vec<NodeId> = with_data(view, name).filter(is_newest).map(|(node, _)| node).collect();
     let fits = |id: &NodeId| view.node(*id).is_some_and(|node| volume::meets_constraints(task, node));
     let allowed: Vec<NodeId> = newest.iter().copied().filter(fits).collect();

@@ -14,7 +14,9 @@ pub fn is_lost(view: &View, record: &Volume) -> bool {
     let verdict = own.zip(record.current.as_ref()).map(|(own, current)| current.check(own));
     let is_gone = matches!(verdict, Some(Err(CopyMismatch::Missing | CopyMismatch::Unrelated)));
     let is_elsewhere = || {
-        let mut others = copies::with_data(view, &record.name).filter(|(node, _)| !view.is_node_lost(*node));
+        let mut others = copies::with_data(view, &record.name).filter(|(node, copy)| {
+            !view.is_node_lost(*node) && !copies::is_abandoned_restore(view, record, *node, &copy.stamp)
+        });
         others.any(|(_, copy)| record.current.as_ref().is_some_and(|it| it.check(Some(&copy.stamp)).is_ok()))
     };
     (view.is_node_lost(record.node) || is_gone) && record.moving.is_none() && !is_elsewhere()

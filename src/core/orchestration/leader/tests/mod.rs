@@ -36,6 +36,7 @@ mod routes;
 mod scale;
 mod scale_to_zero;
 mod schedule;
+mod succession;
 mod update;
 mod volumes;
 mod waits;
