@@ -9,14 +9,15 @@
 //! the lists of reserved volumes, the nodes' reports of their volumes, backups, the record of problems, notification
 //! channels, quotas, project files, one-off jobs, stacks that expire, the options of routes and of the proxy, DNS-01, the
 //! canary analysis, paths through NAT, autonomous services, the balance `nearest`, routed, ipvlan and CNI networks,
-//! volume plugins, other runtimes, pods and external schedulers.
+//! volume plugins, other runtimes, pods and external schedulers. Level 4 adds the rule that an automatic rollback keeps
+//! the stronger value of every guard, and a volume record's note that its copy is empty.
 
 use crate::model::{Node, NodeDescription};
 use crate::spec::Refusal;
 use crate::store::{Change, View};
 
 /// The highest level this binary supports.
-pub const LEVEL: u32 = 3;
+pub const LEVEL: u32 = 4;
 
 /// The engine label in which a node advertises its level. A new field would not do: older managers would drop it, and
 /// their stores would then differ from the others'.

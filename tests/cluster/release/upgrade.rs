@@ -143,9 +143,9 @@ impl Scene {
             println!("host {}: {succeeded} requests succeeded, {} failed", host.index, failed.len());
             assert!(failed.is_empty() && succeeded > 0, "requests to host {}: {failed:?}", host.index);
         }
-        wait_until("the feature level rises to 3", SOON, || {
+        wait_until("the feature level rises to 4", SOON, || {
             let log = |host: &Host| std::fs::read_to_string(host.socket.with_file_name("daemon.log")).expect("its log");
-            cluster.hosts.iter().any(|host| log(host).contains("feature level rose to 3"))
+            cluster.hosts.iter().any(|host| log(host).contains("feature level rose to 4"))
         });
         objects::assert_contents(&cluster, release);
         the_existing_volume_is_adopted_and_moves(&cluster);
