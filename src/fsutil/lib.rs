@@ -1,4 +1,4 @@
-//! Atomic file replacement, shared by the crates that keep state on disk.
+//! Atomic file replacement, and reads that tell a missing file from an unreadable one.
 #![forbid(unsafe_code)]
 
 use std::fs::{self, File, OpenOptions};
@@ -49,6 +49,19 @@ pub fn remove(path: &Path) -> io::Result<()> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         removed => removed.and_then(|()| path.parent().map_or(Ok(()), sync_directory)),
     }
+}
+
+/// `None` if the path does not exist. Any other error stays one, because the content is then unknown.
+pub fn if_present<T>(read: io::Result<T>) -> io::Result<Option<T>> {
+    match read {
+        Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => Ok(None),
+        read => read.map(Some),
+    }
+}
+
+/// False only if `path` is known not to exist. [`Path::exists`] is also false after an I/O error.
+pub fn may_exist(path: &Path) -> bool {
+    !matches!(if_present(fs::metadata(path)), Ok(None))
 }
 
 #[cfg(unix)]

@@ -28,6 +28,13 @@ impl BoundLocal {
             message: format!("a part of its network could not be set up: {trouble}"),
             remedy: "run \"swarm doctor\" on that node".to_owned(),
         });
+        let unreadable = self.engine.volumes.scan_fault().map(|message| Fault {
+            code: "volumes".to_owned(),
+            message,
+            remedy: "check that node's disk and repair the file; if a stamp.json cannot be repaired, rename it, which \
+                     keeps the volume's data"
+                .to_owned(),
+        });
         let traffic = |route: api::backend::RouteCounters| {
             let requests = route.responses.iter().sum();
             (route.service, Traffic { requests, errors: route.responses[4], unanswered: route.unanswered })
@@ -41,7 +48,7 @@ impl BoundLocal {
             failing_log_drivers: logs.iter().filter(|it| it.failing > 0).map(|it| it.driver.to_owned()).collect(),
             silent_peers: silent.map(|(node, _)| *node).take(SILENT_PEERS_MAX).collect(),
             lacks_memory_controller: self.info.lacks_memory_controller,
-            faults: trouble.into_iter().collect(),
+            faults: trouble.into_iter().chain(unreadable).collect(),
             kept_logs: kept_logs.unwrap_or_default(),
             ..Observation::default()
         }

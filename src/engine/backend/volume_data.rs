@@ -39,12 +39,16 @@ impl BoundVolumeData {
         Box::pin(on_own_thread("volume-transfer", move || work(&transfers).map_err(failure)))
     }
 
-    async fn copy(&self, volume: runtime::Volume, sizes: bool) -> Result<VolumeCopy, Failure> {
+    async fn copy(&self, volume: runtime::Volume, sizes: bool, is_one_of_all: bool) -> Result<VolumeCopy, Failure> {
         let containers = &self.engine.containers;
         let users = live_users(containers, &volume.mountpoint).await.map_err(|error| internal(&error))?;
         let standalone = |id: &String| containers.spec(id).ok().filter(|spec| task_of(id, spec).is_none());
         let plain = volume.options.is_empty();
-        let held = self.engine.volumes.copy(&volume.name).await.map_err(|error| internal(&error))?;
+        let held = match self.engine.volumes.copy(&volume.name).await {
+            // It must not hide the other volumes. A copy without a stamp is taken to have data.
+            Err(_) if is_one_of_all => None,
+            held => held.map_err(|error| internal(&error))?,
+        };
         let size = match sizes && plain {
             true => self.run(move |_| Ok(usage::bytes(&volume.mountpoint))).await?,
             false => 0,
@@ -95,7 +99,7 @@ impl VolumeData for BoundVolumeData {
             let mut inventory = Inventory { staged, free_bytes, ..Inventory::default() };
             for volume in self.engine.volumes.list().await.map_err(|error| internal(&error))? {
                 if volume.owner.is_none() && only.is_none_or(|name| name == volume.name) {
-                    inventory.copies.insert(volume.name.clone(), self.copy(volume, sizes).await?);
+                    inventory.copies.insert(volume.name.clone(), self.copy(volume, sizes, only.is_none()).await?);
                 }
             }
             Ok(inventory)

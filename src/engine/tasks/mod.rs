@@ -55,7 +55,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
-use swarm_core::model::{Copies, Health, ProbeAction, PublishMode, Task};
+use swarm_core::model::{Copies, Health, ProbeAction, PublishMode, Task, VolumeScan};
 use swarm_core::{ServiceId, TaskId};
 use tokio::sync::broadcast::error::RecvError;
 use tokio_util::sync::CancellationToken;
@@ -214,6 +214,11 @@ impl Engine for LocalEngine {
     fn volumes(&self) -> BoxFuture<'static, Result<Copies, EngineError>> {
         let volumes = self.volumes.clone();
         Box::pin(async move { volumes.copies().await.map_err(|error| line(&error)) })
+    }
+
+    fn scan_volumes(&self) -> BoxFuture<'static, Result<VolumeScan, EngineError>> {
+        let volumes = self.volumes.clone();
+        Box::pin(async move { volumes.scan().await.map_err(|error| line(&error)) })
     }
 
     fn volumes_changed(&self) -> BoxFuture<'static, ()> {

@@ -8,7 +8,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 use swarm_core::fabric::{Doubts, FabricNetwork, FabricState};
-use swarm_core::model::{Config, Copies, Health, HealthConfig, PortConfig, ProbeAction, Secret, Task};
+use swarm_core::model::{Config, Copies, Health, HealthConfig, PortConfig, ProbeAction, Secret, Task, VolumeScan};
 use swarm_core::template::task::NodeFacts;
 use swarm_core::{ConfigId, NetworkId, NodeId, SecretId, ServiceId, TaskId};
 use tokio::sync::{broadcast, mpsc, watch};
@@ -172,6 +172,12 @@ pub trait Engine: Send + Sync + 'static {
     /// The named volumes of this host.
     fn volumes(&self) -> BoxFuture<'static, Result<Copies, EngineError>> {
         Box::pin(std::future::ready(Ok(Copies::new())))
+    }
+
+    /// As [`Self::volumes`], but a volume that cannot be read does not fail the others.
+    fn scan_volumes(&self) -> BoxFuture<'static, Result<VolumeScan, EngineError>> {
+        let copies = self.volumes();
+        Box::pin(async move { copies.await.map(VolumeScan::from) })
     }
 
     /// Resolves when the engine has changed [`Self::volumes`] after this call.

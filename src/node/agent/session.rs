@@ -414,8 +414,9 @@ async fn converse(
     let mut unsent_volumes = volumes.borrow_and_update().clone();
     let over = loop {
         // Before the statuses, so that the leader replaces a task knowing what became of its volumes.
-        if let Some(copies) = unsent_volumes.take() {
-            let message = pb::dispatch::from_node::Message::Volumes(pb::dispatch::Volumes { copies: copies.to_wire() });
+        if let Some(scan) = unsent_volumes.take() {
+            let report = pb::dispatch::Volumes { copies: scan.copies.to_wire(), unreadable: scan.unreadable };
+            let message = pb::dispatch::from_node::Message::Volumes(report);
             if let Err(error) = send(&mut sender, message).await {
                 break Over::Peer(error.to_string());
             }

@@ -530,7 +530,11 @@ fn understand(session: SessionId, heard: Mono, frame: &[u8]) -> Result<Option<Se
             Some(Seen::Input(Input::NetworkApplied { session, index, complete }))
         }
         Some(From::Volumes(volumes)) => {
-            Some(Seen::Input(Input::Volumes { session, copies: Wire::from_wire(volumes.copies)? }))
+            let scan = swarm_core::model::VolumeScan {
+                copies: Wire::from_wire(volumes.copies)?,
+                unreadable: volumes.unreadable,
+            };
+            Some(Seen::Input(Input::VolumeScan { session, scan }))
         }
         Some(From::Restarting(_)) => Some(Seen::Input(Input::Restarting { session })),
         Some(From::Open(_)) | None => None,

@@ -14,11 +14,10 @@ const PAUSE: Duration = Duration::from_millis(20);
 pub(super) async fn report(engine: Arc<dyn Engine>, session: SessionControl) {
     loop {
         let changed = engine.volumes_changed();
-        let copies = engine.volumes().await.unwrap_or_else(|error| {
-            tracing::warn!(%error, "failed to list this node's volumes; reporting that it has none");
-            Default::default()
-        });
-        session.report_volumes(copies);
+        match engine.scan_volumes().await {
+            Ok(scan) => session.report_scan(scan),
+            Err(error) => tracing::warn!(%error, "failed to list this node's volumes; its last report stays"),
+        }
         tokio::time::sleep(PAUSE).await;
         let _ = tokio::time::timeout(POLL_INTERVAL, changed).await;
     }

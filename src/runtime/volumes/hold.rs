@@ -125,13 +125,8 @@ impl Volumes {
 
 /// Names in a directory; none when it is not there.
 pub(super) fn names_in(dir: &Path) -> io::Result<BTreeSet<String>> {
-    match std::fs::read_dir(dir) {
-        Ok(entries) => Ok(entries.flatten().filter_map(|entry| entry.file_name().into_string().ok()).collect()),
-        Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => {
-            Ok(BTreeSet::new())
-        }
-        Err(error) => Err(error),
-    }
+    let entries = fsutil::if_present(std::fs::read_dir(dir))?.into_iter().flatten();
+    entries.filter_map(|entry| entry.map(|entry| entry.file_name().into_string().ok()).transpose()).collect()
 }
 
 pub(crate) fn is_mounted(path: &Path) -> io::Result<bool> {

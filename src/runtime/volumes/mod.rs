@@ -10,6 +10,7 @@ mod fill;
 mod hold;
 mod owned;
 mod plugin;
+mod scan;
 mod stamps;
 pub mod transfer;
 mod watch;
@@ -20,7 +21,7 @@ pub use owned::owned_name;
 pub use plugin::{Plugins, with_driver};
 
 use crate::userns::IdMap;
-use fsutil::Fsync;
+use fsutil::{Fsync, may_exist};
 use std::collections::BTreeMap;
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
@@ -117,6 +118,7 @@ pub struct Volumes {
     watches: Arc<watch::Watches>,
     changed: tokio::sync::watch::Sender<()>,
     plugins: Plugins,
+    scan_fault: Arc<std::sync::Mutex<Option<String>>>,
 }
 
 impl Volumes {
@@ -134,6 +136,7 @@ impl Volumes {
             watches: Arc::default(),
             changed: Default::default(),
             plugins: Plugins::new(Vec::new()),
+            scan_fault: Arc::default(),
         })
     }
 
@@ -168,7 +171,7 @@ impl Volumes {
             Ok(found) if !options.is_empty() && found.options != options => {
                 return Err(VolumeError::Differs(name.to_owned()));
             }
-            Ok(found) if options.is_empty() && found.options.is_empty() && !found.mountpoint.exists() => {}
+            Ok(found) if options.is_empty() && found.options.is_empty() && !may_exist(&found.mountpoint) => {}
             found => return found,
         }
         let volume = Volume {
@@ -186,7 +189,7 @@ impl Volumes {
     /// Durably creates what is missing of the volume, and writes its record.
     fn write_new(&self, volume: Volume, origin: CopyOrigin) -> io::Result<Volume> {
         let dir = self.dir.join(&volume.name);
-        let is_new = !volume.mountpoint.exists();
+        let is_new = !volume.mountpoint.try_exists()?;
         if is_new {
             // It would describe data that is gone.
             let _ = std::fs::remove_file(dir.join(stamps::STAMP));
@@ -197,7 +200,7 @@ impl Volumes {
         fsutil::replace(&meta, &meta.with_extension("tmp"), &text, fsutil::DEFAULT_MODE, Fsync::FileAndDirectory)?;
         std::fs::File::open(&self.dir)?.sync_all()?;
         if is_new && volume.owner.is_none() && volume.options.is_empty() {
-            self.first_stamp(&volume, origin);
+            self.first_stamp(&volume, origin).map_err(io::Error::other)?;
         } else if volume.owner.is_none() {
             self.changed.send_replace(());
         }
@@ -219,19 +222,14 @@ impl Volumes {
         self.read_or_placeholder(name)
     }
 
-    /// All volumes, by name.
+    /// All volumes, by name. Of one whose record cannot be read only the name and the mount point are known.
     pub async fn list(&self) -> Result<Vec<Volume>> {
-        let mut out = Vec::new();
-        for entry in std::fs::read_dir(&self.dir).map_err(failed("read", &self.dir))?.flatten() {
-            let Ok(name) = entry.file_name().into_string() else { continue };
-            match self.read_or_placeholder(&name) {
-                Ok(volume) => out.push(volume),
-                Err(VolumeError::NotFound(_)) => {}
-                Err(error) => return Err(error),
-            }
-        }
-        out.sort_by(|one, other| one.name.cmp(&other.name));
-        Ok(out)
+        let names = hold::names_in(&self.dir).map_err(failed("read", &self.dir))?;
+        let one = |name: &String| match self.read(name) {
+            Err(VolumeError::NotFound(_)) => None,
+            read => Some(read.unwrap_or_else(|_| self.placeholder(name))),
+        };
+        Ok(names.iter().filter_map(one).collect())
     }
 
     /// Removes a volume and everything in it. The caller has made sure that no container uses it.
@@ -247,12 +245,12 @@ impl Volumes {
         blocking(&dir, |dir| hold::unmount_all(&dir.join(DATA))).await.map_err(failed("unmount", &dir))?;
         let (this, name) = (self.clone(), name.to_owned());
         let removed = blocking(&dir, move |dir| {
-            let copy = this.held(&name);
+            let copy = this.held(&name).map_err(io::Error::other).transpose();
             // First, so that what an interrupted removal leaves cannot pass for the recorded copy.
             let _ = std::fs::remove_file(dir.join(stamps::STAMP));
             std::fs::remove_file(dir.join(META))?;
             std::fs::remove_dir_all(dir)?;
-            if let Some(Err(error)) = copy.map(|copy| this.note_removal(&name, copy.stamp)) {
+            if let Some(Err(error)) = copy.map(|copy| this.note_removal(&name, copy?.stamp)) {
                 tracing::warn!(volume = name, %error, "failed to note a volume's removal; it counts as lost");
             }
             this.changed.send_replace(());
@@ -302,20 +300,25 @@ impl Volumes {
     /// Whether the volume has files and was never mounted from a device.
     fn holds_plain_data(&self, name: &str) -> bool {
         let dir = self.dir.join(name);
-        !dir.join(hold::HOLDERS).exists() && std::fs::read_dir(dir.join(DATA)).is_ok_and(|mut it| it.next().is_some())
+        !may_exist(&dir.join(hold::HOLDERS))
+            && std::fs::read_dir(dir.join(DATA)).is_ok_and(|mut it| it.next().is_some())
     }
 
     fn read_or_placeholder(&self, name: &str) -> Result<Volume> {
         match self.read(name) {
-            Err(error) if is_damaged(&error) => Ok(Volume {
-                name: name.to_owned(),
-                labels: BTreeMap::new(),
-                options: BTreeMap::new(),
-                created_at: String::new(),
-                owner: None,
-                mountpoint: self.dir.join(name).join(DATA),
-            }),
+            Err(error) if is_damaged(&error) => Ok(self.placeholder(name)),
             result => result,
+        }
+    }
+
+    fn placeholder(&self, name: &str) -> Volume {
+        Volume {
+            name: name.to_owned(),
+            labels: BTreeMap::new(),
+            options: BTreeMap::new(),
+            created_at: String::new(),
+            owner: None,
+            mountpoint: self.dir.join(name).join(DATA),
         }
     }
 

@@ -3,16 +3,16 @@
 //! Everything but the async methods blocks. Stamps change only while [`Volumes::changing`] is locked.
 
 use super::{DATA, Result, Volume, VolumeError, Volumes, check, failed};
-use fsutil::Fsync;
+use fsutil::{Fsync, if_present, may_exist};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
-use swarm_core::model::{COPIES_MAX, Copies, CopyContent, CopyOrigin, CopyStamp, CurrentCopy, HeldCopy};
+use swarm_core::model::{CopyContent, CopyOrigin, CopyStamp, CurrentCopy, HeldCopy};
 use swarm_core::volume_move::Seal;
 use tokio::sync::watch;
 
@@ -43,24 +43,11 @@ impl RootId {
 }
 
 impl Volumes {
-    /// What this host has, for the managers. If there are too many volumes, the least used are left out.
-    pub async fn copies(&self) -> Result<Copies> {
-        let volumes = self.list().await?;
-        self.locked(move |this| {
-            let present = volumes.into_iter().map(|volume| volume.name);
-            let names = present.chain(this.removed().into_iter().map(|(_, name)| name));
-            let mut copies: Vec<_> = names.filter_map(|name| Some((this.held(&name)?, name))).collect();
-            copies.sort_by_key(|(copy, _)| (copy.content == CopyContent::Removed, u64::MAX - copy.stamp.generation));
-            Ok(copies.into_iter().take(COPIES_MAX).map(|(copy, name)| (name, copy)).collect())
-        })
-        .await
-    }
-
     /// One of [`Self::copies`].
     pub async fn copy(&self, name: &str) -> Result<Option<HeldCopy>> {
         check(name)?;
         let name = name.to_owned();
-        self.locked(move |this| Ok(this.held(&name))).await
+        self.locked(move |this| this.held(&name)).await
     }
 
     /// Changes whenever this process has changed what [`Self::copies`] returns, or has found a reason to look.
@@ -96,9 +83,9 @@ impl Volumes {
         check(name)?;
         let name = name.to_owned();
         self.locked(move |this| {
-            let found = this.held(&name).filter(|copy| copy.content != CopyContent::Removed);
+            let found = this.held(&name)?.filter(|copy| copy.content != CopyContent::Removed);
             let stamp = this.verdict(&name, found.as_ref(), current.as_ref())?;
-            let has_options = this.read(&name).is_ok_and(|volume| !volume.options.is_empty());
+            let has_options = stamp.is_some() && !this.read_or_placeholder(&name)?.options.is_empty();
             stamp.filter(|_| !has_options).map_or(Ok(()), |stamp| this.set_stamp(&name, &stamp))
         })
         .await
@@ -108,7 +95,7 @@ impl Volumes {
     pub async fn begin_other_use(&self, name: &str) -> Result<()> {
         check(name)?;
         let name = name.to_owned();
-        self.locked(move |this| match this.held(&name).filter(|copy| copy.stamp.origin == CopyOrigin::Image) {
+        self.locked(move |this| match this.held(&name)?.filter(|copy| copy.stamp.origin == CopyOrigin::Image) {
             Some(copy) => this.set_stamp(&name, &CopyStamp { origin: CopyOrigin::Local, ..copy.stamp }),
             None => Ok(()),
         })
@@ -119,7 +106,7 @@ impl Volumes {
     pub async fn seal(&self, name: &str, seal: Seal) -> Result<()> {
         check(name)?;
         let name = name.to_owned();
-        self.locked(move |this| match this.held(&name).filter(|copy| copy.content != CopyContent::Removed) {
+        self.locked(move |this| match this.held(&name)?.filter(|copy| copy.content != CopyContent::Removed) {
             Some(copy) if seal.applies_to(&copy.stamp) => this.set_stamp(&name, &seal.stamp),
             Some(_) => Err(VolumeError::UsedMeanwhile(name)),
             None => Err(VolumeError::NotFound(name)),
@@ -152,15 +139,20 @@ impl Volumes {
         done.await.map_err(io::Error::other).map_err(failed("read", &self.dir))?
     }
 
-    /// The copy under this name. A volume without a stamp, such as one of an earlier release, gets one.
-    pub(super) fn held(&self, name: &str) -> Option<HeldCopy> {
-        let held = |stamp: CopyStamp, content: CopyContent| Some(HeldCopy { stamp, content, disowned: false });
-        let (dir, removed) = (self.dir.join(name), self.dir.join(REMOVED).join(name));
-        let Ok(volume) = self.read_or_placeholder(name) else {
-            return held(read(&removed).filter(|_| !dir.exists())?.stamp, CopyContent::Removed);
+    /// The copy under this name. A volume without a stamp, such as one of an earlier release, gets one. A stamp that
+    /// cannot be read is an error: a new one would make the current data an unrelated copy.
+    pub(super) fn held(&self, name: &str) -> Result<Option<HeldCopy>> {
+        let held = |stamp: CopyStamp, content: CopyContent| Ok(Some(HeldCopy { stamp, content, disowned: false }));
+        let dir = self.dir.join(name);
+        let volume = match self.read_or_placeholder(name) {
+            Err(VolumeError::NotFound(_)) => {
+                let removed = read(&self.dir.join(REMOVED).join(name))?.filter(|_| !may_exist(&dir));
+                return removed.map_or(Ok(None), |file| held(file.stamp, CopyContent::Removed));
+            }
+            volume => volume?,
         };
         if volume.plugin().is_some() || volume.owner.is_some() || volume.labels.contains_key(ANONYMOUS_LABEL) {
-            return None;
+            return Ok(None);
         }
         // A service that names it as external takes it for a local volume. Its data is elsewhere and may be slow to reach,
         // so its stamp says only that this host has it.
@@ -168,22 +160,24 @@ impl Volumes {
             let host = serde_json::to_string(&RootId::of(&self.dir)).unwrap_or_default();
             return held(stamp_from(&format!("{name} {host}")), CopyContent::Empty);
         }
-        let is_empty = fs::read_dir(&volume.mountpoint).ok()?.next().is_none();
+        let first_entry = if_present(fs::read_dir(&volume.mountpoint).and_then(|mut all| all.next().transpose()));
+        let Some(first_entry) = first_entry.map_err(failed("read", &volume.mountpoint))? else { return Ok(None) };
+        let is_empty = first_entry.is_none();
         let content = if is_empty || super::files::is_unwritten(&dir) { CopyContent::Empty } else { CopyContent::Data };
         let root = RootId::of(&volume.mountpoint);
-        match read(&dir.join(STAMP)) {
+        match read(&dir.join(STAMP))? {
             // The stamp is not about this directory, which may be the mount point of a disk that is not mounted.
             Some(file) if is_empty && file.root.is_some() && file.root != root => {
                 held(derived(&volume, file.stamp.lineage), content)
             }
             Some(file) => held(file.stamp, content),
-            None => held(self.first_stamp(&volume, CopyOrigin::Local), content),
+            None => held(self.first_stamp(&volume, CopyOrigin::Local)?, content),
         }
     }
 
     /// Stamps a volume that has no stamp. One that replaces a removed volume continues its lineage.
-    pub(super) fn first_stamp(&self, volume: &Volume, origin: CopyOrigin) -> CopyStamp {
-        let removed = read(&self.dir.join(REMOVED).join(&volume.name)).map(|file| file.stamp);
+    pub(super) fn first_stamp(&self, volume: &Volume, origin: CopyOrigin) -> Result<CopyStamp> {
+        let removed = read(&self.dir.join(REMOVED).join(&volume.name))?.map(|file| file.stamp);
         let stamp = match removed.filter(|stamp| stamp.handover.is_none()) {
             Some(stamp) if stamp.origin == CopyOrigin::Move => stamp,
             Some(stamp) => CopyStamp { origin, ..stamp },
@@ -192,7 +186,7 @@ impl Volumes {
         if let Err(error) = self.set_stamp(&volume.name, &stamp) {
             tracing::debug!(volume = volume.name, %error, "failed to stamp a volume");
         }
-        stamp
+        Ok(stamp)
     }
 
     fn set_stamp(&self, name: &str, stamp: &CopyStamp) -> Result<()> {
@@ -219,6 +213,16 @@ impl Volumes {
         fsutil::replace(&dir.join(name), &dir.join(".new"), &json, fsutil::DEFAULT_MODE, Fsync::FileAndDirectory)
     }
 
+    /// The names for which [`Self::held`] may find something.
+    pub(super) fn present_and_removed(&self) -> Result<BTreeSet<String>> {
+        let mut names = BTreeSet::new();
+        for dir in [self.dir.clone(), self.dir.join(REMOVED)] {
+            names.extend(super::hold::names_in(&dir).map_err(failed("read", &dir))?);
+        }
+        names.retain(|name| check(name).is_ok());
+        Ok(names)
+    }
+
     /// When each was removed, and its name.
     fn removed(&self) -> Vec<(SystemTime, String)> {
         let entries = fs::read_dir(self.dir.join(REMOVED)).into_iter().flatten().flatten();
@@ -240,8 +244,8 @@ fn stamp_from(identity: &str) -> CopyStamp {
     CopyStamp::new(digest.iter().take(8).fold(0, |id, byte| id << 8 | u64::from(*byte)), CopyOrigin::Local)
 }
 
-fn read(path: &Path) -> Option<StampFile> {
-    serde_json::from_slice(&fs::read(path).ok()?).ok()
+fn read(path: &Path) -> Result<Option<StampFile>> {
+    if_present(fs::read(path).and_then(|json| Ok(serde_json::from_slice(&json)?))).map_err(failed("read", path))
 }
 
 /// Durably stamps the volume, or the staged copy, in `dir`.
@@ -384,6 +388,6 @@ mod tests {
         fs::write(dir.path().join("db/volume.json"), r#"{"name":"db","labels":{},"options":{}}"#).unwrap();
         let first = Volumes::open(dir.path()).await.unwrap().copies().await.unwrap();
         assert_eq!((first["db"].content, first["db"].stamp.origin), (CopyContent::Data, CopyOrigin::Local));
-        assert_eq!(read(&dir.path().join("db").join(STAMP)).unwrap().stamp, first["db"].stamp);
+        assert_eq!(read(&dir.path().join("db").join(STAMP)).unwrap().unwrap().stamp, first["db"].stamp);
     }
 }

@@ -75,6 +75,8 @@ pub struct Volumes {
         ::prost::alloc::string::String,
         super::objects::HeldCopy,
     >,
+    #[prost(string, repeated, tag = "2")]
+    pub unreadable: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Heartbeat {

@@ -16,22 +16,31 @@ pub struct Harness<C: Controller> {
     pub has_quorum: bool,
 }
 
+/// A cluster of the ready nodes 1 to 3, with these objects.
+pub fn cluster(objects: impl IntoIterator<Item = Object>) -> Store {
+    let cluster = Cluster::new(ClusterId(1), ClusterSpec::default(), ClusterCa::default());
+    let cluster = Object::Cluster(Arc::new(Cluster { feature_level: feature::LEVEL, ..cluster }));
+    let nodes = (1..=3).map(|id| Node {
+        id: NodeId(id),
+        meta: Meta::default(),
+        spec: NodeSpec::default(),
+        description: Some(Default::default()),
+        status: NodeStatus { state: NodeState::Ready, ..NodeStatus::default() },
+        raft: None,
+        certificate_role: NodeRole::Worker,
+    });
+    Store::restore(1, nodes.map(Object::from).chain([cluster]).chain(objects))
+}
+
 impl<C: Controller> Harness<C> {
-    /// A cluster of the ready nodes 1 to 3, with these objects.
+    /// On a [`cluster`] with these objects.
     pub fn new(controller: C, objects: impl IntoIterator<Item = Object>) -> Self {
-        let cluster = Cluster::new(ClusterId(1), ClusterSpec::default(), ClusterCa::default());
-        let cluster = Object::Cluster(Arc::new(Cluster { feature_level: feature::LEVEL, ..cluster }));
-        let nodes = (1..=3).map(|id| Node {
-            id: NodeId(id),
-            meta: Meta::default(),
-            spec: NodeSpec::default(),
-            description: Some(Default::default()),
-            status: NodeStatus { state: NodeState::Ready, ..NodeStatus::default() },
-            raft: None,
-            certificate_role: NodeRole::Worker,
-        });
-        let store = Store::restore(1, nodes.map(Object::from).chain([cluster]).chain(objects));
-        Self { driver: Driver::new(controller, Some(1)), store, now: Now::default(), has_quorum: true }
+        Self {
+            driver: Driver::new(controller, Some(1)),
+            store: cluster(objects),
+            now: Now::default(),
+            has_quorum: true,
+        }
     }
 
     pub fn commit(&mut self, txn: &Txn) -> WriteOutcome {

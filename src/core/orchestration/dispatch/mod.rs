@@ -33,7 +33,7 @@ use verdict::Grace;
 pub use verdict::{SESSION_DEADLINE, TAKEOVER_GRACE, heartbeat_interval, overload_grace};
 
 use crate::fabric::{Fanout, Subscriber, Topology};
-use crate::model::{Copies, NodeDescription, NodeState, NodeStatus, TaskState, TaskStatus};
+use crate::model::{Copies, NodeDescription, NodeState, NodeStatus, TaskState, TaskStatus, VolumeScan};
 use crate::store::{Change, View};
 use crate::{Mono, NodeId, TaskId, WallTime};
 use std::collections::{BTreeMap, BTreeSet};
@@ -95,6 +95,11 @@ pub enum Input {
     Volumes {
         session: SessionId,
         copies: Copies,
+    },
+    /// As [`Input::Volumes`], with those that the node could not read.
+    VolumeScan {
+        session: SessionId,
+        scan: VolumeScan,
     },
     /// The node's daemon is about to stop and will be back. Answered with [`Message::RestartAck`].
     Restarting {
@@ -196,7 +201,7 @@ struct Session {
     network: Subscriber,
     acks: Acks,
     /// Its latest report.
-    volumes: Option<Copies>,
+    volumes: Option<VolumeScan>,
 }
 
 #[derive(Debug)]
@@ -382,12 +387,8 @@ impl Dispatch {
             Input::Reported { session, heard, sequence, reports } => {
                 self.reported(now, heard, session, sequence, reports);
             }
-            Input::Volumes { session, copies } => {
-                if let Some(open) = self.sessions.get_mut(&session) {
-                    open.volumes = Some(volumes::bounded(copies));
-                    self.dirty.insert(open.node);
-                }
-            }
+            Input::Volumes { session, copies } => self.scanned(session, copies.into()),
+            Input::VolumeScan { session, scan } => self.scanned(session, scan),
             Input::Restarting { session } => {
                 if let Some(node) = self.sessions.get(&session).map(|open| open.node) {
                     self.presence(node).restarting = true;
@@ -625,7 +626,7 @@ impl Dispatch {
         let (timeouts, mut volume_bytes) = (self.timeouts(), 0);
         for id in std::mem::take(&mut self.dirty) {
             let reported = self.session_of(id).and_then(|session| self.sessions.get(&session)?.volumes.as_ref());
-            match reported.and_then(|copies| volumes::change(&self.view, id, copies)) {
+            match reported.and_then(|scan| volumes::change(&self.view, id, scan)) {
                 Some(_) if volume_bytes >= volumes::BYTES_PER_TXN => drop(self.dirty.insert(id)),
                 Some((change, bytes)) => {
                     volume_bytes += bytes;

@@ -1,6 +1,7 @@
 //! Writes what nodes report about their volumes, as differences from the stored reports.
 
-use crate::model::{COPIES_MAX, Copies, CopyContent, HeldCopy};
+use super::{Dispatch, SessionId};
+use crate::model::{COPIES_MAX, Copies, CopyContent, HeldCopy, VolumeScan};
 use crate::store::{Change, View};
 use crate::{NodeId, feature};
 
@@ -12,22 +13,38 @@ const COPY_BYTES: usize = 150;
 /// No further report is added to a transaction that has this many bytes of them.
 pub(super) const BYTES_PER_TXN: usize = 256 * 1024;
 
+impl Dispatch {
+    pub(super) fn scanned(&mut self, session: SessionId, scan: VolumeScan) {
+        if let Some(open) = self.sessions.get_mut(&session) {
+            open.volumes = Some(bounded(scan));
+            self.dirty.insert(open.node);
+        }
+    }
+}
+
 /// The report within the limits that a node of ours keeps anyway.
-pub(super) fn bounded(copies: Copies) -> Copies {
+fn bounded(VolumeScan { copies, unreadable }: VolumeScan) -> VolumeScan {
     let fits = |(name, copy): &(String, HeldCopy)| {
         let handover = copy.stamp.handover.as_ref();
         name.len() <= NAME_BYTES_MAX && handover.is_none_or(|handover| handover.move_id.len() <= MOVE_ID_BYTES_MAX)
     };
-    copies.into_iter().filter(fits).take(COPIES_MAX).collect()
+    VolumeScan {
+        copies: copies.into_iter().filter(fits).take(COPIES_MAX).collect(),
+        unreadable: unreadable.into_iter().filter(|name| name.len() <= NAME_BYTES_MAX).take(COPIES_MAX).collect(),
+    }
 }
 
-/// The change that stores `reported`, and its size. `None` if the store has it.
-pub(super) fn change(view: &View, node: NodeId, reported: &Copies) -> Option<(Change, usize)> {
+/// The change that stores `scan`, and its size. `None` if the store has it.
+pub(super) fn change(view: &View, node: NodeId, scan: &VolumeScan) -> Option<(Change, usize)> {
     if feature::level(view) < 3 {
         return None;
     }
     let disk = view.disk(node);
     let stored = |name: &str| disk.and_then(|disk| disk.copies.get(name));
+    // An unreadable copy keeps its last stamp. It may have been written since, so it no longer counts as empty.
+    let last_known =
+        |name: &String| Some((name.clone(), HeldCopy { content: CopyContent::Data, ..stored(name)?.clone() }));
+    let reported: Copies = scan.unreadable.iter().filter_map(last_known).chain(scan.copies.clone()).collect();
     // A removal matters only to a record.
     let matters =
         |name: &str, copy: &HeldCopy| copy.content != CopyContent::Removed || view.volume_by_name(name).is_some();
@@ -41,4 +58,30 @@ pub(super) fn change(view: &View, node: NodeId, reported: &Copies) -> Option<(Ch
     let bytes: usize = changed.keys().chain(&gone).map(|name| name.len() + COPY_BYTES).sum();
     (bytes > 0 || disk.is_none_or(|disk| disk.is_outdated))
         .then_some((Change::NodeVolumes { node, changed, gone }, bytes))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::{CopyOrigin, CopyStamp};
+    use crate::store::Txn;
+
+    #[test]
+    fn an_unreadable_copy_is_neither_gone_nor_empty_and_stays_disowned() {
+        let (mut store, node) = (crate::controller::testing::cluster([]), NodeId(1));
+        let mut apply = |change| {
+            store.apply(store.view().index() + 1, 1, &Txn { changes: vec![change], ..Txn::default() }).unwrap();
+            store.view()
+        };
+        let copy =
+            HeldCopy { stamp: CopyStamp::new(7, CopyOrigin::Local), content: CopyContent::Empty, disowned: false };
+        let changed = ["unreadable", "gone"].map(|name| (name.to_owned(), copy.clone())).into();
+        apply(Change::NodeVolumes { node, changed, gone: Vec::new() });
+        let view = apply(crate::copies::disown(node, "unreadable", &copy));
+        let scan = VolumeScan { unreadable: vec!["unreadable".to_owned()], ..VolumeScan::default() };
+        let view = apply(change(&view, node, &scan).unwrap().0);
+        let kept = HeldCopy { content: CopyContent::Data, disowned: true, ..copy };
+        assert_eq!(view.disk(node).unwrap().copies, [("unreadable".to_owned(), kept)].into());
+        assert!(change(&view, node, &scan).is_none());
+    }
 }

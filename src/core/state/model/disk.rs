@@ -14,6 +14,20 @@ pub const COPIES_MAX: usize = 4096;
 /// What a node has, by volume name.
 pub type Copies = BTreeMap<String, HeldCopy>;
 
+/// What a node has found in one pass over its volumes.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct VolumeScan {
+    pub copies: Copies,
+    /// The volumes that it could not read. They are not absent, and may have data.
+    pub unreadable: Vec<String>,
+}
+
+impl From<Copies> for VolumeScan {
+    fn from(copies: Copies) -> Self {
+        Self { copies, unreadable: Vec::new() }
+    }
+}
+
 /// The identity and age of one copy. It is stored beside the data.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CopyStamp {

@@ -6,7 +6,7 @@ use crate::maintenance::Steps;
 use std::net::SocketAddr;
 use std::time::Duration;
 use swarm_core::NodeId;
-use swarm_core::model::Copies;
+use swarm_core::model::{Copies, VolumeScan};
 use tokio::sync::watch;
 
 /// Progress of announcing that the daemon stops and will be back.
@@ -30,7 +30,7 @@ pub struct SessionControl {
     pub(super) certificates: Received,
     pub(super) maintenance: Steps,
     /// `None` until the first scan.
-    pub(super) volumes: watch::Sender<Option<Copies>>,
+    pub(super) volumes: watch::Sender<Option<VolumeScan>>,
     gossip: watch::Receiver<GossipView>,
 }
 
@@ -50,7 +50,12 @@ impl SessionControl {
 
     /// Sets what this and every later session reports.
     pub fn report_volumes(&self, copies: Copies) {
-        self.volumes.send_if_modified(|known| known.replace(copies.clone()) != Some(copies));
+        self.report_scan(copies.into());
+    }
+
+    /// As [`Self::report_volumes`], with the volumes that could not be read.
+    pub fn report_scan(&self, scan: VolumeScan) {
+        self.volumes.send_if_modified(|known| known.replace(scan.clone()) != Some(scan));
     }
 
     /// Announces a restart. Returns how far that got `within` the time.

@@ -293,7 +293,7 @@ impl Transfers {
             archive::import(archive, root.try_clone().map_err(at(b""))?)?;
             syncfs(root.as_raw_fd()).map_err(at(b""))?;
             self.volumes.swap_in(&staging, &volume, "", None, &watch, || {
-                let filled = self.check_importable(name)?.and_then(|_| self.volumes.held(name));
+                let filled = self.check_importable(name)?.and(self.volumes.held(name)?);
                 Ok(filled.map(|copy| match copy.stamp.origin {
                     CopyOrigin::Image => CopyStamp { origin: CopyOrigin::Local, ..copy.stamp },
                     CopyOrigin::Local | CopyOrigin::Move => copy.stamp,
@@ -354,7 +354,8 @@ impl Transfers {
 
     fn check_replaceable(&self, name: &str, arrival: &Arrival) -> Result<()> {
         match self.swappable(name)? {
-            Some(volume) if !arrival.may_replace(self.volumes.held(name).as_ref()) => {
+            // A restore keeps what it replaces, so it need not be able to read that.
+            Some(volume) if arrival.keep_as.is_none() && !arrival.may_replace(self.volumes.held(name)?.as_ref()) => {
                 Err(TransferError::Exists { name: volume.name })
             }
             Some(_) | None => Ok(()),

@@ -1,0 +1,99 @@
+//! Reads all volumes for the node's report to the managers, and remembers what could not be read.
+
+use super::{Result, VolumeError, Volumes};
+use std::error::Error as _;
+use std::sync::PoisonError;
+use swarm_core::model::{COPIES_MAX, Copies, CopyContent, VolumeScan};
+
+/// The volumes that could not be read, by name.
+type Failures = Vec<(String, VolumeError)>;
+
+impl Volumes {
+    /// What this host has. If there are too many volumes, the least used are left out.
+    pub async fn scan(&self) -> Result<VolumeScan> {
+        let read = self.locked(Self::read_all).await;
+        let fault = match read.as_ref().map(|(_, failures)| &failures[..]) {
+            Ok([]) => None,
+            Ok([(name, error)]) => Some(format!("volume {name} is unreadable: {}", with_cause(error))),
+            Ok([(name, error), more @ ..]) => {
+                Some(format!("volume {name} and {} more are unreadable: {}", more.len(), with_cause(error)))
+            }
+            Err(error) => Some(format!("its volumes are unreadable: {}", with_cause(error))),
+        };
+        let mut known = self.scan_fault.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(fault) = fault.as_ref().filter(|_| *known != fault) {
+            tracing::error!("{fault}; nothing there is changed or reported as missing");
+        }
+        *known = fault;
+        let (copies, failures) = read?;
+        Ok(VolumeScan { copies, unreadable: failures.into_iter().map(|(name, _)| name).take(COPIES_MAX).collect() })
+    }
+
+    /// What the last [`Self::scan`] could not read, and why.
+    pub fn scan_fault(&self) -> Option<String> {
+        self.scan_fault.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// As [`Self::scan`], but fails if any volume cannot be read.
+    pub async fn copies(&self) -> Result<Copies> {
+        let (copies, mut failures) = self.locked(Self::read_all).await?;
+        failures.pop().map_or(Ok(copies), |(_, error)| Err(error))
+    }
+
+    fn read_all(&self) -> Result<(Copies, Failures)> {
+        let (mut copies, mut failures) = (Vec::new(), Vec::new());
+        for name in self.present_and_removed()? {
+            match self.held(&name) {
+                Ok(copy) => copies.extend(copy.map(|copy| (name, copy))),
+                Err(error) => failures.push((name, error)),
+            }
+        }
+        copies.sort_by_key(|(_, copy)| (copy.content == CopyContent::Removed, u64::MAX - copy.stamp.generation));
+        Ok((copies.into_iter().take(COPIES_MAX).collect(), failures))
+    }
+}
+
+fn with_cause(error: &VolumeError) -> String {
+    error.source().map_or_else(|| error.to_string(), |cause| format!("{error}: {cause}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::collections::BTreeMap;
+    use std::fs;
+
+    #[tokio::test]
+    async fn an_unreadable_part_affects_one_volume_and_is_never_replaced() {
+        // Reading a link to itself fails, even for root.
+        let unknown_origin = r#"{"stamp": {"lineage": 1, "parent": 0, "generation": 4, "origin": "Later"}}"#;
+        for (part, content) in
+            [("volume.json", None), ("_data", None), ("stamp.json", None), ("stamp.json", Some(unknown_origin))]
+        {
+            let dir = tempfile::tempdir().unwrap();
+            let volumes = Volumes::open(dir.path()).await.unwrap();
+            for name in ["db", "other"] {
+                volumes.create(name, BTreeMap::new(), BTreeMap::new()).await.unwrap();
+                volumes.begin_use(name, None).await.unwrap();
+            }
+            let before = volumes.scan().await.unwrap();
+            let (path, aside) = (dir.path().join("db").join(part), dir.path().join(".aside"));
+            fs::rename(&path, &aside).unwrap();
+            content.map_or_else(|| std::os::unix::fs::symlink(part, &path), |text| fs::write(&path, text)).unwrap();
+
+            let scan = volumes.scan().await.unwrap();
+            assert_eq!(scan.unreadable, ["db"], "{part}");
+            assert_eq!(Vec::from_iter(scan.copies.keys()), ["other"]);
+            assert!(volumes.scan_fault().unwrap().contains(&format!("db/{part}: ")));
+            assert_eq!(volumes.list().await.unwrap().len(), 2);
+            assert!(volumes.create_for_task("db", BTreeMap::new(), BTreeMap::new(), None).await.is_err());
+            assert!(volumes.begin_use("db", None).await.is_err());
+            drop(volumes.create("db", BTreeMap::new(), BTreeMap::new()).await);
+            assert_eq!(fs::read_to_string(&path).ok().as_deref(), content);
+
+            fs::remove_file(&path).unwrap();
+            fs::rename(&aside, &path).unwrap();
+            assert_eq!((volumes.scan().await.unwrap(), volumes.scan_fault()), (before, None), "{part}");
+        }
+    }
+}
