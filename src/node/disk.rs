@@ -216,7 +216,7 @@ impl DataDir {
     /// As [`Self::load_state`], but an identity without a state, or the reverse, is an error.
     pub fn load_membership(&self) -> Result<Option<MemberState>, DiskError> {
         let missing = |path| DiskError::Damaged { path, detail: "the file is missing".to_owned() };
-        match (self.load_state()?, self.identity().exists()) {
+        match (self.load_state()?, fsutil::may_exist(&self.identity())) {
             (None, true) => Err(missing(self.state())),
             (Some(_), false) => Err(missing(self.identity())),
             (state, _) => Ok(state),

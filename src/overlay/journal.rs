@@ -24,10 +24,10 @@ impl Journal {
 
     /// As far as it can be read: the last line may be cut short, and after a power cut the file may end with zeros.
     pub fn load(&self) -> FabricState {
-        let text = fs::read(&self.path).unwrap_or_default();
-        let mut lines = text.split(|byte| matches!(byte, b'\n' | 0)).filter(|line| !line.is_empty());
         let mut state = FabricState::default();
         let mut read = || -> Result<(), Box<dyn std::error::Error>> {
+            let text = fsutil::if_present(fs::read(&self.path))?.unwrap_or_default();
+            let mut lines = text.split(|byte| matches!(byte, b'\n' | 0)).filter(|line| !line.is_empty());
             state = lines.next().map(serde_json::from_slice).transpose()?.unwrap_or_default();
             lines.try_for_each(|line| Ok(state.apply_delta(serde_json::from_slice(line)?)?))
         };

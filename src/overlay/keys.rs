@@ -29,7 +29,7 @@ impl Keys {
     /// Those in `dir`; the first is made when there is none.
     pub fn open(dir: &Path) -> Result<Self> {
         let next = dir.join(Self::NEXT);
-        let next = next.exists().then(|| load_or_create(&next)).transpose()?;
+        let next = fsutil::may_exist(&next).then(|| load_or_create(&next)).transpose()?;
         Ok(Self { dir: dir.to_owned(), current: load_or_create(&dir.join(Self::CURRENT))?, next })
     }
 

@@ -8,7 +8,9 @@ const UNITS: &str = "/etc/systemd/system";
 
 /// Fails if `source` is at or below a mount point of `/etc/fstab` or of a mount unit, and nothing is mounted there.
 pub fn check(source: &Path) -> Result<(), String> {
-    let fstab = std::fs::read_to_string(FSTAB).unwrap_or_default();
+    let fstab = fsutil::if_present(std::fs::read(FSTAB)).map_err(|error| format!("cannot read {FSTAB}: {error}"))?;
+    // A comment may be in any encoding.
+    let fstab = String::from_utf8_lossy(fstab.as_deref().unwrap_or_default());
     let has_unit = |point: &Path| Path::new(UNITS).join(unit_name(point)).exists();
     let source = resolved(source);
     let mut expected = source.ancestors().filter(|point| point.parent().is_some());

@@ -34,7 +34,14 @@ fn line(cluster: Option<ClusterId>, record: &Record) -> String {
 impl Spool {
     /// Reads what the previous daemon left, and skips damaged lines.
     pub fn open(path: Option<PathBuf>) -> Self {
-        let bytes = path.as_ref().and_then(|path| std::fs::read(path).ok()).unwrap_or_default();
+        let bytes = match path.as_ref().map_or(Ok(None), |path| fsutil::if_present(std::fs::read(path))) {
+            Ok(bytes) => bytes.unwrap_or_default(),
+            Err(error) => {
+                tracing::error!(%error, ?path, "cannot read undelivered audit records; new ones are kept in memory");
+                // Without a path, the file is left for the next daemon.
+                return Self::default();
+            }
+        };
         let mut spool = Self { path, file_bytes: bytes.len(), ..Self::default() };
         let lines = bytes.split(|byte| *byte == b'\n');
         for (cluster, record) in lines.filter_map(|line| serde_json::from_slice::<(ClusterId, Record)>(line).ok()) {

@@ -82,10 +82,14 @@ impl Volumes for BoundLocal {
 
 pub(super) async fn remove_unused(engine: &LocalEngine, name: &str) -> Result<(), Failure> {
     let volume = engine.volumes.inspect(name).await;
-    let volume = volume.map_err(|error| Failure::NotFound(chain(&error)))?;
+    let volume = volume.map_err(|error| match error {
+        VolumeError::NotFound(_) | VolumeError::Name(_) => Failure::NotFound(chain(&error)),
+        error => internal(&error),
+    })?;
+    let users = engine.containers.binding(&volume.mountpoint).map_err(|error| internal(&error))?;
     // Of one that is mounted for a task whose container is still being made no container tells.
     let held = engine.volumes.holders().map_err(|error| internal(&error))?;
-    if held.contains_key(name) || used_volumes(engine).iter().any(|path| path.starts_with(&volume.mountpoint)) {
+    if held.contains_key(name) || !users.is_empty() {
         return Err(Failure::Conflict(format!("volume {name} is in use by a container")));
     }
     engine.volumes.remove(name).await.map_err(|error| internal(&error))?;
@@ -93,7 +97,7 @@ pub(super) async fn remove_unused(engine: &LocalEngine, name: &str) -> Result<()
     Ok(())
 }
 
-/// Paths of the host that containers have mounted.
+/// Paths of the host that readable containers have mounted. It is for listings, and must not decide a removal.
 fn used_volumes(engine: &LocalEngine) -> Vec<std::path::PathBuf> {
     let ids = engine.containers.list().unwrap_or_default();
     ids.iter().flat_map(|id| engine.containers.mount_sources(id).unwrap_or_default()).collect()

@@ -102,7 +102,7 @@ pub(super) async fn remove(dir: &Path, id: NetworkId) -> io::Result<()> {
 
 /// Those that can be read, and `bridge`; the others are told of and stay where they are.
 pub(super) fn load_all(dir: &Path) -> io::Result<Networks> {
-    let is_first_start = !dir.exists();
+    let is_first_start = !dir.try_exists()?;
     std::fs::create_dir_all(dir)?;
     // The subnet of `bridge` is chosen once. Without a file it is the default one, as in earlier releases.
     if is_first_start

@@ -68,7 +68,7 @@ impl Cni {
         let plugins = self.configuration(name).map_err(failed)?;
         let mut attachment =
             Attachment { plugins, interface: interface.to_owned(), netns: netns.to_owned(), result: None };
-        let earlier = self.load(task);
+        let earlier = self.load(task).map_err(failed)?;
         let save = |attachment: &Attachment| self.save(task, earlier.iter().chain([attachment])).map_err(failed);
         save(&attachment)?;
         for index in 0..attachment.plugins.len() {
@@ -90,7 +90,10 @@ impl Cni {
 
     /// What fails stays on record, and is tried again when the daemon starts.
     pub(super) async fn delete(&self, task: TaskId) {
-        let attachments = self.load(task);
+        let attachments = match self.load(task) {
+            Ok(attachments) => attachments,
+            Err(error) => return tracing::warn!(%task, error, "the task's CNI attachments were not released"),
+        };
         let mut is_clean = !attachments.is_empty();
         for attachment in &attachments {
             for index in (0..attachment.plugins.len()).rev() {
@@ -105,9 +108,10 @@ impl Cni {
         }
     }
 
-    fn load(&self, task: TaskId) -> Vec<Attachment> {
-        let bytes = std::fs::read(self.records.join(task.to_string())).unwrap_or_default();
-        serde_json::from_slice(&bytes).unwrap_or_default()
+    fn load(&self, task: TaskId) -> Result<Vec<Attachment>, String> {
+        let path = self.records.join(task.to_string());
+        let read = fsutil::if_present(std::fs::read(&path).and_then(|json| Ok(serde_json::from_slice(&json)?)));
+        read.map(Option::unwrap_or_default).map_err(|error| format!("cannot read {}: {error}", path.display()))
     }
 
     fn save<'a>(&self, task: TaskId, attachments: impl Iterator<Item = &'a Attachment>) -> Result<(), String> {

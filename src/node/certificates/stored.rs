@@ -12,8 +12,8 @@ use wire::{Message as _, Wire, pb};
 impl Received {
     /// Serves what [`Self::store`] has written, unless the leader has already sent its set.
     pub fn load(&self, path: &Path) {
-        let Ok(bytes) = std::fs::read(path) else { return };
-        let Ok(stored) = pb::dispatch::Certificates::decode(&bytes[..]) else {
+        let Some(bytes) = fsutil::if_present(std::fs::read(path)).transpose() else { return };
+        let Ok(Ok(stored)) = bytes.map(|bytes| pb::dispatch::Certificates::decode(&bytes[..])) else {
             return tracing::warn!(path = %path.display(), "cannot read the stored certificates; waiting for the leader's");
         };
         let hosts = stored.added.into_values().filter_map(|entry| Wire::from_wire(entry).ok()).collect();
@@ -23,6 +23,8 @@ impl Received {
     /// Keeps the file like the set that is served, and reports the outcome of each write. Runs until it is dropped.
     pub async fn store(self, path: PathBuf, report: fn(io::Result<()>)) {
         let mut served = self.watch();
+        // A file that could not be loaded stays until the leader has sent what replaces it.
+        let _ = served.wait_for(Option::is_some).await;
         loop {
             let (current, path) = (served.borrow_and_update().clone(), path.clone());
             let written = tokio::task::spawn_blocking(move || write(&path, current)).await;

@@ -17,7 +17,7 @@ impl Member {
         availability: Option<Availability>,
     ) -> Result<(), MemberError> {
         let opened = self.vault.opened()?;
-        let key = opened.keys.as_ref().map(|keys| keys.data.clone()).filter(|_| dir.log().exists());
+        let key = opened.keys.as_ref().map(|keys| keys.data.clone()).filter(|_| fsutil::may_exist(&dir.log()));
         let key = key.ok_or(MemberError::NoState)?;
         self.removals = None;
         if let Some(manager) = self.manager.take() {

@@ -102,7 +102,7 @@ impl Vault {
     pub fn manager_keys(&self, dir: &DataDir) -> Option<&ManagerKeys> {
         match self {
             Self::Locked { .. } => None,
-            Self::Open(opened) => opened.keys.as_ref().filter(|_| dir.log().exists()),
+            Self::Open(opened) => opened.keys.as_ref().filter(|_| fsutil::may_exist(&dir.log())),
         }
     }
 

@@ -71,7 +71,7 @@ impl RaftStorage {
     /// Makes the database of a new member: with `first` (from `consensus::bootstrap`) of a new group, without it of a
     /// member that will get everything from its leader. On an error nothing is left behind at `path`.
     pub fn create(path: &Path, key: &DataKey, identity: Identity, first: Option<&Persist>) -> Result<(), StorageError> {
-        if path.exists() {
+        if fsutil::may_exist(path) {
             return Err(StorageError::Exists { path: path.to_owned() });
         }
         // Built under another name: whoever dies half-way leaves no file that looks finished.

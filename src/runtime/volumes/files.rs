@@ -313,13 +313,15 @@ pub fn mount_point(copy: &Path, path: &Path, is_file: bool) -> io::Result<()> {
 }
 
 /// Without one, as after a move or a restore, the files that equal the project's are adopted.
-fn manifest(volume: &Path) -> Option<Manifest> {
-    serde_json::from_slice(&fs::read(volume.join(MANIFEST)).ok()?).ok()
+fn manifest(volume: &Path) -> Result<Option<Manifest>> {
+    let path = volume.join(MANIFEST);
+    let read = fs::read(&path).and_then(|json| Ok(serde_json::from_slice(&json)?));
+    fsutil::if_present(read).map_err(failed("read the list of uploaded files (renaming it is safe)", &path))
 }
 
 /// Whether the volume in this directory has project files and nothing that a container has written.
 pub(super) fn is_unwritten(volume: &Path) -> bool {
-    manifest(volume).is_some_and(|it| has_only(&volume.join(DATA), "", &it.entries, 0).unwrap_or(false))
+    matches!(manifest(volume), Ok(Some(it)) if has_only(&volume.join(DATA), "", &it.entries, 0).unwrap_or(false))
 }
 
 fn has_only(directory: &Path, key: &str, entries: &BTreeMap<String, Entry>, depth: usize) -> io::Result<bool> {
@@ -355,7 +357,7 @@ impl Volumes {
         check(name)?;
         let (dir, holder) = (self.dir.join(name), holder.to_owned());
         self.locked(move |_| {
-            let (data, old) = (dir.join(DATA), manifest(&dir).unwrap_or_default());
+            let (data, old) = (dir.join(DATA), manifest(&dir)?.unwrap_or_default());
             let writes = match &when {
                 Occasion::Prepare => fs::read_dir(&data).is_ok_and(|mut entries| entries.next().is_none()),
                 Occasion::Start => true,

@@ -52,6 +52,8 @@ impl Background<'_> {
     pub fn keep_certificates(&self, path: PathBuf) {
         if self.node.status().member.is_some() {
             self.node.certificates().load(&path);
+        } else if let Err(error) = fsutil::if_present(std::fs::remove_file(&path)) {
+            tracing::warn!(%error, path = %path.display(), "cannot remove the route certificates of a former cluster");
         }
         self.spawn("route-certificates", (self.node.certificates(), path), |(received, path)| {
             received.store(path, |written| {

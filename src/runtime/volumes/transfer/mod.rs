@@ -105,7 +105,13 @@ impl Transfers {
     pub fn new(volumes: Volumes, in_use: InUse) -> Self {
         staging::delete_in_background(entries(&volumes.scratch_dir()));
         let dir = volumes.transfer_dir();
-        let reserved = Reservations { names: read_json(&dir.join(RESERVED)), version: read_json(&dir.join(VERSION)) };
+        let read = read_json(&dir.join(RESERVED))
+            .and_then(|names| Ok(Reservations { names, version: read_json(&dir.join(VERSION))? }));
+        let reserved = read.unwrap_or_else(|error| {
+            tracing::error!(%error, dir = %dir.display(), "cannot read which volumes are reserved; none is pruned until the leader sends its list");
+            let name = |path: &PathBuf| Some(path.file_name()?.to_str()?.to_owned());
+            Reservations { names: entries(&volumes.dir).iter().filter_map(name).collect(), version: None }
+        });
         Self {
             volumes,
             in_use,
@@ -341,7 +347,7 @@ impl Transfers {
         let volume = match self.volumes.read(name) {
             // Data whose metadata file is lost is still somebody's data.
             Err(VolumeError::NotFound(_)) => match self.new_volume(name) {
-                orphan if std::fs::read_dir(&orphan.mountpoint).is_ok_and(has_entries) => orphan,
+                orphan if is_filled(&orphan.mountpoint)? => orphan,
                 _ => return Ok(None),
             },
             volume => volume?,
@@ -379,15 +385,15 @@ fn stream(write: impl FnOnce(&mut Pieces) -> Result<()> + Send + 'static) -> Res
     Ok(stream)
 }
 
-/// The default if the file is missing or damaged.
-fn read_json<T: DeserializeOwned + Default>(path: &Path) -> T {
-    std::fs::read(path).ok().and_then(|json| serde_json::from_slice(&json).ok()).unwrap_or_default()
+/// The default if the file is missing.
+fn read_json<T: DeserializeOwned + Default>(path: &Path) -> io::Result<T> {
+    fsutil::if_present(std::fs::read(path))?.map_or_else(|| Ok(T::default()), |json| Ok(serde_json::from_slice(&json)?))
 }
 
 /// Writes nothing if the file has this value already.
 fn write_json<T: Serialize + DeserializeOwned + Default + PartialEq>(dir: &Path, name: &str, value: &T) -> Result<()> {
     let (path, temporary) = (dir.join(name), dir.join("reserved.tmp"));
-    if read_json::<T>(&path) == *value {
+    if read_json::<T>(&path).is_ok_and(|stored| stored == *value) {
         return Ok(());
     }
     let json = serde_json::to_vec(value).map_err(io::Error::from).map_err(failed("write", &path))?;
@@ -402,6 +408,10 @@ fn mounts(volume: &Volume) -> Result<Vec<PathBuf>> {
 
 fn entries(dir: &Path) -> Vec<PathBuf> {
     std::fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path()).collect()
+}
+
+fn is_filled(dir: &Path) -> Result<bool> {
+    Ok(fsutil::if_present(std::fs::read_dir(dir)).map_err(failed("read", dir))?.is_some_and(has_entries))
 }
 
 fn has_entries(mut dir: std::fs::ReadDir) -> bool {

@@ -132,3 +132,16 @@ fn a_late_list_releases_and_discards_nothing_even_after_a_restart() {
         assert_eq!((host.transfers.is_reserved("v"), host.transfers.staged().contains_key("v")), (is_kept, is_kept));
     }
 }
+
+#[tokio::test]
+async fn nothing_may_be_pruned_while_the_list_of_reserved_volumes_is_unreadable() {
+    let dir = tempfile::tempdir().unwrap();
+    let volumes = crate::volumes::Volumes::open(dir.path()).await.unwrap();
+    volumes.create("v", Default::default(), Default::default()).await.unwrap();
+    std::fs::create_dir_all(volumes.transfer_dir()).unwrap();
+    std::fs::write(volumes.transfer_dir().join("reserved.json"), "[\"v").unwrap();
+    let transfers = crate::volumes::transfer::Transfers::new(volumes, Box::new(|_| false));
+    assert!(transfers.is_reserved("v"));
+    transfers.reserve(Default::default()).unwrap();
+    assert!(!transfers.is_reserved("v"));
+}
