@@ -298,6 +298,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
             "managers",
             "plan",
             "scheduler",
+            "spec",
             "store",
             "trust",
             "volume",

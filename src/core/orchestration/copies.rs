@@ -174,6 +174,12 @@ pub fn follow(view: &View, record: &Volume) -> Vec<Change> {
             }
         }
     }
+    let held = report(view, new.node).and_then(|disk| disk.copies.get(&record.name));
+    if let Some((current, copy)) = new.current.as_mut().zip(held)
+        && current.check(Some(&copy.stamp)).is_ok()
+    {
+        current.is_empty = copy.content == CopyContent::Empty && feature::level(view) >= 4;
+    }
     changes.extend((new != *record).then(|| Change::Replace(new.into())));
     changes
 }
@@ -238,6 +244,24 @@ pub fn problem(view: &View, record: &Volume) -> Option<String> {
         }
     };
     Some(format!("volume {name} on {holder} {}; {remedy}", mismatch?))
+}
+
+/// Whether the volume has nothing but project files, which any node can get again.
+pub fn is_unwritten(view: &View, record: &Volume) -> bool {
+    let (name, services) = (&record.name, || view.users(ObjectRef::Volume(record.id)));
+    let tasks = view.tasks_of_volume(record.id).filter(|task| task.is_wanted()).map(|task| &*task.spec);
+    let mut users = services().map(|service| &service.spec.task).chain(tasks).peekable();
+    let is_for_files = users.peek().is_some() && users.all(|spec| spec.container.has_files_in(name));
+    let was_empty = record.current.as_ref().is_some_and(|current| current.is_empty);
+    let is_empty = view.disk(record.node).and_then(|disk| disk.copies.get(name)).map_or(was_empty, |copy| {
+        // An empty directory in the copy's place, as on a disk that is not mounted, says nothing about the copy.
+        let is_recorded = record.current.as_ref().is_none_or(|current| current.check(Some(&copy.stamp)).is_ok());
+        copy.content == CopyContent::Empty && (is_recorded || was_empty)
+    });
+    // After a recovery, the volume's last snapshot may be newer than what the store knows.
+    let awaits_restore = report(view, record.node).is_none()
+        && services().flat_map(|service| &service.spec.backups).any(|policy| policy.volume == *name);
+    is_for_files && is_empty && !awaits_restore && record.moving.is_none() && record.forks.is_empty()
 }
 
 /// The ways to continue without a volume's copy, the one that keeps its data first.

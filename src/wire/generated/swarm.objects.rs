@@ -1720,6 +1720,9 @@ pub struct CurrentCopy {
     pub adopted: u64,
     #[prost(string, repeated, tag = "5")]
     pub cancelled: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Feature level 4.
+    #[prost(bool, tag = "6")]
+    pub is_empty: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Handover {

@@ -394,7 +394,14 @@ fn changes(text: &str, number: u64) -> Vec<Change> {
     let handover = Some(Handover { move_id: text.into(), to: NodeId(2) });
     let stamp = CopyStamp { lineage: 1, parent: 2, generation: number, origin: CopyOrigin::Move, handover };
     let copies: Copies = [(text.into(), HeldCopy { stamp, content: CopyContent::Removed, disowned: true })].into();
-    let current = CurrentCopy { lineage: 1, parent: 2, generation: number, adopted: 3, cancelled: vec![text.into()] };
+    let current = CurrentCopy {
+        lineage: 1,
+        parent: 2,
+        generation: number,
+        adopted: 3,
+        cancelled: vec![text.into()],
+        is_empty: true,
+    };
     let attachment = TaskAttachment {
         network: NetworkId(1),
         addr: "10.0.0.9".parse().expect("address"),

@@ -193,6 +193,7 @@ pub async fn everything(call: Call, name: &str) -> Outcome {
         }
     }
     let left = view.volumes().filter(|it| copies::is_needed(&view, it) && recovery::is_lost(&view, it));
+    let left = left.filter(|record| !copies::is_unwritten(&view, record));
     let left = left.map(|record| &record.name).filter(|name| !groups.iter().any(|group| group.contains(name)));
     let warning = |volume: &String| {
         format!(

@@ -28,7 +28,7 @@ pub(super) fn affected(delta: &Delta, view: &View) -> BTreeSet<ServiceId> {
         let own = view.services().filter(|service| stack_of(&service.spec.labels) == Some(&stack.name));
         services.extend(own.map(|service| service.id));
     }
-    for volume in plan::touched_volumes(delta) {
+    for volume in with_project_files(view, plan::touched_volumes(delta)) {
         services.extend(view.users(ObjectRef::Volume(volume)).map(|service| service.id));
         services.extend(view.tasks_of_volume(volume).map(|task| task.service));
     }
@@ -62,6 +62,17 @@ pub(super) fn affected(delta: &Delta, view: &View) -> BTreeSet<ServiceId> {
         with_mounts.filter_map(|it| Some(view.service_by_name(&it.spec.task.network_of)?.id)).collect();
     services.extend(lenders);
     services
+}
+
+/// Adds the volumes of their users that have project files, and so on. Those files follow the data of all who share them.
+fn with_project_files(view: &View, mut volumes: BTreeSet<VolumeId>) -> BTreeSet<VolumeId> {
+    let mut left: Vec<VolumeId> = volumes.iter().copied().collect();
+    while let Some(volume) = left.pop() {
+        let users = view.tasks_of_volume(volume).filter(|task| !task.spec.container.files.is_empty());
+        let mounted = users.flat_map(|task| crate::spec::volume_ids(&task.spec.container));
+        left.extend(mounted.filter(|id| volumes.insert(*id)));
+    }
+    volumes
 }
 
 /// Volumes whose record may have to follow the disks after `delta`.

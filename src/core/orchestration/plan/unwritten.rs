@@ -5,51 +5,77 @@
 
 use super::Plan;
 use super::rebalance::follower;
-use crate::model::{Availability, CopyContent, Service, Task, Volume};
+use crate::model::{Availability, Service, Task, Volume};
 use crate::store::View;
-use crate::{WallTime, control, scheduler, volume};
-use std::collections::BTreeMap;
-use std::sync::Arc;
+use crate::{NodeId, VolumeId, WallTime, control, copies, scheduler, volume};
+use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) fn release(view: &View, service: &Service, now: WallTime, plan: &mut Plan) {
     if service.spec.task.container.files.is_empty() {
         return;
     }
     for task in view.tasks_of_service(service.id).filter(|task| task.is_wanted()) {
-        let must_leave = |record: &&Volume| {
+        let is_waiting = task.node.is_none();
+        let must_leave = |record: &Volume| {
             view.node(record.node).is_none_or(|node| {
                 view.is_node_lost(node.id)
                     || node.spec.availability == Availability::Drain
+                    || node.spec.availability == Availability::Pause && is_waiting
                     || !scheduler::fits(&follower(service, task).spec.placement, node)
             })
         };
-        let records = volume::placed_volumes(task).filter_map(|mounted| view.volume(mounted.id));
-        if !records.map(|record| &**record).any(|record| must_leave(&record)) {
+        let is_damaged = |record: &Volume| is_waiting && !must_leave(record) && copies::problem(view, record).is_some();
+        let nodes: BTreeSet<NodeId> = records(view, task).map(|record| record.node).collect();
+        let is_split = is_waiting && nodes.len() > 1;
+        if !is_split && !records(view, task).any(|record| must_leave(record) || is_damaged(record)) {
             continue;
         }
-        if let Some(group) = unwritten_group(view, task) {
-            return plan.add(group.flat_map(|record| control::volume::give_up(view, record, now).changes).collect());
+        let Group { unwritten, data_nodes } = Group::of(view, task);
+        let is_in_the_way = |record: &&Volume| match data_nodes.len() {
+            _ if is_damaged(record) => true,
+            // Some tasks have to stay there, and the others would no longer share a directory with them.
+            _ if data_nodes.contains(&record.node) => false,
+            0 => true,
+            // The files follow the data, as after a restore on another node.
+            1 if data_nodes.iter().all(|node| !view.is_node_lost(*node)) => true,
+            // With data on several nodes, they would go back and forth.
+            _ => must_leave(record),
+        };
+        let released: Vec<&Volume> = unwritten.into_values().filter(is_in_the_way).collect();
+        if !released.is_empty() {
+            return plan.add(released.iter().flat_map(|it| control::volume::give_up(view, it, now).changes).collect());
         }
     }
 }
 
-/// The records of the task's volumes and of those of all tasks that share one, if none of them has data. Otherwise some
-/// of these tasks have to stay, and the others would no longer share a directory with them.
-fn unwritten_group<'a>(view: &'a View, task: &'a Arc<Task>) -> Option<impl Iterator<Item = &'a Arc<Volume>>> {
-    let (mut group, mut left) = (BTreeMap::new(), vec![task]);
-    while let Some(task) = left.pop() {
-        for mounted in volume::placed_volumes(task) {
-            let Some(record) = view.volume(mounted.id) else { continue };
-            let copy = view.disk(record.node).and_then(|disk| disk.copies.get(&record.name));
-            let is_unwritten = copy.is_some_and(|copy| copy.content == CopyContent::Empty)
-                && task.spec.container.has_files_in(mounted.source);
-            if !is_unwritten || record.moving.is_some() || !record.forks.is_empty() {
-                return None;
-            }
-            if group.insert(record.id, record).is_none() {
-                left.extend(view.tasks_of_volume(record.id).filter(|other| other.is_wanted()));
+fn records<'a>(view: &'a View, task: &'a Task) -> impl Iterator<Item = &'a Volume> {
+    volume::placed_volumes(task).filter_map(|mounted| view.volume(mounted.id)).map(|record| &**record)
+}
+
+/// What binds a task, and all tasks that share project files with it.
+#[derive(Default)]
+struct Group<'a> {
+    unwritten: BTreeMap<VolumeId, &'a Volume>,
+    /// The nodes of their other volumes and their host directories.
+    data_nodes: BTreeSet<NodeId>,
+}
+
+impl<'a> Group<'a> {
+    fn of(view: &'a View, task: &'a Task) -> Self {
+        let (mut group, mut seen, mut left) = (Self::default(), BTreeSet::new(), vec![task]);
+        while let Some(task) = left.pop() {
+            group.data_nodes.extend(volume::host_node(view, task));
+            for record in records(view, task).filter(|record| seen.insert(record.id)) {
+                if copies::is_unwritten(view, record) {
+                    group.unwritten.insert(record.id, record);
+                    left.extend(
+                        view.tasks_of_volume(record.id).filter(|other| other.is_wanted()).map(|other| &**other),
+                    );
+                } else {
+                    group.data_nodes.insert(record.node);
+                }
             }
         }
+        group
     }
-    Some(group.into_values())
 }

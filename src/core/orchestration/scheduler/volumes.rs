@@ -86,11 +86,12 @@ impl NewHomes {
         let home = |claim: &Claim| volume::home(view, task, claim).or_else(|| self.homes.get(&claim.id).copied());
         let mut homes: Vec<_> = claims.iter().filter_map(|claim| Some((&claim.name, home(claim)?))).collect();
         // A volume on a lost node cannot be moved to the others, so it is the one to report.
-        if let Some(lost) = homes.iter().find(|(_, node)| view.is_node_lost(*node)) {
+        let lost = homes.iter().filter(|(_, node)| view.is_node_lost(*node));
+        if let Some(lost) = lost.min_by_key(|(name, _)| task.spec.container.has_files_in(name)) {
             homes = vec![*lost];
         }
         let mut homes = homes.into_iter();
-        let Some((name, node)) = homes.next() else {
+        let Some((name, node)) = homes.next().or_else(|| sharers_data(view, task, claims)) else {
             let node = volume::host_node(view, task).filter(|_| task.node.is_none());
             let obstacle = |node| volume::obstacle(view, node).filter(|_| task.spec.container.keep_data);
             return node.map_or(Binding::Free, |node| match obstacle(node) {
@@ -143,6 +144,20 @@ impl NewHomes {
     fn note(&mut self, claims: &[Claim], node: NodeId) {
         self.homes.extend(claims.iter().map(|claim| (claim.id, node)));
     }
+}
+
+/// A volume of a service that shares project files with the task, and its node. That service cannot follow the files, so
+/// they must be created there.
+fn sharers_data<'a>(view: &'a View, task: &Task, claims: &[Claim]) -> Option<(&'a String, NodeId)> {
+    let files = claims.iter().filter(|claim| task.spec.container.has_files_in(&claim.name));
+    let sharers = files.flat_map(|claim| view.tasks_of_volume(claim.id)).filter(|other| other.is_wanted());
+    let sharers = sharers.filter(|other| other.service != task.service);
+    let mut records = sharers.flat_map(|other| volume::claims(view, other)).filter_map(|claim| view.volume(claim.id));
+    let can_go = |id: NodeId| {
+        volume::obstacle(view, id).is_none() && view.node(id).is_some_and(|node| fits(&task.spec.placement, node))
+    };
+    let is_free = task.node.is_none() && volume::host_node(view, task).is_none();
+    records.find(|record| is_free && can_go(record.node)).map(|record| (&record.name, record.node))
 }
 
 /// The nodes that have data of the task's volumes and no replica of its service that stays. A recorded copy comes last.

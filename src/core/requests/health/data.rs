@@ -10,7 +10,7 @@ pub(super) fn problems(view: &View, now: WallTime) -> Vec<Problem> {
     let new =
         |kind, name: &str, code, message, remedy: &str| Problem::new(kind, name, code, now, message, remedy.to_owned());
     let volumes = view.volumes().filter(|volume| volume.moving.is_none() && copies::is_needed(view, volume));
-    let volumes = volumes.filter_map(|volume| {
+    let volumes = volumes.filter(|volume| !copies::is_unwritten(view, volume)).filter_map(|volume| {
         let problem =
             new(Kind::Volume, &volume.name, "copy", of_volume(view, volume)?, "see \"swarm volume ls --cluster\"");
         Some(problem.critical_if(true))

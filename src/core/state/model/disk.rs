@@ -102,6 +102,9 @@ pub struct CurrentCopy {
     pub adopted: u64,
     /// The latest moves that were cancelled at their cutover. Their handovers are void.
     pub cancelled: Vec<String>,
+    /// Its node's last report showed no data in it. Unlike the report, this outlives the node. Feature level 4.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_empty: bool,
 }
 
 /// Why a node's copy is not the current one. The text continues "volume NAME on NODE".
@@ -157,7 +160,7 @@ impl CurrentCopy {
     /// of the lineage `replaced`, and `index` is the store's log index.
     pub fn adopting(stamp: &CopyStamp, replaced: u64, index: u64) -> Self {
         let lineage = (stamp.lineage ^ index).wrapping_mul(0x9E37_79B9_7F4A_7C15).rotate_left(29).max(1);
-        Self { lineage, parent: replaced, generation: stamp.generation, adopted: stamp.lineage, cancelled: Vec::new() }
+        Self { lineage, parent: replaced, generation: stamp.generation, adopted: stamp.lineage, ..Self::default() }
     }
 
     /// Accepts the copy `found` as the current one, and returns the stamp that it then has.

@@ -71,6 +71,57 @@ fn a_host_directory_binds_a_single_replica_until_a_constraint_names_another_node
     assert_eq!(node_of(&world, db), Some(3 - home));
 }
 
+/// It mounts project files in the volume `files`.
+fn with_files(name: &str) -> ServiceSpec {
+    let (mut spec, mut shared) = (keeping(name), mount("files"));
+    if let MountSource::Volume { no_copy, .. } = &mut shared.source {
+        *no_copy = true;
+    }
+    let image = format!("files:1@sha256:{}", "a".repeat(64));
+    spec.task.container.files = vec![FilesMount { target: shared.target.clone(), image, ..FilesMount::default() }];
+    spec.task.container.mounts = vec![shared];
+    spec
+}
+
+fn report(world: &mut World, node: u128, name: &str, content: CopyContent) {
+    let copy = HeldCopy { stamp: CopyStamp::new(node as u64, CopyOrigin::Local), content, disowned: false };
+    let changed = [(name.to_owned(), copy)].into();
+    world.change(vec![Change::NodeVolumes { node: NodeId(node), changed, gone: Vec::new() }]);
+}
+
+#[test]
+fn unwritten_files_follow_restored_data_even_after_their_node_was_removed() {
+    for (content, is_removed) in
+        [CopyContent::Empty, CopyContent::Data].into_iter().flat_map(|it| [(it, false), (it, true)])
+    {
+        let (mut world, mut db) = (World::upgraded(3), with_files("db"));
+        db.task.container.mounts.push(mount("data"));
+        let ids = [with_files("web"), db].map(|spec| world.create(spec));
+        world.pass(MINUTE);
+        let home = node_of(&world, ids[0]).unwrap();
+        report(&mut world, home, "files", content);
+        report(&mut world, home, "data", CopyContent::Data);
+        world.pass(MINUTE);
+        world.node_state(home, NodeState::Down);
+        world.pass(MINUTE);
+        if is_removed {
+            world.change(vec![Change::Delete(crate::store::ObjectRef::Node(NodeId(home)))]);
+            world.pass(MINUTE);
+        }
+        let other = if home == 3 { 2 } else { 3 };
+        report(&mut world, other, "data", CopyContent::Data);
+        let restored = Volume {
+            node: NodeId(other),
+            current: None,
+            ..Volume::clone(world.view().volume_by_name("data").unwrap())
+        };
+        world.change(vec![Change::Replace(restored.into())]);
+        world.pass(5 * MINUTE);
+        let have_followed = ids.map(|id| node_of(&world, id) == Some(other));
+        assert_eq!(have_followed, [content == CopyContent::Empty; 2], "{content:?} {is_removed}");
+    }
+}
+
 #[test]
 fn services_that_share_project_files_leave_a_node_together_unless_one_has_data_there() {
     for (content, has_other_volume) in
@@ -78,14 +129,7 @@ fn services_that_share_project_files_leave_a_node_together_unless_one_has_data_t
     {
         let mut world = World::upgraded(3);
         let ids = ["web", "worker"].map(|name| {
-            let (mut spec, mut shared) = (keeping(name), mount("files"));
-            if let MountSource::Volume { no_copy, .. } = &mut shared.source {
-                *no_copy = true;
-            }
-            let image = format!("files:1@sha256:{}", "a".repeat(64));
-            spec.task.container.files =
-                vec![FilesMount { target: shared.target.clone(), image, ..FilesMount::default() }];
-            spec.task.container.mounts = vec![shared];
+            let mut spec = with_files(name);
             spec.task.container.mounts.extend((has_other_volume && name == "worker").then(|| mount("db")));
             world.create(spec)
         });
