@@ -142,7 +142,17 @@ fn a_failed_backup_says_why_and_leaves_no_snapshot_and_the_service_running() {
     assert!(snapshots(&cluster).is_empty());
 
     cluster.deploy(1, "s", &stack("command: 'echo whole', verify: 'grep -q whole /backup/dump', keep: {last: 1}"));
-    [backup(), backup()].iter().for_each(|output| assert_success("volume backup", output));
+    assert_success("volume backup", &backup());
+    // A manual snapshot would stay for a day.
+    let mut restic = std::process::Command::new(prereq::tool("restic"));
+    restic
+        .args(["tag", "--add", "scheduled", "--no-cache", "--retry-lock", "1m", "--repo"])
+        .arg(target.join("volumes/s_data"));
+    assert_success(
+        "restic tag",
+        &restic.env("RESTIC_PASSWORD", crate::harness::s3::PASSPHRASE).output().expect("restic runs"),
+    );
+    assert_success("volume backup", &backup());
     cluster.swarm(1, &["volume", "verify", "s_data"]);
     let kept = wait_for("one snapshot is kept", SOON, || Some(snapshots(&cluster)).filter(|all| all.len() == 1));
     assert_fails(&cluster.try_swarm(1, &["volume", "restore", "s_data"]), "is the output of its command");

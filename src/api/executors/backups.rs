@@ -5,12 +5,12 @@ use crate::Ports;
 use crate::backend::{Failure, FileContent};
 use crate::peer::images::images_of;
 use crate::peer::volumes::{run_backup, snapshots};
+use swarm_core::NodeId;
 use swarm_core::backup::plan::Request;
-use swarm_core::backup::snapshot::{image_tag, state_tags};
+use swarm_core::backup::snapshot::{SCHEDULED, image_tag, state_tags};
 use swarm_core::backup::{Location, Reply, Saved};
 use swarm_core::controller::CallError;
 use swarm_core::model::PlatformImage;
-use swarm_core::{ClusterId, NodeId};
 
 /// The executor of [`Runner`](swarm_core::backup::runner::Runner).
 pub async fn run(ports: Ports, request: Request) -> Result<Saved, CallError> {
@@ -20,8 +20,10 @@ pub async fn run(ports: Ports, request: Request) -> Result<Saved, CallError> {
             Reply::Saved(saved) => Ok(saved),
             _ => Ok(Saved::default()),
         },
-        Request::SaveCluster { target, access, cluster, images } => {
-            on(own, save_cluster(&ports, Location { access, volume: String::new() }, cluster, &target, &images)).await
+        Request::SaveCluster { target, access, cluster, images, is_scheduled } => {
+            let mut tags = state_tags(cluster, &target, images.iter().map(|(_, image)| image.id.as_str()));
+            tags.extend(is_scheduled.then(|| SCHEDULED.to_owned()));
+            on(own, save_cluster(&ports, Location { access, volume: String::new() }, tags, &images)).await
         }
     }
 }
@@ -30,8 +32,7 @@ pub async fn run(ports: Ports, request: Request) -> Result<Saved, CallError> {
 async fn save_cluster(
     ports: &Ports,
     location: Location,
-    cluster: ClusterId,
-    target: &str,
+    tags: Vec<String>,
     images: &[(String, PlatformImage)],
 ) -> Result<Saved, Failure> {
     // First, so that it is not much newer than the list of its images.
@@ -42,7 +43,6 @@ async fn save_cluster(
             failure.get_or_insert(Failure::Internal(format!("cluster image {name} was not saved: {error}")));
         }
     }
-    let tags = state_tags(cluster, target, images.iter().map(|(_, image)| image.id.as_str()));
     let snapshot = ports.local.backups()?.save_file(location, state, tags).await?;
     failure.map_or(Ok(Saved { snapshots: vec![snapshot], ..Saved::default() }), Err)
 }

@@ -5,6 +5,7 @@
 pub mod plan;
 mod protocol;
 pub mod recovery;
+pub mod retention;
 pub mod runner;
 pub mod snapshot;
 pub mod status;

@@ -25,7 +25,13 @@ pub enum Request {
     /// `None`: on the leader.
     Run(Option<NodeId>, Operation),
     /// Stores the images that the target lacks, and then the state.
-    SaveCluster { target: String, access: TargetAccess, cluster: ClusterId, images: Vec<(String, PlatformImage)> },
+    SaveCluster {
+        target: String,
+        access: TargetAccess,
+        cluster: ClusterId,
+        images: Vec<(String, PlatformImage)>,
+        is_scheduled: bool,
+    },
 }
 
 /// Why a duty that is due does not start.
@@ -105,6 +111,8 @@ impl Subject<'_> {
     pub fn request(&self, view: &View, duty: Duty, together: &[&Self]) -> Result<Request, Obstacle> {
         let (location, cluster) = (self.location(), view.cluster().ok_or(Obstacle::Wait)?.id);
         let node = self.owner.map(|_| self.copy(view)).transpose()?.map(|(node, _)| node);
+        let mut records = together.iter().filter_map(|one| one.record(view));
+        let is_scheduled = records.all(|record| record.backup.requested <= record.backup.served);
         let operation = match (duty, self.owner) {
             (Duty::Check, _) => Operation::Check(location),
             (Duty::Retention, owner) => {
@@ -112,7 +120,7 @@ impl Subject<'_> {
             }
             (Duty::Backup, None) => {
                 let (target, images) = (self.target.name.clone(), needed_images(view));
-                return Ok(Request::SaveCluster { target, access: location.access, cluster, images });
+                return Ok(Request::SaveCluster { target, access: location.access, cluster, images, is_scheduled });
             }
             (Duty::Backup, Some((service, policy))) => {
                 let task = self.task(view).filter(|task| task.is_wanted() && task.is_up()).map(|task| task.id);
@@ -127,6 +135,7 @@ impl Subject<'_> {
                     volumes,
                     policy: policy.clone(),
                     task,
+                    is_scheduled,
                 }))
             }
             (Duty::Verification, owner) => {

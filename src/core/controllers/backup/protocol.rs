@@ -51,6 +51,9 @@ pub struct Save {
     pub policy: BackupPolicy,
     /// Whose container runs the commands; `None` if no task is up.
     pub task: Option<TaskId>,
+    /// See [`super::snapshot::SCHEDULED`].
+    #[serde(default)]
+    pub is_scheduled: bool,
 }
 
 /// Restores the last good snapshot to a scratch directory, and runs a command on it.

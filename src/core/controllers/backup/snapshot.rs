@@ -9,6 +9,8 @@ use serde::{Deserialize, Serialize};
 /// The snapshot has the output of a command, in the file [`DUMP_FILE`].
 pub const DUMP: &str = "dump";
 pub const DUMP_FILE: &str = "dump";
+/// No user asked for the snapshot. Those of format version 3 have no such tag, and count as made by hand.
+pub const SCHEDULED: &str = "scheduled";
 /// The files of the cluster's snapshots.
 pub const STATE_FILE: &str = "cluster.backup";
 pub const IMAGE_FILE: &str = "image.tar";
@@ -41,6 +43,10 @@ pub fn state_tags<'a>(cluster: ClusterId, target: &str, images: impl Iterator<It
 impl Snapshot {
     pub fn is_dump(&self) -> bool {
         self.tags.iter().any(|tag| tag == DUMP)
+    }
+
+    pub fn is_scheduled(&self) -> bool {
+        self.tags.iter().any(|tag| tag == SCHEDULED)
     }
 
     /// The ID of the image that it has.

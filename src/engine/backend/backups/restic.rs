@@ -10,8 +10,8 @@ use runtime::spec::{ContainerSpec, Mount, Network, ProcessSpec};
 use serde_json::Value;
 use std::path::Path;
 use std::time::Duration;
-use swarm_core::backup::Location;
 use swarm_core::backup::snapshot::{Snapshot, cluster_tag, unneeded_images};
+use swarm_core::backup::{Location, retention};
 use swarm_core::model::Retention;
 use swarm_core::volume_move::NeededImage;
 use swarm_core::{ClusterId, WallTime};
@@ -31,6 +31,8 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_secs(7 * 24 * 3600);
 /// without progress between them, after which a query and a transfer are stopped.
 const QUERY_RETRIES: usize = 2;
 const TRANSFER_RETRIES: usize = 12;
+/// Keeps a command line well below the kernel's limit.
+const IDS_PER_COMMAND: usize = 1000;
 
 /// Snapshots have one directory, `_data`, so that its owner and mode are in them.
 const WORK_DIR: &str = "/backup";
@@ -93,6 +95,26 @@ impl Report {
     }
 }
 
+fn wall_time(time: OffsetDateTime) -> WallTime {
+    WallTime(time.unix_timestamp() * 1000 + i64::from(time.millisecond()))
+}
+
+/// Oldest first.
+fn read_snapshots(listed: &Value) -> Result<Vec<Snapshot>, Failure> {
+    let snapshot = |one: &Value| {
+        Some(Snapshot {
+            id: one["id"].as_str()?.to_owned(),
+            time: wall_time(OffsetDateTime::parse(one["time"].as_str()?, &Rfc3339).ok()?),
+            size_bytes: one["summary"]["total_bytes_processed"].as_u64().unwrap_or(0),
+            tags: serde_json::from_value(one["tags"].clone()).unwrap_or_default(),
+        })
+    };
+    let all = listed.as_array().and_then(|all| all.iter().map(snapshot).collect::<Option<Vec<_>>>());
+    let mut all = all.ok_or_else(|| Failure::Internal("cannot read restic's list of snapshots".to_owned()))?;
+    all.sort_by_key(|one| one.time);
+    Ok(all)
+}
+
 impl<'a> Restic<'a> {
     pub async fn new(backups: &'a BoundBackups, location: Location) -> Result<Self, Failure> {
         let access = &location.access;
@@ -147,20 +169,7 @@ impl<'a> Restic<'a> {
         if report.code == NO_REPOSITORY {
             return self.check_target().await.map(|()| Vec::new());
         }
-        let listed = self.checked(report)?.json();
-        let snapshot = |one: &Value| {
-            let time = OffsetDateTime::parse(one["time"].as_str()?, &Rfc3339).ok()?;
-            Some(Snapshot {
-                id: one["id"].as_str()?.to_owned(),
-                time: WallTime(time.unix_timestamp() * 1000 + i64::from(time.millisecond())),
-                size_bytes: one["summary"]["total_bytes_processed"].as_u64().unwrap_or(0),
-                tags: serde_json::from_value(one["tags"].clone()).unwrap_or_default(),
-            })
-        };
-        let all = listed.as_array().and_then(|all| all.iter().map(snapshot).collect::<Option<Vec<_>>>());
-        let mut all = all.ok_or_else(|| Failure::Internal("cannot read restic's list of snapshots".to_owned()))?;
-        all.sort_by_key(|one| one.time);
-        Ok(all)
+        read_snapshots(&self.checked(report)?.json())
     }
 
     /// Stores `data` as it was at `time`, and returns the snapshot's ID.
@@ -200,15 +209,41 @@ impl<'a> Restic<'a> {
     }
 
     pub async fn forget(&self, cluster: ClusterId, keep: Retention) -> Result<(), Failure> {
+        self.remove(&self.expired(cluster, keep).await?).await?;
+        if self.location.volume.is_empty() {
+            self.remove(&unneeded_images(&self.snapshots().await?)).await?;
+        }
+        Ok(())
+    }
+
+    /// The IDs of the cluster's snapshots that neither `keep` nor [`retention`] keeps.
+    async fn expired(&self, cluster: ClusterId, keep: Retention) -> Result<Vec<String>, Failure> {
         let (tag, counts) = (cluster_tag(cluster), keep.counts().map(|(name, count)| format!("--keep-{name}={count}")));
         let counts: Vec<String> = counts.collect();
-        let args =
-            ["forget", "--prune", "--group-by", "", "--tag", &tag].into_iter().chain(counts.iter().map(String::as_str));
-        self.checked(self.transfer(&args.collect::<Vec<_>>(), None, None).await?)?;
-        let images =
-            if self.location.volume.is_empty() { unneeded_images(&self.snapshots().await?) } else { Vec::new() };
-        if !images.is_empty() {
-            let args: Vec<&str> = ["forget", "--prune"].into_iter().chain(images.iter().map(String::as_str)).collect();
+        let args = ["forget", "--dry-run", "--no-lock", "--group-by", "", "--tag", &tag];
+        let args: Vec<&str> = args.into_iter().chain(counts.iter().map(String::as_str)).collect();
+        let report = self.checked(self.transfer(&args, None, None).await?)?;
+        let group = &report.json()[0];
+        // restic prints nothing if no snapshot has the tag.
+        if report.result.is_empty() || group.get("remove").is_some_and(Value::is_null) {
+            return Ok(Vec::new());
+        }
+        let (kept, dropped) = (read_snapshots(&group["keep"])?, read_snapshots(&group["remove"])?);
+        let protected = retention::protected(kept.iter().chain(&dropped), wall_time(OffsetDateTime::now_utc()));
+        let (repository, mut expired) = (self.location.path(), Vec::new());
+        for Snapshot { id, .. } in &dropped {
+            match protected.get(id.as_str()) {
+                Some(reason) => tracing::info!(repository, snapshot = id, ?reason, "keeping an expired snapshot"),
+                None => expired.push(id.clone()),
+            }
+        }
+        Ok(expired)
+    }
+
+    async fn remove(&self, ids: &[String]) -> Result<(), Failure> {
+        for ids in ids.chunks(IDS_PER_COMMAND) {
+            tracing::info!(repository = self.location.path(), snapshots = ?ids, "removing expired snapshots");
+            let args: Vec<&str> = ["forget", "--prune"].into_iter().chain(ids.iter().map(String::as_str)).collect();
             self.checked(self.transfer(&args, None, None).await?)?;
         }
         Ok(())

@@ -16,7 +16,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use swarm_core::backup::snapshot::{DUMP, DUMP_FILE, IMAGE_FILE, STATE_FILE, cluster_tag};
+use swarm_core::backup::snapshot::{DUMP, DUMP_FILE, IMAGE_FILE, SCHEDULED, STATE_FILE, cluster_tag};
 use swarm_core::backup::{Location, Save, Saved};
 use swarm_core::model::{BackupMode, CopyContent};
 use swarm_core::units::format_duration;
@@ -63,7 +63,8 @@ impl BoundBackups {
         let after = if policy.mode == BackupMode::Live { after } else { after.run().await? };
         let tags = [cluster_tag(save.cluster)]
             .into_iter()
-            .chain((policy.mode == BackupMode::Command).then(|| DUMP.to_owned()));
+            .chain((policy.mode == BackupMode::Command).then(|| DUMP.to_owned()))
+            .chain(save.is_scheduled.then(|| SCHEDULED.to_owned()));
         let (tags, mut snapshots): (Vec<String>, Vec<String>) = (tags.collect(), Vec::new());
         for ((restic, directory), (name, _)) in repositories.iter().zip(&captured.directories).zip(&save.volumes) {
             let Some(turn) = turns.iter().find(|turn| turn.volume == *name) else { continue };
