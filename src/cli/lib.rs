@@ -17,6 +17,7 @@ pub mod error;
 pub mod json;
 pub mod platform;
 pub mod program;
+mod secret_text;
 pub mod tls;
 mod units;
 

@@ -223,7 +223,7 @@ impl EndpointArgs {
             contexts::DEFAULT => self.direct()?,
             context => contexts::endpoint(context)?,
         };
-        endpoint.token = env("SWARM_TOKEN").map(Sensitive::new);
+        endpoint.token = crate::secret_text::variable("SWARM_TOKEN")?.map(Sensitive::new);
         if endpoint.token.is_some() && endpoint.tls.is_none() && endpoint.host.is_open() {
             return Err(CliError::hinted(
                 format!("refusing to send SWARM_TOKEN to {} over an unencrypted connection", endpoint.host),

@@ -71,7 +71,7 @@ fn read(path: &str) -> Result<String> {
     let mut bytes = Vec::new();
     let read = std::fs::File::open(path).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes));
     read.map_err(|error| CliError::file("read", Path::new(path), &error))?;
-    let text = String::from_utf8_lossy(&bytes).trim_start_matches('\u{feff}').trim().to_owned();
+    let text = crate::secret_text::token(&bytes, path)?;
     if text.is_empty() || bytes.len() as u64 > FILE_BYTES_MAX {
         return Err(CliError::flag(format!("{path} is empty or larger than {} KiB", FILE_BYTES_MAX / 1024)));
     }

@@ -369,7 +369,7 @@ pub async fn join(context: &Context, args: JoinArgs) -> Result<()> {
     args.addresses.warn();
     let mut request = args.addresses.request();
     let token = args.token.map_or_else(|| crate::output::prompt::line(""), Ok)?;
-    set(&mut request, "/JoinToken", token.trim_start_matches('\u{feff}'));
+    set(&mut request, "/JoinToken", crate::secret_text::token(token.as_bytes(), "the join token")?);
     set(&mut request, "/RemoteAddrs", vec![with_port(&args.manager)]);
     let client = autostart::connect_or_start(context.endpoint.clone()).await?;
     client.post("/swarm/join", &[], Some(&request)).await?;

@@ -151,7 +151,7 @@ async fn set(client: &Client, args: SetArgs) -> Result<()> {
 async fn set_hook(client: &Client, args: HookArgs) -> Result<()> {
     let mut token = String::new();
     if let Some(path) = &args.token_file {
-        String::from_utf8_lossy(&read(path)?).trim_start_matches('\u{feff}').trim().clone_into(&mut token);
+        token = crate::secret_text::token(&read(path)?, path.display())?;
         if token.is_empty() {
             return Err(CliError::usage(format!("the token file {} is empty", path.display())));
         }

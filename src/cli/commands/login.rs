@@ -95,10 +95,10 @@ fn given_password(args: &LoginArgs, has_user: bool) -> Result<Option<String>> {
     if !has_user {
         return Err(CliError::usage("Must provide --username with --password-stdin"));
     }
-    let mut password = String::new();
-    let read = std::io::stdin().lock().take(PASSWORD_BYTES_MAX).read_to_string(&mut password);
+    let mut password = Vec::new();
+    let read = std::io::stdin().lock().take(PASSWORD_BYTES_MAX).read_to_end(&mut password);
     read.map_err(|error| CliError::usage(format!("cannot read the password: {error}")))?;
-    Ok(Some(password.trim_end_matches(['\r', '\n']).to_owned()))
+    crate::secret_text::password(&password, "standard input").map(Some)
 }
 
 /// Has the daemon ask the registry, and keeps what it took.

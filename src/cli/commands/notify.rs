@@ -138,7 +138,7 @@ pub async fn run(context: &Context, command: NotifyCommand) -> Result<()> {
 impl AddArgs {
     fn request(&self) -> Result<Value> {
         let address = if self.address == "-" {
-            line_of(Path::new("standard input"), std::io::read_to_string(std::io::stdin()))?
+            line_of(Path::new("standard input"), std::io::Read::bytes(std::io::stdin().lock()).collect())?
         } else {
             self.address.trim().to_owned()
         };
@@ -157,14 +157,13 @@ impl AddArgs {
 }
 
 fn read_line(path: &Path) -> Result<String> {
-    line_of(path, std::fs::read_to_string(path))
+    line_of(path, std::fs::read(path))
 }
 
-/// Without the byte order mark and the line break that editors add.
-fn line_of(path: &Path, text: std::io::Result<String>) -> Result<String> {
-    let text = text.map_err(|error| CliError::file("read", path, &error))?;
-    let line = Some(text.trim_start_matches('\u{feff}').trim()).filter(|line| !line.is_empty());
-    line.map(str::to_owned).ok_or_else(|| CliError::usage(format!("{} is empty", path.display())))
+fn line_of(path: &Path, bytes: std::io::Result<Vec<u8>>) -> Result<String> {
+    let bytes = bytes.map_err(|error| CliError::file("read", path, &error))?;
+    let line = Some(crate::secret_text::token(&bytes, path.display())?).filter(|line| !line.is_empty());
+    line.ok_or_else(|| CliError::usage(format!("{} is empty", path.display())))
 }
 
 fn kind_of(address: &str) -> ChannelKind {

@@ -8,7 +8,7 @@ use crate::output::table::write_out;
 use crate::platform::{Input, InputMode};
 use clap::Args;
 use serde_json::json;
-use std::io::{BufRead as _, IsTerminal as _};
+use std::io::IsTerminal as _;
 
 #[derive(Debug, Args)]
 pub struct UnlockKeyArgs {
@@ -79,11 +79,9 @@ fn read_key() -> Result<String> {
     if hidden.is_some() {
         eprint!("Enter unlock key: ");
     }
-    let mut key = String::new();
-    let read = input.lock().read_line(&mut key);
+    let key = crate::output::prompt::line("");
     if hidden.is_some() {
         eprintln!();
     }
-    read.map_err(|error| CliError::usage(format!("cannot read the key: {error}")))?;
-    Ok(key.trim().to_owned())
+    Ok(key?.trim().to_owned())
 }

@@ -19,10 +19,9 @@ const LINE_BYTES_MAX: u64 = 64 << 10;
 /// Asks for a line, without its end.
 pub fn line(question: &str) -> Result<String> {
     eprint!("{question}");
-    let mut answer = String::new();
-    let read = std::io::stdin().lock().take(LINE_BYTES_MAX).read_line(&mut answer);
-    read.map_err(|error| CliError::usage(format!("cannot read from standard input: {error}")))?;
-    Ok(answer.trim_end_matches(['\r', '\n']).to_owned())
+    let read = crate::secret_text::first_line(std::io::stdin().lock().take(LINE_BYTES_MAX));
+    let answer = read.map_err(|error| CliError::usage(format!("cannot read from standard input: {error}")))?;
+    crate::secret_text::password(&answer, "standard input")
 }
 
 /// Asks for a line that the terminal does not show.

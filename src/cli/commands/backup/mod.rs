@@ -162,7 +162,12 @@ fn decrypt(path: &Path, passphrase: &PassphraseArgs) -> Result<Vec<u8>> {
     let file = read(path, FILE_BYTES_MAX as u64 + 1)?;
     // Before the passphrase is asked for.
     salt_of(&file).map_err(|error| unusable(path, error))?;
-    open(path, file, &passphrase.existing()?)
+    let (passphrase, fallback) = passphrase.with_fallback()?;
+    open(path, file, &passphrase).or_else(|error| {
+        let raw = fallback.ok_or(error)?;
+        // The first attempt has decrypted its copy in place.
+        open(path, read(path, FILE_BYTES_MAX as u64 + 1)?, &raw)
+    })
 }
 
 fn open(path: &Path, file: Vec<u8>, passphrase: &Sensitive<Vec<u8>>) -> Result<Vec<u8>> {
@@ -261,5 +266,26 @@ pub fn hint_upgrade(error: CliError) -> CliError {
             "upgrade it, or connect to an upgraded manager",
         ),
         false => error,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_passphrase_file_opens_backups_sealed_with_its_text_or_its_raw_bytes() {
+        let dir = tempfile::tempdir().unwrap();
+        let (backup, file) = (dir.path().join("backup"), dir.path().join("passphrase"));
+        std::fs::write(&file, "\u{feff}correct horse \r\n").unwrap();
+        let args = PassphraseArgs { passphrase_file: Some(file) };
+        assert_eq!(args.chosen().unwrap().expose(), b"correct horse");
+        for (sealed_with, opens) in
+            [("correct horse", true), ("\u{feff}correct horse ", true), ("another horse", false)]
+        {
+            let key = FileKey::derive(sealed_with.as_bytes(), rand::random()).unwrap();
+            std::fs::write(&backup, key.seal(b"state".to_vec()).unwrap()).unwrap();
+            assert_eq!(decrypt(&backup, &args).ok(), opens.then(|| b"state".to_vec()), "{sealed_with}");
+        }
     }
 }

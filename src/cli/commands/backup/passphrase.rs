@@ -12,6 +12,8 @@ pub const PASSPHRASE_VARIABLE: &str = "SWARM_BACKUP_PASSPHRASE";
 const BYTES_MIN: usize = 12;
 const BYTES_MAX: usize = 4096;
 
+type Passphrase = Sensitive<Vec<u8>>;
+
 #[derive(Debug, Args)]
 pub struct PassphraseArgs {
     /// Read the backup's passphrase or key from this file [default: $SWARM_BACKUP_PASSPHRASE, else a prompt]
@@ -22,22 +24,38 @@ pub struct PassphraseArgs {
 impl PassphraseArgs {
     /// The passphrase of an existing backup.
     pub fn existing(&self) -> Result<Sensitive<Vec<u8>>> {
-        self.supplied()?.map_or_else(|| ask("Backup passphrase: "), Ok).map(Sensitive::new)
+        Ok(Sensitive::new(as_shown(&self.given()?)))
+    }
+
+    /// As [`Self::existing`], and the raw bytes if they differ. Releases up to 0.3.0 sealed backups with those.
+    pub(super) fn with_fallback(&self) -> Result<(Passphrase, Option<Passphrase>)> {
+        let given = self.given()?;
+        let shown = as_shown(&given);
+        let raw = if self.passphrase_file.is_some() { without_line_ends(&given) } else { given };
+        let fallback = (raw != shown).then(|| Sensitive::new(raw));
+        Ok((Sensitive::new(shown), fallback))
+    }
+
+    fn given(&self) -> Result<Vec<u8>> {
+        self.supplied()?.map_or_else(|| ask("Backup passphrase: "), Ok)
     }
 
     /// The passphrase for a new backup; a terminal asks twice.
     pub fn chosen(&self) -> Result<Sensitive<Vec<u8>>> {
         let supplied = self.supplied()?;
         let is_typed = supplied.is_none();
-        let passphrase = supplied.map_or_else(|| ask("Passphrase for the backup: "), Ok)?;
+        let passphrase = as_shown(&supplied.map_or_else(|| ask("Passphrase for the backup: "), Ok)?);
         if !(BYTES_MIN..=BYTES_MAX).contains(&passphrase.len()) {
             return Err(CliError::hinted(
                 format!("the passphrase must have {BYTES_MIN} to {BYTES_MAX} bytes"),
                 "it protects every secret of the cluster; create a key with: head -c 32 /dev/urandom | base64",
             ));
         }
-        if is_typed && ask("Repeat the passphrase: ")? != passphrase {
+        if is_typed && as_shown(&ask("Repeat the passphrase: ")?) != passphrase {
             return Err(CliError::usage("the passphrases differ"));
+        }
+        if std::str::from_utf8(&passphrase).is_err() {
+            eprintln!("warning: the passphrase is not Unicode text, so it cannot be typed; keep its file");
         }
         Ok(Sensitive::new(passphrase))
     }
@@ -50,14 +68,24 @@ impl PassphraseArgs {
     }
 }
 
-/// Trailing line ends are dropped, so that a file and `$(cat FILE)` give the same passphrase.
+/// Text as an editor shows it. Anything else is a binary key.
+fn as_shown(given: &[u8]) -> Vec<u8> {
+    crate::secret_text::token(given, "passphrase").map_or_else(|_| without_line_ends(given), String::into_bytes)
+}
+
+/// A file and `$(cat FILE)` must give the same passphrase.
+fn without_line_ends(bytes: &[u8]) -> Vec<u8> {
+    let mut bytes = bytes.to_vec();
+    while bytes.pop_if(|end| matches!(end, b'\n' | b'\r')).is_some() {}
+    bytes
+}
+
 fn read(path: &Path) -> Result<Vec<u8>> {
     let mut bytes = Vec::new();
     let read = std::fs::File::open(path).and_then(|file| file.take(BYTES_MAX as u64 + 1).read_to_end(&mut bytes));
     if read.map_err(|error| CliError::file("read", path, &error))? > BYTES_MAX {
         return Err(CliError::usage(format!("passphrase file {} has more than {BYTES_MAX} bytes", path.display())));
     }
-    while bytes.pop_if(|last| matches!(last, b'\n' | b'\r')).is_some() {}
     Ok(bytes)
 }
 

@@ -157,21 +157,21 @@ impl AccessArgs {
         let text = std::str::from_utf8(passphrase.expose());
         let text = text.map_err(|_| CliError::usage("the passphrase of a backup target must be UTF-8 text"))?;
         let mut request = self.request()?;
-        // What Windows editors put at the start of a file.
-        set(&mut request, "/Passphrase", text.trim_start_matches('\u{feff}'));
+        set(&mut request, "/Passphrase", text);
         set(&mut request, "/Address", address);
         if !address.starts_with('/') {
-            add_keys(&mut request);
+            add_keys(&mut request)?;
         }
         Ok(request)
     }
 }
 
 /// The daemon says so if one is missing.
-fn add_keys(request: &mut Value) {
+fn add_keys(request: &mut Value) -> Result<()> {
     for (field, variable) in [("/AccessKey", "AWS_ACCESS_KEY_ID"), ("/SecretKey", "AWS_SECRET_ACCESS_KEY")] {
-        set(request, field, std::env::var(variable).unwrap_or_default().trim());
+        set(request, field, crate::secret_text::variable(variable)?.unwrap_or_default());
     }
+    Ok(())
 }
 
 impl ScheduleArgs {
@@ -208,7 +208,7 @@ pub async fn run(context: &Context, command: TargetCommand) -> Result<()> {
             set_some(&mut request, "/Paused", (args.pause || args.resume).then_some(args.pause));
             if args.new_keys {
                 check_private(context)?;
-                add_keys(&mut request);
+                add_keys(&mut request)?;
             }
             (args.name, "update", request)
         }
