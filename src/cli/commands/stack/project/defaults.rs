@@ -18,6 +18,7 @@ pub fn apply(stack: &mut Stack) {
         for mount in &mut spec.task.container.mounts {
             if let MountSource::Volume { name, labels, .. } = &mut mount.source
                 && name.is_empty()
+                && !labels.contains_key(LABEL_SCRATCH)
                 && spec.schedule.is_none()
                 && let Some(kept) = kept_volume_name(&spec.name, &mount.target)
             {

@@ -376,6 +376,9 @@ impl Plan {
 fn other_outcome(spec: &ServiceSpec, mount: &Mount) -> (String, String) {
     let (source, outcome) = match &mount.source {
         MountSource::Tmpfs { .. } => ("-", "tmpfs".to_owned()),
+        MountSource::Volume { labels, .. } if let Some(name) = labels.get(LABEL_SCRATCH) => {
+            (name.as_str(), "a scratch volume for each pod".to_owned())
+        }
         MountSource::Volume { name, .. } if name.is_empty() => ("-", "a new volume for each task".to_owned()),
         MountSource::Volume { name, .. } if Some(name) == kept_volume_name(&spec.name, &mount.target).as_ref() => {
             ("-", format!("volume {}, for each replica", name.replace("{{.Task.Slot}}", "SLOT")))

@@ -235,3 +235,12 @@ fn a_pushed_commit_takes_ignored_directories_from_the_work_tree() {
     assert_eq!(locate("build"), (tree.0.path().join("build"), Found::Ignored));
     assert_eq!(locate("new").1, Found::Absent);
 }
+
+#[test]
+fn a_scratch_volume_gets_no_name_so_that_its_pod_shares_it() {
+    let yaml = "services: {web: {image: web, volumes: ['site:/site']}}\nvolumes: {site: {x-scratch: true}}";
+    let (stack, plan) = Project::with(&[]).plan(yaml, &Deployed::default()).unwrap();
+    let source = &stack.services[0].spec.task.container.mounts[0].source;
+    assert!(matches!(source, MountSource::Volume { name, .. } if name.is_empty()), "{source:?}");
+    assert!(plan.table(&stack).unwrap().contains("a scratch volume for each pod"));
+}
