@@ -1,15 +1,13 @@
 //! Reads the paths that a project mounts: what git ignores, what holds data, and the image that carries the rest.
 
+use super::ignored::Repository;
 use crate::client::Client;
 use crate::commands::build::process::scratch_file;
 use crate::commands::image::cluster;
 use crate::error::{CliError, Result};
 use crate::units::binary_size;
-use ignore::gitignore::{Gitignore, GitignoreBuilder};
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
-use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Seek as _};
 use std::path::{Path, PathBuf};
@@ -17,6 +15,8 @@ use swarm_core::model::{FILES_BYTES_MAX, FILES_DEPTH_MAX, FILES_DIRECTORY, FILES
 
 /// They only make git keep a directory, or are left by a file manager.
 const PLACEHOLDERS: [&str; 5] = [".gitkeep", ".keep", ".gitignore", ".empty", ".DS_Store"];
+/// Nobody misses them in a container.
+const LITTER: [&str; 5] = ["__pycache__", ".DS_Store", "Thumbs.db", ".idea", ".vscode"];
 /// Of PostgreSQL, MySQL and MariaDB, MongoDB, and Redis. Replacing single files in their directories corrupts them.
 const DATABASE_FILES: [&str; 5] = ["PG_VERSION", "ibdata1", "WiredTiger", "dump.rdb", "appendonlydir"];
 /// PostgreSQL 18 keeps its data two directories below its volume.
@@ -36,13 +36,20 @@ pub enum Found {
     Directory,
 }
 
-/// The project's directory, and the ignore rules of its repository. The user's global rules do not count, so that everybody
-/// deploys the same.
+/// Which entries of a directory are packed. A file that git tracks always is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Filter {
+    All,
+    /// Neither databases nor what git ignores, except for env files.
+    NotIgnored,
+    Tracked,
+}
+
+/// The project's directory.
 pub struct Checkout {
-    top: PathBuf,
+    pub repository: Repository,
     /// Of a pushed commit: has the directories that git ignores.
     pub work_tree: Option<PathBuf>,
-    rules: RefCell<BTreeMap<PathBuf, Gitignore>>,
 }
 
 fn entries(directory: &Path) -> io::Result<Vec<(PathBuf, fs::Metadata)>> {
@@ -66,33 +73,20 @@ fn is_database(directory: &Path) -> bool {
 
 impl Checkout {
     pub fn new(project: &Path) -> Self {
-        let top = project.ancestors().find(|directory| directory.join(".git").exists()).unwrap_or(project);
-        Self { top: top.to_owned(), work_tree: None, rules: RefCell::default() }
+        Self { repository: Repository::of(project), work_tree: None }
     }
 
-    /// By the rules for this entry alone, whatever holds for its directory.
-    fn matches(&self, path: &Path, is_directory: bool) -> bool {
-        let read = |directory: &Path| {
-            let mut builder = GitignoreBuilder::new(directory);
-            // As git does, it skips a file that is absent and a line that is no pattern.
-            [".git/info/exclude", ".gitignore"].iter().for_each(|name| drop(builder.add(directory.join(name))));
-            builder.build().unwrap_or_else(|_| Gitignore::empty())
-        };
-        let mut rules = self.rules.borrow_mut();
-        let directories = path.ancestors().skip(1).take_while(|directory| directory.starts_with(&self.top));
-        let mut verdicts = directories.filter_map(|directory| {
-            let verdict =
-                rules.entry(directory.to_owned()).or_insert_with(|| read(directory)).matched(path, is_directory);
-            (!verdict.is_none()).then(|| verdict.is_ignore())
-        });
-        verdicts.next().unwrap_or(false)
+    /// Whether a fresh clone has files to upload in this directory, although here it is ignored or holds a database.
+    pub fn has_tracked_files(&self, directory: &Path) -> bool {
+        let names = || self.repository.tracked(directory).map(|file| name_of(file));
+        names().any(|name| !PLACEHOLDERS.contains(&name)) && !names().any(|name| DATABASE_FILES.contains(&name))
     }
 
     /// Where to read a mounted path from, and what is there.
     pub fn locate(&self, path: &Path) -> io::Result<(PathBuf, Found)> {
         let found = self.survey(path)?;
         if let (Found::Absent | Found::Empty, Some(tree), Ok(below)) =
-            (found, &self.work_tree, path.strip_prefix(&self.top))
+            (found, &self.work_tree, path.strip_prefix(&self.repository.top))
             && Self::new(tree).survey(&tree.join(below))? == Found::Ignored
         {
             return Ok((tree.join(below), Found::Ignored));
@@ -109,7 +103,7 @@ impl Checkout {
         };
         Ok(match self.survey_directory(path, 0) {
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Found::Database,
-            Ok(Found::Directory) if path.ancestors().any(|directory| self.matches(directory, true)) => Found::Ignored,
+            Ok(Found::Directory) if self.repository.covers(path)? => Found::Ignored,
             other => other?,
         })
     }
@@ -122,12 +116,15 @@ impl Checkout {
         let mut found = Found::Empty;
         for (path, meta) in entries(directory)?.iter().filter(|(path, _)| !PLACEHOLDERS.contains(&name_of(path))) {
             let inner = match meta.is_dir() && depth < DATABASE_DEPTH {
-                true => self.survey_directory(path, depth + 1).unwrap_or(Found::Database),
+                true => match self.survey_directory(path, depth + 1) {
+                    Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Found::Database,
+                    inner => inner?,
+                },
                 false => Found::Directory,
             };
             found = match inner {
                 Found::Database => Found::Database,
-                Found::Directory if !self.matches(path, meta.is_dir()) => return Ok(Found::Directory),
+                Found::Directory if !self.repository.matches(path, meta.is_dir())? => return Ok(Found::Directory),
                 _ if inner == Found::Empty || found == Found::Database => found,
                 _ => Found::Ignored,
             };
@@ -135,13 +132,12 @@ impl Checkout {
         Ok(found)
     }
 
-    /// Packs the file or directory. With `is_filtered`, what git ignores is left out, except for env files. So are databases
-    /// and the paths in `apart`.
-    pub fn pack(&self, path: &Path, image_name: String, is_filtered: bool, apart: &[&Path]) -> Result<Bundle> {
+    /// Packs the file or directory, without the paths in `apart`.
+    pub fn pack(&self, path: &Path, image_name: String, filter: Filter, apart: &[&Path]) -> Result<Bundle> {
         let tar = tar::Builder::new(BufWriter::new(scratch_file()?));
-        let mut packer = Packer { checkout: self, is_filtered, apart, tar, contents: Contents::default() };
+        let mut packer = Packer { checkout: self, apart, tar, contents: Contents::default() };
         let failed = |error: io::Error| CliError::usage(error.to_string());
-        let file = packer.root(path).map_err(failed)?;
+        let file = packer.root(path, filter).map_err(failed)?;
         let layer = packer.tar.into_inner().and_then(|writer| Ok(writer.into_inner()?)).map_err(failed)?;
         let (contents, mut hasher) = (packer.contents, Sha256::new());
         (&layer).rewind().and_then(|()| io::copy(&mut &layer, &mut hasher)).map_err(failed)?;
@@ -163,6 +159,8 @@ pub struct Contents {
     pub bytes: u64,
     /// Relative to the mounted directory.
     pub left_out: Vec<String>,
+    /// Those of them that a container may miss.
+    pub missed: Vec<String>,
     /// Env files that are packed although git ignores them, unless they are empty. Also relative.
     pub ignored: Vec<String>,
     entries: usize,
@@ -193,7 +191,6 @@ impl Bundle {
 
 struct Packer<'a> {
     checkout: &'a Checkout,
-    is_filtered: bool,
     apart: &'a [&'a Path],
     tar: tar::Builder<BufWriter<File>>,
     contents: Contents,
@@ -201,16 +198,16 @@ struct Packer<'a> {
 
 impl Packer<'_> {
     /// Returns the name of the file, or nothing for a directory.
-    fn root(&mut self, path: &Path) -> io::Result<String> {
+    fn root(&mut self, path: &Path, filter: Filter) -> io::Result<String> {
         let (meta, top) = (fs::metadata(path)?, Path::new(FILES_DIRECTORY));
         if meta.is_dir() {
-            return self.entry(path, &meta, top).map(|()| String::new());
+            return self.entry(path, &meta, top, filter).map(|()| String::new());
         }
         self.tar.append_data(&mut header(tar::EntryType::Directory, 0o755, 0), top, io::empty())?;
-        self.entry(path, &meta, &top.join(name_of(path))).map(|()| name_of(path).to_owned())
+        self.entry(path, &meta, &top.join(name_of(path)), filter).map(|()| name_of(path).to_owned())
     }
 
-    fn entry(&mut self, path: &Path, meta: &fs::Metadata, name: &Path) -> io::Result<()> {
+    fn entry(&mut self, path: &Path, meta: &fs::Metadata, name: &Path, filter: Filter) -> io::Result<()> {
         let at = |error: io::Error| io::Error::other(format!("cannot read {}: {error}", path.display()));
         self.contents.entries += 1;
         self.contents.bytes += if meta.is_file() { meta.len() } else { 0 };
@@ -242,26 +239,37 @@ impl Packer<'_> {
         for (path, meta) in entries(path).map_err(at)? {
             let name = name.join(path.file_name().unwrap_or_default());
             let shown = name.strip_prefix(FILES_DIRECTORY).unwrap_or(&name).display().to_string().replace('\\', "/");
-            if self.is_left_out(&path, &meta) {
-                self.contents.left_out.extend((name_of(&path) != ".git").then_some(shown));
-            } else {
-                let is_ignored = is_env_file(&path, &meta) && meta.len() > 0 && self.checkout.matches(&path, false);
+            if let Some(filter) = self.admit(&path, &meta, filter)? {
+                let repository = &self.checkout.repository;
+                let is_ignored = is_env_file(&path, &meta) && meta.len() > 0 && repository.matches(&path, false)?;
                 self.contents.ignored.extend(is_ignored.then_some(shown));
-                self.entry(&path, &meta, &name)?;
+                self.entry(&path, &meta, &name, filter)?;
+            } else if name_of(&path) != ".git" {
+                let is_missed = !self.apart.contains(&path.as_path()) && !LITTER.contains(&name_of(&path));
+                self.contents.missed.extend(is_missed.then(|| shown.clone()));
+                self.contents.left_out.push(shown);
             }
         }
         Ok(())
     }
 
-    fn is_left_out(&self, path: &Path, meta: &fs::Metadata) -> bool {
-        let name = name_of(path);
-        name == ".git"
-            // An image layer would take it for a deletion.
-            || name.starts_with(".wh.")
-            || !(meta.is_file() || meta.is_dir() || meta.is_symlink())
-            || self.apart.contains(&path)
-            || self.is_filtered && !is_env_file(path, meta) && self.checkout.matches(path, meta.is_dir())
-            || self.is_filtered && meta.is_dir() && is_database(path)
+    /// The filter for what is inside the entry, or `None` if the entry is left out.
+    fn admit(&self, path: &Path, meta: &fs::Metadata, filter: Filter) -> io::Result<Option<Filter>> {
+        let (name, repository) = (name_of(path), &self.checkout.repository);
+        // An image layer would take `.wh.NAME` for a deletion.
+        let fits_a_layer = !name.starts_with(".wh.") && (meta.is_file() || meta.is_dir() || meta.is_symlink());
+        if name == ".git" || !fits_a_layer || self.apart.contains(&path) {
+            return Ok(None);
+        }
+        let passes = match filter {
+            Filter::All => true,
+            Filter::NotIgnored if meta.is_dir() => !repository.matches(path, true)? && !is_database(path),
+            Filter::NotIgnored => is_env_file(path, meta) || !repository.matches(path, false)?,
+            Filter::Tracked => false,
+        };
+        // A container may have closed its data directory, in which git tracks only a placeholder.
+        let is_needed = |file: &PathBuf| !PLACEHOLDERS.contains(&name_of(file)) || file.exists();
+        Ok(if passes { Some(filter) } else { repository.tracked(path).any(is_needed).then_some(Filter::Tracked) })
     }
 }
 

@@ -57,6 +57,16 @@ pub fn commit_of(file: &Path) -> Option<String> {
     pushed().map(|pushed| pushed.commit).or_else(describe)
 }
 
+/// The files that git tracks in the checkout at `top`, relative to it. There are none outside a repository.
+pub(super) fn tracked_files(top: &Path) -> Result<Vec<PathBuf>> {
+    let listed = match pushed() {
+        Some(Pushed { commit, work_tree }) => git(&work_tree, &["ls-tree", "-rz", "--name-only", &commit])?,
+        None if top.join(".git").exists() => git(top, &["ls-files", "-z", "--recurse-submodules"])?,
+        None => String::new(),
+    };
+    Ok(listed.split_terminator('\0').map(PathBuf::from).collect())
+}
+
 fn git(directory: &Path, args: &[&str]) -> Result<String> {
     let output = Command::new("git").current_dir(directory).args(args).stdin(Stdio::null()).output();
     let output = output.map_err(|error| CliError::usage(format!("cannot run git: {error}")))?;

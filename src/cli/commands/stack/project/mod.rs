@@ -8,6 +8,7 @@ mod defaults;
 mod deployed;
 mod discover;
 pub mod git;
+mod ignored;
 mod mounts;
 mod urls;
 

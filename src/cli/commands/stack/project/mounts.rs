@@ -3,7 +3,7 @@
 //! `x-mounts` decides first. Otherwise a path stays what the cluster has for it, and only a new one is judged by what is
 //! in the checkout.
 
-use super::checkout::{Bundle, Checkout, Found};
+use super::checkout::{Bundle, Checkout, Filter, Found};
 use super::deployed::Deployed;
 use crate::error::{CliError, Result};
 use crate::json::{flag, text};
@@ -34,6 +34,8 @@ struct Source<'a> {
     /// Where it is read from.
     path: PathBuf,
     found: Found,
+    /// It would be taken for data, but git tracks files in it. Those are uploaded, as from a fresh clone.
+    is_partly_tracked: bool,
     is_mounted_writable: bool,
     /// Some service mounts it writable, or may write to it through a mount of a directory above it.
     is_written: bool,
@@ -112,6 +114,17 @@ impl Source<'_> {
             }
             _ => Ok((choice, reason)),
         }
+    }
+
+    /// An ignored file is often a secret or generated one that the application needs.
+    fn omission(&self, missed: &[String]) -> Option<String> {
+        let LocalMount { place, name, choice, .. } = self.first;
+        (choice.is_none() && !missed.is_empty()).then(|| {
+            format!(
+                "{place}: {name} is uploaded without {}; to include what git ignores, set \"x-mounts: {{{name}: files}}\"",
+                abridged(missed)
+            )
+        })
     }
 
     fn warning(&self, choice: MountChoice) -> Option<String> {
@@ -246,6 +259,7 @@ pub fn plan(stack: &mut Stack, checkout: &Checkout, deployed: &Deployed) -> Resu
             first,
             path: PathBuf::from(&first.path),
             found: Found::Absent,
+            is_partly_tracked: false,
             is_mounted_writable,
             is_written: is_mounted_writable,
             data_volume: volume("dir"),
@@ -259,6 +273,10 @@ pub fn plan(stack: &mut Stack, checkout: &Checkout, deployed: &Deployed) -> Resu
         }
         let enclosing = enclosing(stack, &all, first);
         source.is_written |= source.found == Found::Ignored && enclosing.iter().any(|it| it.is_free && it.is_writable);
+        let is_data = source.found == Found::Database || source.found == Found::Ignored && source.is_written;
+        if is_data && checkout.has_tracked_files(&source.path) {
+            (source.found, source.is_partly_tracked) = (Found::Directory, true);
+        }
         let (choice, reason) = source.choose(deployed)?;
         plan.warnings.extend(source.warning(choice));
         decided.push(Decision { source, choice, reason, mounts, enclosing });
@@ -278,6 +296,7 @@ pub fn plan(stack: &mut Stack, checkout: &Checkout, deployed: &Deployed) -> Resu
             }
             (MountChoice::Files, _) => {
                 let bundle = pack(checkout, source, &stack.name, &apart)?;
+                plan.warnings.extend(source.omission(&bundle.contents.missed));
                 let own = ignored_files(source, &bundle, deployed)?;
                 mounts.iter().for_each(|local| ignored.entry(&local.service).or_default().extend(own.clone()));
                 let described = (describe(&bundle, volume), Some([bundle.reference(), bundle.file.clone()]));
@@ -297,6 +316,9 @@ pub fn plan(stack: &mut Stack, checkout: &Checkout, deployed: &Deployed) -> Resu
         let names = ignored.get(spec.name.as_str()).filter(|names| !names.is_empty());
         spec.labels.extend(names.map(|names| (LABEL_IGNORED_FILES.to_owned(), json!(names).to_string())));
     }
+    plan.warnings.extend(checkout.repository.failure().map(|error| {
+        format!("committed files that match a .gitignore pattern are left out, because git cannot list them: {error}")
+    }));
     Ok(plan)
 }
 
@@ -317,8 +339,12 @@ fn pack(checkout: &Checkout, source: &Source<'_>, stack: &str, apart: &[&Path]) 
     let repository: Vec<&str> = repository.split_whitespace().chain(["files"]).collect();
     // Two stacks may have one repository, so the tag tells both the stack and the path.
     let tag = hex::encode(&Sha256::digest(&source.files_volume)[..6]);
-    let is_filtered = source.first.choice.is_none() && source.found != Found::Ignored;
-    let packed = checkout.pack(&source.path, format!("{}:{tag}", repository.join("-")), is_filtered, apart);
+    let filter = match source.first.choice {
+        None if source.is_partly_tracked => Filter::Tracked,
+        None if source.found != Found::Ignored => Filter::NotIgnored,
+        None | Some(_) => Filter::All,
+    };
+    let packed = checkout.pack(&source.path, format!("{}:{tag}", repository.join("-")), filter, apart);
     let remedy =
         "copy large files into the image, have git ignore what is not needed, or add \"x-mounts: {PATH: volume}\"";
     packed.map_err(|error| source.error(&format!("cannot be uploaded: {error}"), remedy))
@@ -329,11 +355,15 @@ fn describe(bundle: &Bundle, volume: Option<&String>) -> String {
     let (size, plural) = (human_size(contents.bytes.cast_signed(), 3), if contents.files == 1 { "" } else { "s" });
     let mut text = format!("{} uploaded file{plural} ({size})", contents.files);
     text.extend(volume.map(|volume| format!(", with writes kept in volume {volume}")));
-    if !left_out.is_empty() {
-        text += &format!("; left out: {}", left_out[..left_out.len().min(LEFT_OUT_SHOWN)].join(", "));
-    }
-    text.extend(left_out.get(LEFT_OUT_SHOWN..).filter(|it| !it.is_empty()).map(|it| format!(" and {} more", it.len())));
+    text.extend((!left_out.is_empty()).then(|| format!("; left out: {}", abridged(left_out))));
     text
+}
+
+fn abridged(paths: &[String]) -> String {
+    match paths.split_at(paths.len().min(LEFT_OUT_SHOWN)) {
+        (all, []) => all.join(", "),
+        (first, rest) => format!("{} and {} more", first.join(", "), rest.len()),
+    }
 }
 
 /// `files` are the image and the file of a [`FilesMount`].

@@ -244,3 +244,32 @@ fn a_scratch_volume_gets_no_name_so_that_its_pod_shares_it() {
     assert!(matches!(source, MountSource::Volume { name, .. } if name.is_empty()), "{source:?}");
     assert!(plan.table(&stack).unwrap().contains("a scratch volume for each pod"));
 }
+
+#[test]
+fn a_tracked_file_is_uploaded_whatever_pattern_matches_it() {
+    prereq::require!("git");
+    let tracked = ["conf/main", "conf/a.local", "conf/gen/deep/b", "rules/default", "data/.gitkeep", "redis/conf"];
+    let project = Project::with(&tracked.map(|name| (name, "x")));
+    for args in [["init", "-q"], ["add", "."]] {
+        assert!(std::process::Command::new("git").current_dir(project.0.path()).args(args).status().unwrap().success());
+    }
+    project.write(".gitignore", "*.local\ngen/\nrules/*\n/data\n");
+    for untracked in ["conf/b.local", "conf/gen/deep/.env", "rules/learned", "data/rows", "redis/dump.rdb"] {
+        project.write(untracked, "x");
+    }
+    for (mount, expected) in [
+        ("./conf:/x:ro", "3 uploaded files (3B); left out: b.local, gen/deep/.env"),
+        ("./rules:/x", "1 uploaded file (1B), with writes kept in volume shop_files-rules; left out: learned"),
+        ("./rules:/x:ro", "2 uploaded files (2B)"),
+        ("./redis:/x", "1 uploaded file (1B), with writes kept in volume shop_files-redis; left out: dump.rdb"),
+        ("./data:/x", "volume shop_dir-data (ignored by git)"),
+    ] {
+        assert_eq!(project.outcome(mount, "", &Deployed::default()), expected, "{mount}");
+    }
+    let plan = || project.plan("services: {web: {image: web, volumes: ['./conf:/x:ro']}}", &Deployed::default());
+    assert!(plan().unwrap().1.warnings[0].contains("./conf is uploaded without b.local, gen/deep/.env; to include"));
+    project.write(".git/index", "damaged");
+    assert!(plan().unwrap().1.warnings[1].contains("git cannot list them"));
+    project.write("conf/.gitignore/", "");
+    assert!(plan().unwrap_err().to_string().contains("conf/.gitignore: "));
+}

@@ -1,0 +1,75 @@
+//! What git makes of a checkout's paths: its ignore patterns, and the files that it tracks in spite of them.
+//!
+//! The user's global patterns do not count, so that everybody deploys the same.
+
+use crate::error::{CliError, Result};
+use ignore::gitignore::{Gitignore, GitignoreBuilder};
+use std::cell::{OnceCell, RefCell};
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+
+pub struct Repository {
+    /// The top of the work tree, or the project's directory outside a repository.
+    pub top: PathBuf,
+    patterns: RefCell<BTreeMap<PathBuf, Gitignore>>,
+    /// git is asked only once a path would be left out.
+    tracked: OnceCell<Result<BTreeSet<PathBuf>>>,
+}
+
+impl Repository {
+    pub fn of(project: &Path) -> Self {
+        let top = project.ancestors().find(|directory| directory.join(".git").exists()).unwrap_or(project);
+        Self { top: top.to_owned(), patterns: RefCell::default(), tracked: OnceCell::new() }
+    }
+
+    /// Whether a pattern ignores this entry itself, whatever holds for its directory.
+    pub fn matches(&self, path: &Path, is_directory: bool) -> io::Result<bool> {
+        let mut known = self.patterns.borrow_mut();
+        for directory in path.ancestors().skip(1).take_while(|directory| directory.starts_with(&self.top)) {
+            let patterns = match known.entry(directory.to_owned()) {
+                Entry::Occupied(entry) => entry.into_mut(),
+                Entry::Vacant(entry) => entry.insert(patterns_of(directory)?),
+            };
+            let verdict = patterns.matched(path, is_directory);
+            if !verdict.is_none() {
+                return Ok(verdict.is_ignore());
+            }
+        }
+        Ok(false)
+    }
+
+    /// Whether a pattern ignores this directory or one above it.
+    pub fn covers(&self, directory: &Path) -> io::Result<bool> {
+        directory.ancestors().try_fold(false, |is_covered, above| Ok(is_covered || self.matches(above, true)?))
+    }
+
+    /// The tracked files at or below `path`. The caller must report [`Self::failure`].
+    pub fn tracked(&self, path: &Path) -> impl Iterator<Item = &PathBuf> {
+        let list = || Ok(super::git::tracked_files(&self.top)?.iter().map(|file| self.top.join(file)).collect());
+        let from_path = self.tracked.get_or_init(list).iter().flat_map(move |all| all.range(path.to_owned()..));
+        from_path.take_while(move |file| file.starts_with(path))
+    }
+
+    /// Why git could not list its files when they were needed.
+    pub fn failure(&self) -> Option<&CliError> {
+        self.tracked.get()?.as_ref().err()
+    }
+}
+
+fn patterns_of(directory: &Path) -> io::Result<Gitignore> {
+    let mut builder = GitignoreBuilder::new(directory);
+    for path in [".git/info/exclude", ".gitignore"].map(|name| directory.join(name)) {
+        let bytes = match std::fs::read(&path) {
+            Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => continue,
+            // Without its patterns, local data and secrets would be uploaded.
+            read => read.map_err(|error| io::Error::other(format!("{}: {error}", path.display())))?,
+        };
+        for line in String::from_utf8_lossy(&bytes).trim_start_matches('\u{feff}').lines() {
+            // As git does, it skips a line that is no pattern.
+            let _ = builder.add_line(None, line);
+        }
+    }
+    builder.build().map_err(io::Error::other)
+}
