@@ -87,7 +87,8 @@ impl Route {
             balancer: balancer(backends, is_https, previous.map(|previous| &previous.balancer)),
             auth: balancer(auth_backends, false, previous.map(|previous| &previous.auth)),
             // Many servers ignore the case of a path, so another spelling must not get around a protection.
-            prefix: Prefix::new(&route.path).ignoring_case(rules.as_ref().is_some_and(|rules| rules.protects())),
+            prefix: Prefix::new(&route.path)
+                .ignoring_case(rules.as_ref().is_some_and(|rules| rules.protects() || rules.limits_rate())),
             path: route.path.parse().ok().filter(|path| path != "/"),
             trial: route.analysis.map(|analysis| registry.trial(&route.service, analysis)),
             service: registry.service(route.service),
@@ -118,7 +119,10 @@ impl Table {
             hosts.entry(key).or_default().push(Arc::new(route));
         }
         // Of two paths that differ only in case, the protected one wins.
-        let rank = |route: &Arc<Route>| Reverse((route.prefix.depth(), route.prefix.ignores_case));
+        let rank = |route: &Arc<Route>| {
+            let protects = route.rules.as_ref().is_some_and(|rules| rules.protects());
+            Reverse((route.prefix.depth(), protects, route.prefix.ignores_case))
+        };
         hosts.values_mut().for_each(|routes| routes.sort_by_key(rank));
         Self { hosts: Hosts(hosts), settings }
     }

@@ -67,6 +67,10 @@ impl Rules {
         basic_auth.is_some() || forward_auth.is_some() || !allow.is_empty()
     }
 
+    pub fn limits_rate(&self) -> bool {
+        self.options.rate_limit.is_some()
+    }
+
     /// Checks a request whose headers are prepared, and rewrites it for the task. A response is the auth service's refusal.
     pub async fn admit(
         &self,

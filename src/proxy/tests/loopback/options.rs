@@ -82,6 +82,9 @@ async fn no_spelling_of_a_path_gets_around_an_allow_list_and_each_client_has_its
         let response = from(client, "/api").await;
         assert_eq!((response.status(), response.header("Retry-After").is_some()), (status, status == 429));
     }
+    for path in ["/API", "//%41pi/x"] {
+        assert_eq!(from("192.0.2.1", path).await.status(), 429, "{path}");
+    }
     assert_eq!(proxy.logged(403).await["client"], "198.51.100.1");
     assert_eq!(proxy.counters().await.requests["id"], 4, "refused requests neither count nor wake the service");
 }
