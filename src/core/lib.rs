@@ -27,7 +27,7 @@ pub use invariants::audit;
 pub use network::{dns, fabric, location, path, route, route_auth};
 pub use orchestration::{allocator, copies, dependency, dispatch, leader, plan, pod, schedule, scheduler, volume};
 pub use requests::{access, control, health, image_policy, rehearsal, restore};
-pub use state::{audit_log, constraint, feature, lease, logging, model, seccomp, spec, store, template};
+pub use state::{audit_log, constraint, feature, guard, lease, logging, model, seccomp, spec, store, template};
 
 pub use ids::{
     AccessId, CertificateId, ClusterId, ConfigId, ImageNameId, NetworkId, NodeId, RepositoryId, SecretId, ServiceId,

@@ -214,7 +214,7 @@ const CORE_BASE: [&str; 5] = ["sensitive", "time", "ids", "platform", "model"];
 
 /// Every other module of core, and what it may use beside [`CORE_BASE`].
 const CORE_IMPORTS: &[(&str, &[&str])] = &[
-    ("access", &["feature", "image", "logging", "store"]),
+    ("access", &["feature", "guard", "image", "logging", "store"]),
     ("allocator", &["dependency", "store"]),
     ("audit", &["maintenance", "plan", "scheduler", "store", "volume"]),
     ("audit_log", &["feature", "spec", "store"]),
@@ -224,6 +224,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
         "backup",
         &["controller", "copies", "image", "schedule", "spec", "store", "template", "units", "volume", "volume_move"],
     ),
+    ("calendar", &[]),
     ("canary", &["controller", "store", "units"]),
     ("certificate", &["controller", "spec", "store"]),
     ("consensus", &[]),
@@ -236,6 +237,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
             "copies",
             "dependency",
             "feature",
+            "guard",
             "image",
             "image_policy",
             "location",
@@ -262,6 +264,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
     ("error", &[]),
     ("fabric", &["feature", "location", "route_auth", "spec", "store", "template"]),
     ("feature", &["spec", "store"]),
+    ("guard", &["calendar", "spec", "store"]),
     (
         "health",
         &[
@@ -352,12 +355,12 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
     ),
     ("route", &["fabric", "route_auth", "store"]),
     ("route_auth", &["store"]),
-    ("schedule", &["store"]),
+    ("schedule", &["calendar", "store"]),
     ("scheduler", &["constraint", "copies", "feature", "pod", "store", "volume"]),
     ("seccomp", &[]),
     ("spec", &["constraint", "lease", "logging", "seccomp", "template"]),
     ("standalone", &["spec"]),
-    ("store", &["audit_log", "constraint", "feature", "logging", "spec"]),
+    ("store", &["audit_log", "constraint", "feature", "guard", "logging", "spec"]),
     ("template", &[]),
     ("trust", &["feature", "spec", "store"]),
     ("units", &[]),
@@ -428,9 +431,21 @@ fn a_module_of_core_uses_only_what_the_import_table_allows() {
 #[test]
 fn the_store_and_the_model_do_not_know_the_decisions() {
     // Validation needs the grammars of constraints, templates, log options and profiles, the limits of leases and
-    // the feature levels. The audit log is a table of the store.
-    let lower =
-        ["audit_log", "spec", "store", "constraint", "template", "logging", "units", "seccomp", "lease", "feature"];
+    // the feature levels. The audit log is a table of the store. A rollback compares guards, among them schedules.
+    let lower = [
+        "audit_log",
+        "spec",
+        "store",
+        "constraint",
+        "template",
+        "logging",
+        "units",
+        "seccomp",
+        "lease",
+        "feature",
+        "guard",
+        "calendar",
+    ];
     let rules = CORE_IMPORTS.iter().filter(|(module, _)| lower.contains(module));
     let edges = rules.flat_map(|(module, may)| may.iter().map(move |other| (*module, *other)));
     let upward = edges.filter(|edge| !lower.contains(&edge.1) || *edge == ("spec", "store"));

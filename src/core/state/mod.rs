@@ -1,8 +1,10 @@
 //! The replicated state: its objects, their validation, and the store.
 
 pub mod audit_log;
+pub(crate) mod calendar;
 pub mod constraint;
 pub mod feature;
+pub mod guard;
 pub mod lease;
 pub mod logging;
 pub mod model;

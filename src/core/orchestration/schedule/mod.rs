@@ -3,9 +3,7 @@
 //! A run is an iteration of the job. It starts in the same change that moves [`Runs::cursor`] past its due time, so a
 //! new leader neither repeats nor loses it, whatever its clock says. `plan` creates the tasks and sees when a run ends.
 
-mod calendar;
-
-pub use calendar::{Calendar, ScheduleError};
+pub use crate::state::calendar::{Calendar, ScheduleError};
 
 use crate::WallTime;
 use crate::model::*;

@@ -5,12 +5,18 @@ use crate::model::*;
 use crate::store::images::Parts;
 use crate::store::{Change, Object, ObjectRef, Store, Txn, View};
 use crate::template::task::is_template;
-use crate::{VolumeId, copies, spec};
+use crate::{VolumeId, copies, guard, spec};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// Warnings about the hazards that `txns` add to `before`. Each names its service.
+/// Warnings about the hazards that `txns` add to `before`, and the guards that they weaken. Each names its service.
 pub fn data_warnings(before: &View, txns: &[Txn]) -> Vec<String> {
+    let weakened = guard::weakened(before, txns).into_iter();
+    let weakened = weakened.map(|found| format!("warning: service {}: {}", found.service, found.loss));
+    new_hazards(before, txns).into_iter().chain(weakened).collect()
+}
+
+fn new_hazards(before: &View, txns: &[Txn]) -> Vec<String> {
     let written = txns.iter().flat_map(|txn| &txn.changes).filter_map(|change| {
         let (Change::Create(Object::Service(new)) | Change::Replace(Object::Service(new))) = change else {
             return None;
@@ -32,21 +38,11 @@ pub fn data_warnings(before: &View, txns: &[Txn]) -> Vec<String> {
         let added = hazards(&after, &new.spec).into_iter().filter(|hazard| !known.contains(hazard));
         let replaced = old.into_iter().flat_map(|old| replaced_volumes(before, &old.spec, &new.spec));
         let hidden = old.into_iter().flat_map(|old| hidden_image_volumes(old, &new.spec));
-        let is_ended = |policy: &&BackupPolicy| {
-            !after.services().flat_map(|service| &service.spec.backups).any(|other| other.volume == policy.volume)
-        };
-        let ended = old.into_iter().flat_map(|old| &old.spec.backups).filter(is_ended);
-        let ended = ended.map(|policy| format!("volume {} is no longer backed up; its snapshots stay", policy.volume));
-        let opened =
-            old.into_iter().flat_map(|old| opened_routes(&old.spec.endpoint.routes, &new.spec.endpoint.routes));
-        let opened = opened.map(|(route, _)| format!("{}{} is no longer protected", route.host, route.path));
         warnings.extend(
             added
-                .chain(opened)
                 .chain(crate::route_auth::problem(&after, new))
                 .chain(replaced)
                 .chain(hidden)
-                .chain(ended)
                 .map(|hazard| format!("warning: service {}: {hazard}", new.spec.name)),
         );
     }

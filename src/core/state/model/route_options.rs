@@ -231,7 +231,8 @@ pub fn opened_routes<'a>(old: &'a [Route], new: &'a [Route]) -> impl Iterator<It
     })
 }
 
-/// `new`, with the protection that it would take from requests to `old`.
+/// `new`, with the protection that it would take from requests to `old`. This is the rule of automatic rollbacks below
+/// feature level 4; see [`crate::guard::keep_stronger`] for the current one.
 pub fn keep_protection(old: &[Route], new: &[Route]) -> Vec<Route> {
     let mut routes = new.to_vec();
     for (protected, serving) in opened_routes(old, new) {

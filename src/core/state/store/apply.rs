@@ -322,16 +322,25 @@ fn pause(service: &mut Service, stamp: Stamp, message: String) {
 fn roll_back(view: &View, service: &mut Service, stamp: Stamp, history_limit: u32, message: &str) {
     let Some(mut previous) = service.previous_spec.take() else { return };
     let left = Arc::clone(&service.spec);
-    // Nobody watches an automatic rollback, so it must not open a path.
-    let routes = crate::model::keep_protection(&left.endpoint.routes, &previous.endpoint.routes);
-    if routes != previous.endpoint.routes {
-        Arc::make_mut(&mut previous).endpoint.routes = routes;
+    let mut message = message.to_owned();
+    if feature::level(view) >= 4 {
+        let guarded = crate::guard::keep_stronger(view, &left, &previous);
+        if guarded != *previous {
+            message += "; the stricter route and backup settings of the failed version were kept";
+            previous = Arc::new(guarded);
+        }
+    } else {
+        // Managers of earlier releases apply this rule, and all managers must reach the same state.
+        let routes = crate::model::keep_protection(&left.endpoint.routes, &previous.endpoint.routes);
+        if routes != previous.endpoint.routes {
+            Arc::make_mut(&mut previous).endpoint.routes = routes;
+        }
     }
     service.put_spec(previous, history_limit);
     service.hold_contents(view, &left);
     std::mem::swap(&mut service.spec_version, &mut service.previous_spec_version);
     service.spec_written = stamp;
-    let status = UpdateStatus::rolling_back(service.spec_version, stamp.wall, message);
+    let status = UpdateStatus::rolling_back(service.spec_version, stamp.wall, &message);
     service.update_status = Some(UpdateStatus { started_index: stamp.index, ..status });
 }
 

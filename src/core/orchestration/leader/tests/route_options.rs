@@ -163,7 +163,7 @@ fn an_automatic_rollback_keeps_a_protection_and_a_requested_one_warns() {
     });
     let (view, service) = (world.view(), world.service(web));
     let requested = control::rollback_service(&view, web, service.meta.version, world.now).unwrap();
-    let warning = "warning: service web: a.example/admin is no longer protected";
+    let warning = "warning: service web: a.example/admin is no longer protected by an allow list";
     assert_eq!(control::data_warnings(&view, &[requested]), [warning]);
     let rollback =
         Change::ServiceRollback { service: web, failed_version: service.spec_version, message: "bad".into() };
