@@ -17,10 +17,10 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use swarm_core::access::Scope;
 use swarm_core::audit_log::{BATCH_MAX, Class, Outcome, Record};
 use swarm_core::audit_log::{User, UserKind};
-use swarm_core::feature;
 use swarm_core::model::{LABEL_NAMESPACE, Labels, stack_of};
 use swarm_core::store::{Change, Txn, View};
 use swarm_core::trust::{Credential, admit_client};
+use swarm_core::{feature, guard};
 
 /// The dashboard sends the first, and `swarm ui` the second.
 const DASHBOARD_HEADERS: [&str; 2] = [browser::KEY_HEADER, "x-swarm-dashboard"];
@@ -271,7 +271,8 @@ impl Entry {
         result
     }
 
-    /// The request's own record, unless it is committed already, and one for each other object that `txn` changes.
+    /// The request's own record, unless it is committed already, one for each guard that `txn` weakens, and one for each
+    /// other object that it changes.
     fn records_of(&self, view: &View, txn: &Txn) -> Vec<Record> {
         let mut changed: Vec<Changed> = txn.changes.iter().filter_map(|one| changes::describe(view, one)).collect();
         let mut draft = self.draft();
@@ -291,8 +292,17 @@ impl Entry {
             detail: format!("part of {}", own.action),
             ..own.clone()
         };
-        let omitted = changed.len().saturating_sub(BATCH_MAX);
-        let mut records: Vec<Record> = changed.into_iter().take(BATCH_MAX).map(part).collect();
+        let weakened = guard::weakened(view, std::slice::from_ref(txn)).into_iter().map(|found| Record {
+            action: "service.weaken".to_owned(),
+            object: found.service,
+            stack: found.stack,
+            fields: Vec::new(),
+            detail: found.loss.to_string(),
+            ..own.clone()
+        });
+        let mut records: Vec<Record> = weakened.chain(changed.into_iter().map(part)).collect();
+        let omitted = records.len().saturating_sub(BATCH_MAX);
+        records.truncate(BATCH_MAX);
         if omitted > 0 {
             records.push(Record { detail: format!("and {omitted} more objects"), ..own.clone() });
         }
