@@ -187,6 +187,7 @@ async fn decide_and_admit(
     begin: impl Fn() -> Result<Deployment, Refusal>,
     decide: &Decide<'_>,
 ) -> Result<(Deployed, Vec<String>, Vec<String>), ApiError> {
+    let begin = || begin().map(|begun| if call.scope.stacks().is_some() { begun.inheriting_backups() } else { begun });
     let decide = |pins: &Admitted| decide(begin()?, pins, &mut || call.ports.cluster.random());
     let first = decide(&Admitted::default())?;
     let admitted = image_policy::admit(call, view, &first.0.txns).await?;

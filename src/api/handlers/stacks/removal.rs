@@ -19,9 +19,15 @@ pub async fn remove(call: Call, name: &str) -> Outcome {
     if dry_run::is_wanted(&call) {
         return Err(ApiError::bad("dryRun is not supported for removing a stack"));
     }
-    let groups = control::stack_parts(&call.view().await?, name);
+    let view = call.view().await?;
+    let groups = control::stack_parts(&view, name);
     if groups.iter().all(Vec::is_empty) {
         return Err(ApiError::not_found(format!("nothing found in stack {name}")));
+    }
+    // Checked before anything goes, since the stack would otherwise be left with only the services that have backups.
+    for parts in groups.iter().filter(|_| call.scope.stacks().is_some()) {
+        let (txn, _) = control::remove_stack_parts(&view, parts, call.ports.cluster.now());
+        swarm_core::access::check_backups_go_on(&view, &call.scope, &txn)?;
     }
     let mut failures = Vec::new();
     for parts in &groups {

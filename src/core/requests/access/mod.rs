@@ -20,7 +20,7 @@ mod write;
 pub use images::mark_images;
 pub use scope::{Denied, Scope};
 pub use visible::{stack_of_service, stack_of_task, visible};
-pub use write::check;
+pub use write::{check, check_backups_go_on};
 
 #[cfg(test)]
 mod tests;

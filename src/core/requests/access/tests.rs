@@ -255,6 +255,10 @@ fn a_stack_keeps_the_backups_that_an_administrator_has_set() {
     world.store = Store::restore(world.index, [world.store.objects(), vec![given]].concat());
     assert_eq!(check_new(&world, &scope(&["shop"]), backed_up(usual)), Ok(()));
     assert!(check_new(&world, &scope(&["shop"]), backed_up(Retention { last: 1, ..usual })).is_err());
+    let removal = control::remove_service(&world.view(), ServiceId(51), NOW).unwrap();
+    let denied = check(&world.view(), &scope(&["shop"]), &removal).unwrap_err();
+    assert!(denied.0.contains("would end the backups of volume shop_data"), "{denied}");
+    assert_eq!(check(&world.view(), &Scope::default(), &removal), Ok(()));
 }
 
 /// Past `control`, which may refuse for reasons of its own.

@@ -2,6 +2,7 @@
 
 use super::visible::{is_own, may_mount, may_use};
 use super::{Denied, Scope, powers};
+use crate::guard::{self, BackupLoss, Loss};
 use crate::model::{ANY_HOST, BackupPolicy, Image, LABEL_NAMESPACE, Labels, Service, ServiceSpec, TaskSpec, stack_of};
 use crate::store::{Change, Object, ObjectRef, Store, Txn, View};
 
@@ -23,6 +24,23 @@ pub fn check(view: &View, scope: &Scope, txn: &Txn) -> Result<(), Denied> {
         let alone = Txn { changes: vec![change.clone()], ..Txn::default() };
         // One that the store refuses is not there for the others, and the whole transaction will be refused by it.
         let _ = then.apply(then.view().index() + 1, 0, &alone);
+    }
+    check_backups_go_on(view, scope, txn)
+}
+
+/// Only an administrator can start a volume's backups, so only an administrator may end them.
+pub fn check_backups_go_on(view: &View, scope: &Scope, txn: &Txn) -> Result<(), Denied> {
+    if scope.stacks().is_none() {
+        return Ok(());
+    }
+    for found in guard::weakened(view, std::slice::from_ref(txn)) {
+        if let Loss::Backup { volume, how: BackupLoss::Ended | BackupLoss::Target(_) } = found.loss {
+            return Err(Denied(format!(
+                "this would end the backups of volume {volume}, which is not allowed for a token scoped to {}: keep the \
+                 volume in a service, or ask an administrator to deploy the stack without its x-backup first",
+                scope.stacks_in_words()
+            )));
+        }
     }
     Ok(())
 }

@@ -102,6 +102,8 @@ pub struct Deployment {
     free_replicas: Vec<String>,
     /// The services that others of this deployment wait for to complete.
     awaited: BTreeSet<String>,
+    /// See [`Self::inheriting_backups`].
+    inherited_backups: Vec<BackupPolicy>,
     caller: String,
     commit: String,
     expires: Option<WallTime>,
@@ -126,6 +128,7 @@ impl Deployment {
             handover: handover::Handover::default(),
             free_replicas: Vec::new(),
             awaited: BTreeSet::new(),
+            inherited_backups: Vec::new(),
             caller: String::new(),
             commit: String::new(),
             expires: view.stack_by_name(name).and_then(|stack| stack.expires),
@@ -161,6 +164,29 @@ impl Deployment {
         }
         self.expires = ttl.map(|ttl| self.now + ttl);
         Ok(())
+    }
+
+    /// For a stack token, whose files may lack the backups that an administrator has added: each volume keeps its policy
+    /// unless the deployment gives it one.
+    pub fn inheriting_backups(self) -> Self {
+        let inherited_backups = self.before.services.iter().flat_map(|spec| spec.backups.clone()).collect();
+        Self { inherited_backups, ..self }
+    }
+
+    /// A policy stays with the services that have it. If none of those is left, it goes to all that mount the volume.
+    fn inherit_backups(&self, mut specs: Vec<&mut ServiceSpec>) {
+        for policy in &self.inherited_backups {
+            if specs.iter().flat_map(|spec| &spec.backups).any(|own| own.volume == policy.volume) {
+                continue;
+            }
+            let had_it =
+                |spec: &ServiceSpec| self.before.service(&spec.name).is_some_and(|old| old.backups.contains(policy));
+            let mut heirs: Vec<_> = specs.iter_mut().filter(|spec| spec::backup_policy(spec, policy).is_ok()).collect();
+            if heirs.iter().any(|spec| had_it(spec)) {
+                heirs.retain(|spec| had_it(spec));
+            }
+            heirs.into_iter().for_each(|spec| spec.backups.push(policy.clone()));
+        }
     }
 
     /// The state so far: the next part is decided on it.
@@ -315,7 +341,8 @@ impl Deployment {
     }
 
     /// Makes or changes services. One may take what another gives up, such as a port: their order does not matter.
-    pub fn services(&mut self, wanted: Vec<ServiceSpec>, id: &mut dyn FnMut() -> u128) -> Result<(), Refused> {
+    pub fn services(&mut self, mut wanted: Vec<ServiceSpec>, id: &mut dyn FnMut() -> u128) -> Result<(), Refused> {
+        self.inherit_backups(wanted.iter_mut().collect());
         let view = self.view();
         let mut left = history::services(&view, &self.name);
         left.retain(|old| wanted.iter().all(|spec| spec.name != old.spec.name));

@@ -51,6 +51,11 @@ impl Deployment {
                 false => self.free_replicas.push(spec.name.clone()),
             }
         }
+        if !self.inherited_backups.is_empty() {
+            // The revision's policies may be ones that an administrator has replaced since.
+            specs.iter_mut().for_each(|spec| Arc::make_mut(spec).backups.clear());
+            self.inherit_backups(specs.iter_mut().map(Arc::make_mut).collect());
+        }
         self.release_ports(&specs.iter().map(|spec| &**spec).collect::<Vec<_>>());
         self.in_any_order(specs, &mut |deployment, spec| deployment.service_again(spec, number, ServiceId(id())))?;
         self.end(author, Some(number), StackId(id()))
