@@ -167,12 +167,16 @@ impl Call {
         Ok(containers)
     }
 
-    /// The volumes of this host, likewise: by their recorded owner.
+    /// The volumes of this host, likewise: those that the scope owns.
     pub async fn volumes(&self) -> Result<Vec<VolumeRecord>, ApiError> {
         let mut volumes = self.ports.local.volumes().await?;
         if self.scope.stacks().is_some() {
             let view = self.unscoped.cluster.known().unwrap_or_default();
-            volumes.retain(|volume| self.scope.has(view.volume_owner(&volume.name)));
+            volumes.retain(|volume| {
+                // A name without a copy would pass for a new volume, so one that no node has reported yet needs an owner.
+                let is_known = view.copies(&volume.name).next().is_some() || view.volume_owner(&volume.name).is_some();
+                is_known && swarm_core::access::is_own_volume(&view, &self.scope, &volume.name)
+            });
         }
         Ok(volumes)
     }

@@ -18,6 +18,7 @@ mod visible;
 mod write;
 
 pub use images::mark_images;
+pub use powers::is_own_volume;
 pub use scope::{Denied, Scope};
 pub use visible::{stack_of_service, stack_of_task, visible};
 pub use write::{check, check_backups_go_on};

@@ -189,7 +189,10 @@ fn check_mount(view: &View, scope: &Scope, source: &MountSource) -> Result<(), D
         MountSource::Volume { name, driver: _, driver_options: _, labels: _, no_copy: _, subpath: _ } => {
             match name.is_empty() || is_own_volume(view, scope, name) || is_given(view, scope, source) {
                 true => Ok(()),
-                false => Err(scope.outside(&format!("volume {name}"))),
+                false => Err(Denied(format!(
+                    "{}: give the volume another name, or ask an administrator to deploy the stack with it once",
+                    scope.outside(&format!("volume {name}"))
+                ))),
             }
         }
         MountSource::Tmpfs { size_bytes: _, mode: _, options: _ } => Ok(()),
@@ -210,8 +213,22 @@ fn is_given(view: &View, scope: &Scope, source: &MountSource) -> bool {
     of_scope.into_iter().any(|service| service.spec.task.container.mounts.iter().any(|mount| mount.source == *source))
 }
 
+/// For data without a recorded owner, as after an import or from release 0.2.0. `shop_data` can only be of the stack
+/// `shop`, but `shop_eu_data` may have been left by `shop_eu`.
+fn is_named_only_for(view: &View, scope: &Scope, name: &str) -> bool {
+    let Some(own) = own_prefix(scope, name) else { return false };
+    let mut longer = name.match_indices('_').map(|(at, _)| &name[..at]).filter(|stack| stack.len() > own.len());
+    let tokens = || view.cluster().into_iter().flat_map(|cluster| &cluster.access_tokens);
+    longer.all(|stack| match view.volume_by_name(name).map(|record| record.owner.as_str()) {
+        // An administrator has imported it under this name.
+        Some("") => !tokens().any(|token| token.scope.stacks.iter().any(|other| other == stack)),
+        Some(service) => has_prefix(service, own) && !has_prefix(service, stack),
+        None => false,
+    })
+}
+
 /// A volume that exists belongs to its recorded owner. A new one needs a name that no other stack would choose.
-fn is_own_volume(view: &View, scope: &Scope, name: &str) -> bool {
+pub fn is_own_volume(view: &View, scope: &Scope, name: &str) -> bool {
     // Each task fills in the rest by itself: what it will be is not known here.
     let (known, is_whole) = name.split_once("{{").map_or((name, true), |(known, _)| (known, false));
     let could_be = |other: &String| if is_whole { other == known } else { other.starts_with(known) };
@@ -219,7 +236,7 @@ fn is_own_volume(view: &View, scope: &Scope, name: &str) -> bool {
         view.disks().flat_map(|disk| disk.copies.range(known.to_owned()..).take_while(|(name, _)| could_be(name)));
     let is_foreign = |(name, copy): (&String, &HeldCopy)| match view.volume_owner(name) {
         Some(owner) => !scope.has(Some(owner)),
-        None => copy.content == CopyContent::Data,
+        None => copy.content == CopyContent::Data && !is_named_only_for(view, scope, name),
     };
     if copies.into_iter().any(is_foreign) {
         return false;

@@ -307,14 +307,20 @@ fn a_volume_is_of_the_stack_with_the_longest_name_that_fits() {
 fn a_volume_keeps_its_owner_after_the_stack_is_gone_whatever_its_name() {
     let mut world = World::new();
     let copy = HeldCopy { stamp: CopyStamp::new(1, CopyOrigin::Local), content: CopyContent::Data, disowned: false };
-    let copies = ["shop_eu_data", "shop_unowned", "moved"].map(|name| (name.to_owned(), copy.clone())).into();
+    let copies =
+        ["shop_eu_data", "shop_unowned", "shop_us_unowned", "moved"].map(|name| (name.to_owned(), copy.clone())).into();
     let owners =
         [("shop_eu_data", "shop_eu"), ("moved", "shop")].map(|(name, stack)| (name.into(), stack.into())).into();
     let disk = Disk { node: crate::NodeId(1), meta: Meta::default(), is_outdated: false, copies, owners };
     world.store = Store::restore(world.index, world.store.objects().into_iter().chain([disk.into()]));
-    for (name, is_own) in
-        [("shop_eu_data", false), ("shop_e{{1}}", false), ("shop_unowned", false), ("moved", true), ("shop_new", true)]
-    {
+    for (name, is_own) in [
+        ("shop_eu_data", false),
+        ("shop_e{{1}}", false),
+        ("shop_unowned", true),
+        ("shop_us_unowned", false),
+        ("moved", true),
+        ("shop_new", true),
+    ] {
         let mut spec = service("new", "shop");
         spec.task.container.mounts =
             vec![Mount { target: "/a".into(), source: MountSource::volume(name), read_only: false }];
