@@ -1,7 +1,7 @@
 //! Whether a task is what its service asks for now.
 
 use crate::model::{
-    ContainerSpec, Mount, Node, PortConfig, PublishMode, Service, ServiceSpec, Task, TaskSpec, TaskState,
+    ContainerSpec, Mount, NetworkTarget, Node, PortConfig, PublishMode, Service, ServiceSpec, Task, TaskSpec, TaskState,
 };
 use crate::scheduler;
 use crate::store::View;
@@ -61,7 +61,7 @@ pub(super) fn same_container(new: &TaskSpec, old: &TaskSpec) -> bool {
         && *resources == old.resources
         && *at_most_one == old.at_most_one
         && *autonomous == old.autonomous
-        && *networks == old.networks
+        && NetworkTarget::only_adds_aliases(networks, &old.networks)
         && *network_of == old.network_of
         && *log_driver == old.log_driver
         && same_but_for_auth(container, &old.container)

@@ -115,7 +115,9 @@ pub fn update_service(
     super::reach::buildable(view, &spec)?;
     super::hazards::check_plugin_volumes(view, &spec)?;
     // A job runs again only when what it runs changes (as `--force` does).
-    let reruns = task_changed || has_new_credentials && was_rejected(view, old);
+    let only_adds_aliases = NetworkTarget::only_adds_aliases(&spec.task.networks, &old.spec.task.networks)
+        && TaskSpec { networks: old.spec.task.networks.clone(), ..spec.task.clone() } == old.spec.task;
+    let reruns = task_changed && !only_adds_aliases || has_new_credentials && was_rejected(view, old);
     let (job, runs) = schedule::respecified(view, old, &spec, reruns, now);
     let spec_version = if task_changed { view.fresh_spec_version(old) } else { old.spec_version };
     let mut new = Service { job, runs, held: contents_held, ..(**old).clone() };

@@ -149,6 +149,14 @@ pub struct NetworkTarget {
 }
 
 impl NetworkTarget {
+    /// Whether `new` differs from `old` by added aliases at most. DNS takes those from the service, so its tasks can stay.
+    pub fn only_adds_aliases(new: &[Self], old: &[Self]) -> bool {
+        let extends = |(new, old): (&Self, &Self)| {
+            old.aliases.iter().all(|alias| new.aliases.contains(alias))
+                && Self { aliases: old.aliases.clone(), ..new.clone() } == *old
+        };
+        new == old || new.len() == old.len() && new.iter().zip(old).all(extends)
+    }
     /// The addresses that are asked for.
     pub fn asked(&self) -> impl Iterator<Item = IpAddr> + use<> {
         self.address.into_iter().chain(self.address6)

@@ -535,3 +535,19 @@ fn a_failure_by_the_clock_of_a_leader_that_is_behind_does_not_count() {
     let status = world.service(web).update_status.clone().expect("a status");
     assert!(status.state != UpdateState::Paused && status.failures == 0, "{status:?}");
 }
+
+#[test]
+fn an_added_alias_replaces_no_task_and_reruns_no_job() {
+    let mut world = World::upgraded(1);
+    let network = world.network(NetworkSpec { name: "back".into(), ..NetworkSpec::default() });
+    let mut spec = replicated("web", "web:1", 1);
+    spec.task.networks.push(NetworkTarget::on(network));
+    let mode = ServiceMode::ReplicatedJob { max_concurrent: 1, total_completions: 1 };
+    for spec in [spec.clone(), ServiceSpec { name: "job".into(), mode, ..spec }] {
+        let id = world.create(spec);
+        world.settle();
+        world.update(id, |spec| spec.task.networks[0].aliases.push("shop-web".into()));
+        world.pass(30 * SECOND);
+        assert_eq!(world.tasks(id).len(), 1);
+    }
+}
