@@ -31,6 +31,8 @@ pub struct ContainerRecord {
     pub image: String,
     pub image_id: String,
     pub task: Option<TaskId>,
+    /// It runs a one-off command or a helper such as restic. A read-only token does not see it.
+    pub is_private: bool,
     /// `com.docker.swarm.*` labels included.
     pub labels: BTreeMap<String, String>,
     pub state: ContainerState,

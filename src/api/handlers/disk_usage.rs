@@ -101,7 +101,7 @@ fn images(images: &[ImageRecord], contents: &Contents, usage: &DiskUsage) -> Par
 /// With what they have written themselves.
 async fn containers(call: &Call, now_ns: i64) -> Result<Part, ApiError> {
     let mut part = Part::default();
-    for one in call.ports.local.containers().await? {
+    for one in call.containers().await? {
         // One that goes meanwhile counts nothing.
         let sizes = call.ports.local.sizes(&one.id).await.unwrap_or_default();
         let mut written = write_container(&one, now_ns);

@@ -160,6 +160,7 @@ impl Call {
     /// The containers of this host, as far as the caller's scope goes: of a stack's token those of the stack's tasks.
     pub async fn containers(&self) -> Result<Vec<ContainerRecord>, ApiError> {
         let mut containers = self.ports.local.containers().await?;
+        containers.retain(|container| !(container.is_private && self.scope.is_read_only()));
         if self.scope.stacks().is_some() {
             let view = self.ports.cluster.known().unwrap_or_default();
             containers.retain(|container| container.task.is_some_and(|task| view.task(task).is_some()));

@@ -109,6 +109,9 @@ impl ClusterList {
         for (node, tasks) in missing {
             rows.extend(self.stored_rows(node, &tasks, wanted, now));
         }
+        if call.scope.is_read_only() {
+            rows.retain(|row| row["Labels"][swarm_core::model::LABEL_ONE_OFF].is_null());
+        }
         if call.scope.stacks().is_some() {
             // Nodes answer a manager with all they have.
             rows.retain(|row| task_of(row).is_some_and(|task| self.view.task(task).is_some()));

@@ -400,3 +400,17 @@ fn a_stack_s_token_uses_only_the_plugs_that_an_administrator_has_given_the_stack
         assert_eq!(wish(&world), Ok(()));
     }
 }
+
+#[test]
+fn a_read_only_scope_sees_no_one_off_command() {
+    let mut spec = service("shop_web-run-1", "shop");
+    spec.task.one_off = Some(OneOff { service: "shop_web".into(), beside: None });
+    let run = crate::store::Object::Service(Service::new(ServiceId(51), spec).into());
+    let view = Store::restore(1, World::new().store.objects().into_iter().chain([run])).view();
+    let viewer = Scope::of(&AccessScope { read_only: true, ..AccessScope::default() });
+    for (scope, sees) in [(viewer, false), (scope(&["shop"]), true)] {
+        let seen = visible(&view, &scope);
+        assert!(seen.service_by_name("shop_web").is_some());
+        assert_eq!(seen.service_by_name("shop_web-run-1").is_some(), sees);
+    }
+}

@@ -60,6 +60,7 @@ pub(super) fn may_mount(view: &View, scope: &Scope, secret: SecretId) -> bool {
 ///
 /// Takes time by the number of all objects, which only callers with a narrower scope pay.
 pub fn visible(view: &View, scope: &Scope) -> View {
+    let view = &without_one_offs(view, scope);
     if scope.stacks().is_none() {
         return view.clone();
     }
@@ -85,6 +86,18 @@ pub fn visible(view: &View, scope: &Scope) -> View {
     let objects = Store::from_view(view.clone()).objects().into_iter().filter(seen);
     let problems = view.monitor().map(|record| problems_of(record, scope).into());
     Store::restore(view.index(), objects.chain(problems)).view()
+}
+
+/// The arguments, variables and output of a one-off command often hold passwords, so a read-only scope sees no more of it
+/// than of an exec. A scheduler still sees those that it has to place.
+fn without_one_offs(view: &View, scope: &Scope) -> View {
+    if !scope.is_read_only() {
+        return view.clone();
+    }
+    view.without_services(|service| {
+        let task = &service.spec.task;
+        task.one_off.is_some() && scope.scheduler() != Some(&task.placement.scheduler)
+    })
 }
 
 /// The record with the problems of the scope's stacks, and without notices.

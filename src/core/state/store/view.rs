@@ -118,6 +118,16 @@ impl View {
         self.tasks.len()
     }
 
+    /// A copy that lacks these services and their tasks.
+    pub(crate) fn without_services(&self, is_hidden: impl Fn(&Service) -> bool) -> Self {
+        let mut view = self.clone();
+        for service in self.services().filter(|service| is_hidden(service)) {
+            let tasks = self.tasks_of_service(service.id).cloned().map(Object::Task);
+            tasks.chain([Object::Service(service.clone())]).for_each(|object| super::index::remove(&mut view, &object));
+        }
+        view
+    }
+
     /// `None` before the cluster is made.
     pub fn cluster(&self) -> Option<&Arc<Cluster>> {
         self.cluster.as_ref()

@@ -132,7 +132,8 @@ fn described(id: String, spec: ContainerSpec) -> ContainerRecord {
         interface: network.interface.clone(),
     });
     // A helper's variables may be credentials.
-    let env = if crate::backend::helper::is_helper(&id) { Vec::new() } else { notes.configured_env(&spec) };
+    let is_helper = crate::backend::helper::is_helper(&id);
+    let env = if is_helper { Vec::new() } else { notes.configured_env(&spec) };
     let host = host(&spec, &notes);
     ContainerRecord {
         name: name_of(&spec),
@@ -140,6 +141,7 @@ fn described(id: String, spec: ContainerSpec) -> ContainerRecord {
         image: notes.image,
         image_id: notes.image_id,
         task: task_of(&id, &spec),
+        is_private: is_helper || spec.labels.contains_key(model::LABEL_ONE_OFF),
         command: spec.process.args,
         env,
         working_dir: spec.process.cwd,
