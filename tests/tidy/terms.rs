@@ -114,3 +114,18 @@ fn a_planted_term_is_found_only_in_visible_text() {
     assert_eq!(found("docs/planted.md", page), ["stranger", "rehearsal"]);
     assert!(found("docs/internals/glossary.md", page).is_empty());
 }
+
+#[test]
+fn advice_to_give_up_a_volume_says_what_is_lost() {
+    let mut found = Vec::new();
+    for source in read_sources().iter().filter(|source| source.is_rust() && !source.path.contains("/help/")) {
+        for text in visible_texts(source) {
+            let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
+            let gives_up = ["swarm volume rm", "swarm volume release"].iter().any(|command| text.contains(command));
+            if gives_up && !["deletes its data", "without its data"].iter().any(|loss| text.contains(loss)) {
+                found.push(format!("{}: {text}", source.path));
+            }
+        }
+    }
+    assert_none("add \"deletes its data\" or \"without its data\"", &found);
+}

@@ -235,12 +235,12 @@ pub fn problem(view: &View, record: &Volume) -> Option<String> {
             format!("bring its disk back, or {}", loss_remedy(name))
         }
         CopyMismatch::HandedOver { to } => format!(
-            "bring {} back, which received the data, or run {} to use the old copy",
+            "bring {} back, which received the data, or run {} to use the old copy, without what was written since the move",
             view.node_name(to),
             adopt(&holder)
         ),
         CopyMismatch::Unrelated | CopyMismatch::Older { .. } => {
-            format!("bring the recorded data back, or run {} to use this copy", adopt(&holder))
+            format!("bring the recorded data back, or run {} to use this copy, without that data", adopt(&holder))
         }
     };
     Some(format!("volume {name} on {holder} {}; {remedy}", mismatch?))
@@ -339,8 +339,8 @@ pub fn discover(view: &View, task: &Task, mounted: &LocalVolume<'_>) -> Option<D
             nodes.sort();
             let nodes = nodes.join(", ");
             Some(Discovery::Ambiguous(format!(
-                "volume {name} has different data on several nodes; choose one with \"swarm volume adopt {name} NODE\": \
-                 {nodes}"
+                "volume {name} has different data on several nodes; its tasks get none of the others' data once you \
+                 choose one with \"swarm volume adopt {name} NODE\": {nodes}"
             )))
         }
     }

@@ -102,7 +102,7 @@ impl Record {
                 Ok(record) => records.push(record),
                 Err(error) => {
                     let (id, error) = (path.file_stem().unwrap_or_default().display(), chain(&error));
-                    tracing::error!(path = %path.display(), error, "damaged container: remove it with \"swarm rm -f {id}\"");
+                    tracing::error!(path = %path.display(), error, "damaged container: remove it with \"swarm rm -f {id}\", which deletes its files outside volumes");
                 }
             }
         }

@@ -106,7 +106,9 @@ pub enum MemberError {
     InUse(String),
     #[error("no manager responded within {} s: {last}", waited.as_secs())]
     NoManager { waited: Duration, last: String },
-    #[error("this node's membership state is incomplete: {0} (run \"swarm leave --force\", then join again)")]
+    #[error(
+        "this node's membership state is incomplete: {0} (run \"swarm leave --force\", then join again; leaving deletes this node's tasks and Raft log, and keeps its volumes)"
+    )]
     Incomplete(&'static str),
     /// The first line is docker's.
     #[error(

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
+use swarm_core::consensus::REPLACE_MANAGER;
 
 /// No variant leaves a half-written batch behind: a batch is in the database whole or not at all.
 #[derive(Debug, thiserror::Error)]
@@ -21,7 +22,7 @@ pub enum StorageError {
     #[error("the Raft database {} was encrypted with a different key", path.display())]
     WrongKey { path: PathBuf },
     /// A value was changed or lost after it was written.
-    #[error("the Raft database {} is damaged ({what}); remove this manager and add it again", path.display())]
+    #[error("the Raft database {} is damaged ({what}); {REPLACE_MANAGER}", path.display())]
     Damaged { path: PathBuf, what: String },
     /// The batch was not written.
     #[error("the disk that holds {} is full; free some space there", path.display())]

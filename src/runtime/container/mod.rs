@@ -70,7 +70,8 @@ const KILL_ANSWER_MS_MAX: u64 = 2_000;
 const KILL_MS_MAX: u64 = 10_000;
 
 /// The action of the [`Error::Io`] that reports an unparsable specification.
-const DAMAGED: &str = "use this container (remove it and create it again): damaged file";
+const DAMAGED: &str =
+    "use this container (remove it and create it again, which deletes its files outside volumes): damaged file";
 
 /// What went wrong with a container.
 #[derive(Debug, thiserror::Error)]

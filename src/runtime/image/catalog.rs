@@ -74,7 +74,9 @@ impl Catalog {
             }
             Err((error, Err(_))) if error.kind() == std::io::ErrorKind::NotFound => Self::default(),
             Err((error, Err(_))) => {
-                return Err(bad(format!("{error} (restore it, or delete it and pull or load all images again)")));
+                return Err(bad(format!(
+                    "{error} (restore it, or delete it and pull or load all images again; an image that only this host has is then lost)"
+                )));
             }
         };
         if catalog.version != CATALOG_VERSION {

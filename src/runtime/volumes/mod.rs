@@ -37,7 +37,7 @@ use crate::shim::log::{now_ns, rfc3339_nanos};
 const DATA: &str = "_data";
 const META: &str = "volume.json";
 /// The action of the [`VolumeError::Io`] that reports an unparsable record.
-const DAMAGED: &str = "use this volume (create it again with its driver options, or remove it): damaged file";
+const DAMAGED: &str = "use this volume (create it again with its driver options, which keeps its data): damaged file";
 
 /// What went wrong with a volume.
 #[derive(Debug, thiserror::Error)]
@@ -49,8 +49,8 @@ pub enum VolumeError {
     NotFound(String),
     /// Nothing was changed.
     #[error(
-        "volume {0} already exists on this host with different options and was left unchanged: remove it first, or \
-         use another name"
+        "volume {0} already exists on this host with different options and was left unchanged: use another name, or \
+         remove it first, which deletes its data"
     )]
     Differs(String),
     /// Nothing was changed.

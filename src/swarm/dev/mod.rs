@@ -160,7 +160,7 @@ pub enum DevError {
     #[error("no cluster '{0}' on this machine; create it with: swarm dev up --name {0}")]
     NoCluster(String),
     /// Nothing was changed.
-    #[error("cluster '{name}' is {how}; remove it first: swarm dev down --name {name}")]
+    #[error("cluster '{name}' is {how}; remove it and its data first: swarm dev down --name {name}")]
     Exists { name: String, how: &'static str },
     /// Nothing was changed.
     #[error("cluster '{name}' has no host {index}; it has 1 to {count}")]

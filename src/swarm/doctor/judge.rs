@@ -113,7 +113,8 @@ pub fn disk(data_dir: &Path, disk: &nix::Result<Disk>) -> Check {
     let inodes = disk.free_inodes.map(|inodes| format!(" and {inodes} inodes")).unwrap_or_default();
     let message = format!("{} MiB{inodes} free for {}", disk.free_bytes / MIB, data_dir.display());
     let below = |(bytes, inodes)| disk.free_bytes < bytes || disk.free_inodes.is_some_and(|free| free < inodes);
-    let remedy = "remove unused data (\"swarm system df\", \"swarm system prune\") or enlarge the file system";
+    let remedy = "enlarge the file system, or see \"swarm system df\"; \"swarm system prune\" deletes stopped containers \
+                  with their files, and untagged images";
     match (below(DISK_FAILS), below(DISK_WARNS)) {
         (true, _) => topic.failed(message, remedy),
         (false, true) => topic.warning(message, remedy),

@@ -144,7 +144,8 @@ fn port_problems(peer: &Peer, result: &Result<Reachability, CheckError>) -> Vec<
         Err(CheckError::NoResponse) => {
             return vec![PORTS.failed(
                 format!("{name} responds neither on UDP {control} (control) nor to gossip"),
-                "start its daemon and open the cluster's UDP ports, or remove the node with \"swarm node rm\"",
+                "start its daemon and open the cluster's UDP ports, or remove the node with \"swarm node rm\", after which \
+             the data of its volumes is lost unless it has a backup",
             )];
         }
         Err(CheckError::OlderVersion) => {

@@ -97,7 +97,7 @@ pub async fn volumes(call: Call) -> Outcome {
         spec::volume_name(name)?;
         let exists = view.volume_by_name(name).is_some() || swarm_core::copies::with_data(&view, name).next().is_some();
         if name != volume && exists {
-            return Err(conflict(format!("volume {name} exists already; choose another name for --as, or remove it")));
+            return Err(conflict(format!("volume {name} exists already; choose another name for --as")));
         }
         let snapshot = choose(&call, location(target, volume)).await?;
         if snapshot.is_dump() && name == volume {
@@ -113,7 +113,8 @@ pub async fn volumes(call: Call) -> Outcome {
 fn dump_remedy(volume: &str) -> String {
     format!(
         "the backup of volume {volume} is the output of its command; run \"swarm volume restore --as {volume}-dump \
-         {volume}\" first, then \"swarm volume release {volume}\" if its disk is lost, and load the file dump from there"
+         {volume}\" first, then \"swarm volume release {volume}\" if its disk is lost, which starts its tasks without \
+         its data, and load the file dump from there"
     )
 }
 
@@ -197,7 +198,7 @@ pub async fn everything(call: Call, name: &str) -> Outcome {
     let left = left.map(|record| &record.name).filter(|name| !groups.iter().any(|group| group.contains(name)));
     let warning = |volume: &String| {
         format!(
-            "volume {volume} is lost and is not backed up to {name}; \"swarm volume release {volume}\" starts its tasks without it"
+            "volume {volume} is lost and is not backed up to {name}; \"swarm volume release {volume}\" starts its tasks without its data"
         )
     };
     ok(

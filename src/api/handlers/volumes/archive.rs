@@ -88,10 +88,11 @@ fn check_holder(view: &View, name: &str, node: NodeId) -> Result<(), ApiError> {
         Some(volume) if volume.moving.is_some() => format!("volume {name} is being moved; wait, or cancel the move"),
         Some(volume) if view.node(volume.node).is_none() => format!(
             "volume {name} is held by a node that was removed; scale its services to 0, run \"swarm volume release {name}\" \
-             and import it again"
+             to continue without its data on that node, and import it again"
         ),
         Some(volume) if volume.node != node => format!(
-            "volume {name} is held by {}; import it there, or run \"swarm volume release {name}\" first",
+            "volume {name} is held by {}; import it there, or run \"swarm volume release {name}\" first to \
+             continue without its data on that node",
             view.node_name(volume.node)
         ),
         Some(_) | None => return Ok(()),

@@ -224,7 +224,7 @@ async fn check_room(call: &Call, view: &View, to: NodeId, sizes: &[(String, u64)
         if found.copies.get(name).is_some_and(has_data) && !is_stale {
             return Err(format!(
                 "{node} has a separate volume named {name}; export it if it is needed, then run \
-                 \"swarm volume rm --node {node} {name}\""
+                 \"swarm volume rm --node {node} {name}\", which deletes its data"
             ));
         }
         if found.free_bytes < needed {

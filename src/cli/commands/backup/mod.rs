@@ -242,7 +242,7 @@ fn report(answer: &Value) -> String {
         (
             "/Unreachable",
             "Not responding, or behind NAT (they rejoin when they return, and then stop containers that are newer than the \
-             backup; \"swarm node rm\" removes lost ones once Down)",
+             backup; \"swarm node rm\" removes lost ones once Down, and their volumes are lost unless restored)",
         ),
         ("/Unknown", "Not in the backup (run \"swarm leave --force\" there and join again)"),
     ] {

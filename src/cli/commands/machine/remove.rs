@@ -61,7 +61,8 @@ async fn remove_all(context: &Context, args: &RemoveArgs, progress: &Progress) -
     }
     progress.pause();
     if progress.has_failures() {
-        let hint = "remove a host that is gone for good with \"swarm node demote\" and \"swarm node rm\"";
+        let hint = "remove a host that is gone for good with \"swarm node demote\" and \"swarm node rm\"; the data \
+                    of its volumes is then lost unless it has a backup";
         let is_unreachable = machines.len() < args.hosts.len();
         let message = "no host was changed";
         return Err(if is_unreachable { CliError::hinted(message, hint) } else { CliError::usage(message) });
@@ -99,7 +100,10 @@ async fn check(machine: &Machine, cluster: Option<&Cluster>, context: &Context, 
     let data_dir = facts.info.as_ref().map_or(DATA_DIR, |info| text(info, "/DockerRootDir"));
     if args.delete_data && (data_dir != DATA_DIR || (facts.binary.is_some() && facts.installer.is_none())) {
         let message = format!("--delete-data needs a standard installation that keeps its data in {DATA_DIR}");
-        return Err(CliError::hinted(message, format!("omit it, then stop the daemon and delete {data_dir} yourself")));
+        return Err(CliError::hinted(
+            message,
+            format!("omit it, then stop the daemon and delete {data_dir} yourself, which deletes all its volumes"),
+        ));
     }
     let (Some(cluster), Some(id)) = (cluster, facts.node()?) else { return Ok(()) };
     cluster.node(id).ok_or_else(foreign_node)?;
@@ -108,7 +112,7 @@ async fn check(machine: &Machine, cluster: Option<&Cluster>, context: &Context, 
         let hint = match (int(&info, "/Swarm/Managers"), context.name.as_str()) {
             (1, _) => {
                 "it is the only manager: make another node a manager first, or end the cluster with \"swarm leave \
-                       --force\" and repeat this command"
+                       --force\", which deletes its stacks and secrets, and repeat this command"
                     .to_owned()
             }
             (_, crate::client::contexts::DEFAULT) => "use another: swarm -H ssh://MANAGER machine rm".to_owned(),
@@ -128,7 +132,7 @@ async fn check_no_volumes(client: &Client, id: &str) -> Result<()> {
     let names: Vec<&str> = volumes.iter().map(|volume| text(volume, "/Name")).collect();
     Err(CliError::hinted(
         format!("the data of these volumes is on the host: {}", names.join(", ")),
-        "pass --move-volumes, or give a volume up with \"swarm volume release NAME\"",
+        "pass --move-volumes, or run \"swarm volume release NAME\" to let a volume's services start without its data",
     ))
 }
 

@@ -21,7 +21,7 @@ pub async fn tell_networks(client: &Client, stack: &Stack) -> Result<()> {
     let found = client.list("/networks", &[("filters", filters.as_deref())]).await?;
     for wanted in &stack.networks {
         if let Some(found) = found.iter().find(|found| text(found, "/Name") == wanted.name) {
-            tell("network", &wanted.name, &of_network(found, wanted));
+            tell("network", &wanted.name, &of_network(found, wanted), "remove it first to recreate it");
         }
     }
     Ok(())
@@ -37,7 +37,12 @@ pub async fn tell_volumes(client: &Client, stack: &Stack) -> Result<()> {
     for found in list(&client.get("/volumes").await?, "/Volumes") {
         let name = text(found, "/Name");
         if let Some(wanted) = wanted.get(name) {
-            tell("volume", name, &of_volume(found, wanted));
+            tell(
+                "volume",
+                name,
+                &of_volume(found, wanted),
+                "it keeps its data, and only a new, empty volume would get these settings",
+            );
         }
     }
     Ok(())
@@ -91,16 +96,20 @@ fn of_volume(found: &Value, wanted: &MountSource) -> Vec<String> {
     let mut labels = labels.clone();
     labels.remove(LABEL_PROJECT_PATH);
     object_mut(&mut before, "/Labels").remove(LABEL_PROJECT_PATH);
+    // A volume that was restored or imported was not made from any file, so it has none of a file's labels.
+    if object_mut(&mut before, "/Labels").is_empty() {
+        labels.clear();
+    }
     let driver = if driver.is_empty() { "local" } else { driver };
     differences(&before, &json!({ "Driver": driver, "Labels": labels, "Options": driver_options }))
 }
 
 /// The warning, when there is something to tell.
-fn tell(kind: &str, name: &str, differing: &[String]) {
+fn tell(kind: &str, name: &str, differing: &[String], remedy: &str) {
     if !differing.is_empty() {
         let differing = differing.join(", ");
         eprintln!(
-            "warning: {kind} {name} already exists and is left unchanged, although the compose files differ: {differing}; remove it first to recreate it"
+            "warning: {kind} {name} already exists and is left unchanged, although the compose files differ: {differing}; {remedy}"
         );
     }
 }
@@ -164,6 +173,8 @@ mod tests {
         assert_eq!(of_volume(&found, &wanted("a")), [""; 0]);
         assert_eq!(of_volume(&found, &wanted("b")), ["Labels.kind a -> b"]);
         let bare = json!({"Name": "shop_data", "Driver": "nfs", "Labels": null, "Options": {"o": "x"}});
-        assert_eq!(of_volume(&bare, &wanted("a")), ["Driver nfs -> local", "Labels.kind a", "Options.o removed"]);
+        assert_eq!(of_volume(&bare, &wanted("a")), ["Driver nfs -> local", "Options.o removed"]);
+        let restored = json!({"Name": "shop_data", "Driver": "local", "Labels": {}, "Options": null});
+        assert_eq!(of_volume(&restored, &wanted("a")), [""; 0]);
     }
 }

@@ -1,5 +1,6 @@
 //! What goes into consensus and what comes out of it.
 
+use super::REPLACE_MANAGER;
 use super::members::Members;
 use crate::ids::NodeId;
 use crate::time::Mono;
@@ -262,11 +263,10 @@ pub enum Stop {
     Removed,
     #[error("Raft log entry {index} has unknown type {kind}: it was written by a newer version; upgrade this node")]
     UnknownEntry { index: u64, kind: u64 },
-    #[error("Raft log entry {index} is corrupt: {reason}; remove this manager and add it again")]
+    #[error("Raft log entry {index} is corrupt: {reason}; {REPLACE_MANAGER}")]
     BadEntry { index: u64, reason: String },
     #[error(
-        "this node's Raft log ends at {last}, but it had acknowledged {acknowledged}: its disk lost writes; remove \
-         this manager and add it again"
+        "this node's Raft log ends at {last}, but it had acknowledged {acknowledged}: its disk lost writes; {REPLACE_MANAGER}"
     )]
     LostEntries { last: u64, acknowledged: u64 },
     #[error("a snapshot from the leader is corrupt: {reason}; upgrade this node, or remove and add it again")]

@@ -1,6 +1,7 @@
 //! The state machine: construction, the dispatch of inputs, status. Its other parts: `message` (what other members
 //! send), `ready` (what raft wants done), `change` (membership), `snapshot` (taking and sending them).
 
+use super::REPLACE_MANAGER;
 use super::alone;
 use super::change::WaitingChange;
 use super::codec::{self, CodecError, Meta};
@@ -41,9 +42,9 @@ pub struct Config {
 /// What storage held is not usable.
 #[derive(Debug, thiserror::Error)]
 pub enum ConsensusError {
-    #[error("the stored raft state is corrupt: {0}; remove this manager and add it again")]
+    #[error("the stored raft state is corrupt: {0}; {REPLACE_MANAGER}")]
     Corrupt(String),
-    #[error("the stored raft state is corrupt; remove this manager and add it again")]
+    #[error("the stored raft state is corrupt; {REPLACE_MANAGER}")]
     Codec(#[from] CodecError),
     #[error("the stored raft state belongs to node {found}, this is node {own}")]
     OtherNode { found: NodeId, own: NodeId },

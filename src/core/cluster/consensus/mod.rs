@@ -45,3 +45,7 @@ pub use io::{
 };
 pub use machine::{Config, Consensus, ConsensusError, bootstrap, bootstrap_at};
 pub use members::Members;
+
+/// The remedy for a manager whose Raft log is damaged.
+pub const REPLACE_MANAGER: &str = "remove this manager and add it again; if it is the only one, that deletes the \
+    cluster's stacks and secrets, so copy its data directory first and restore a backup";

@@ -213,7 +213,8 @@ pub fn check_target(view: &View, names: &[String], to: NodeId) -> Result<(), Str
 pub fn check_source<'a>(name: &str, node: &str, inventory: &'a Inventory) -> Result<&'a VolumeCopy, String> {
     let Some(copy) = inventory.copies.get(name) else {
         return Err(format!(
-            "volume {name} does not exist on {node}; \"swarm volume release {name}\" drops its record"
+            "volume {name} does not exist on {node}; bring its disk back, or {}",
+            crate::copies::loss_remedy(name)
         ));
     };
     match copy.standalone_users.first() {

@@ -54,7 +54,7 @@ pub(super) fn examine(view: &View, confirmed: bool, measured: &Measurements, now
         // A maintenance run has deadlines of its own, and pauses when one passes.
         let is_expected = maintenance::is_away(view, node.id);
         if is_expected { &mut found.progress } else { &mut found.problems }
-            .extend(lagging.into_iter().chain(state(node)));
+            .extend(lagging.into_iter().chain(state(view, node)));
         if node.spec.role == crate::model::NodeRole::Manager && crate::location::is_outbound_only(node) {
             let message = "other nodes cannot open a connection to this manager".to_owned();
             let remedy = "allow or forward the cluster's UDP ports to it, or demote it";
@@ -131,7 +131,7 @@ pub(super) fn examine(view: &View, confirmed: bool, measured: &Measurements, now
     }
 }
 
-fn state(node: &Node) -> Option<Problem> {
+fn state(view: &View, node: &Node) -> Option<Problem> {
     let is_retired = node.has_left() || node.spec.availability == Availability::Drain;
     let (state, severity) = match node.status.state {
         NodeState::Ready => return None,
@@ -146,7 +146,15 @@ fn state(node: &Node) -> Option<Problem> {
     let name = node.display_name();
     let demote = if node.raft.is_some() { format!("\"swarm node demote {}\" and ", node.id) } else { String::new() };
     let start = if node.has_left() { "" } else { "start its host and daemon; if it is gone for good, " };
-    let remedy = format!("{start}run {demote}\"swarm node rm {}\"", node.id);
+    let mut held = view.volumes().filter(|it| it.node == node.id && !crate::copies::is_unwritten(view, it));
+    let loss = held.next().map(|first| {
+        let others = match held.count() {
+            0 => String::new(),
+            more => format!(" and {more} more"),
+        };
+        format!("; the data of volume {}{others} is on it, and is lost unless it has a backup", first.name)
+    });
+    let remedy = format!("{start}run {demote}\"swarm node rm {}\"{}", node.id, loss.unwrap_or_default());
     Some(Problem { severity, ..Problem::new(Kind::Node, &name, "state", node.status.since, message, remedy) })
 }
 

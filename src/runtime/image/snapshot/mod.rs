@@ -85,7 +85,7 @@ pub(crate) fn read_all(dir: &Path, state: &mut State) -> Result<()> {
         tracing::error!(
             path = %path.display(),
             %error,
-            "damaged container: remove it with \"swarm rm -f {id}\"{until}"
+            "damaged container: remove it with \"swarm rm -f {id}\", which deletes its files outside volumes{until}"
         );
         state.damaged_roots.insert(id, mounted);
     }
@@ -185,7 +185,10 @@ impl ImageStore {
             return Ok(());
         }
         let path = self.inner.snapshots_dir().join(container_id).join("snapshot.json");
-        Err(ImageError::BadStoreFile { path, reason: "remove the container and create it again".to_owned() })
+        Err(ImageError::BadStoreFile {
+            path,
+            reason: "remove the container and create it again, which deletes its files outside volumes".to_owned(),
+        })
     }
 
     /// From here on the layers stay.

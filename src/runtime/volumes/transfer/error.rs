@@ -15,9 +15,11 @@ pub enum TransferError {
     Mounted { name: String },
     #[error("volume {name} is in use by a container; stop the container first")]
     InUse { name: String },
-    #[error("an unrelated volume named {name} exists there; remove it with \"swarm volume rm {name}\" on that node")]
+    #[error(
+        "an unrelated volume named {name} exists there; export it if it is needed, then run \"swarm volume rm {name}\" on that node, which deletes its data"
+    )]
     Exists { name: String },
-    #[error("volume {name} is not empty; remove it first, or import under another name")]
+    #[error("volume {name} is not empty; import under another name, or remove it first, which deletes its data")]
     NotEmpty { name: String },
     /// The staged copy changed after this pass was prepared. A new pass can succeed.
     #[error("the copy was superseded by a newer one")]
