@@ -43,9 +43,9 @@ SIZES :=
 FUZZ_TARGETS ?= $(shell sed -n '/^\[\[bin]]/,$$s/^name = "\(.*\)"/\1/p' fuzz/Cargo.toml)
 FUZZ_SECONDS ?= 60
 
-# The seed of `make chaos` (a random one unless given), and for how many seconds it injects faults.
-SEED ?= $$RANDOM$$RANDOM
-DURATION ?= 600
+# The seed of `make chaos` and `make test-lifecycle`, and for how many seconds they go on.
+SEED ?=
+DURATION ?=
 
 # The commits of the releases, oldest first, as in tests/cluster/release/mod.rs.
 RELEASES := 85e9bac 110a421
@@ -119,7 +119,7 @@ test-all: ## run `make test`, then the kernel, cluster, dashboard and simulator 
 	scripts/test.sh all $(if $(filter check,$(MAKECMDGOALS)),$(LINTS))
 
 test-release: ## run `make check test-all` and every long target; takes hours
-	$(MAKE) --keep-going check test-all test-upgrade test-long test-log-drivers test-timers test-optimized \
+	$(MAKE) --keep-going check test-all test-upgrade test-lifecycle test-long test-log-drivers test-timers test-optimized \
 	  test-ageing test-fleet test-docker test-buildx test-compose test-proxy-comparison test-webapps test-windows test-wan chaos fuzz test-vm test-vm-arm64
 
 test-unit: test-ui test-doc ## run each crate's and the dashboard's tests, without the cluster tests
@@ -182,6 +182,13 @@ test-long: ## the long cluster tests: maintenance and upgrades under load, machi
 	scripts/setup.sh test
 	CI=true $(call ignored,long)
 
+.PHONY: test-lifecycle
+test-lifecycle: ## take generated projects through deploys, faults and restores; SEED=n DURATION=seconds, TRAITS=, EVENTS=, BINARY=
+	scripts/setup.sh test
+	$(if $(BINARY),,scripts/build-release.sh $(lastword $(RELEASES)))
+	$(foreach name,SEED DURATION TRAITS EVENTS,SWARM_LIFECYCLE_$(name)='$($(name))') SWARM_LIFECYCLE_BINARY='$(abspath $(BINARY))' \
+	  $(call ignored,lifecycle) --no-capture
+
 .PHONY: test-ageing
 test-ageing: ## check that a node does not grow under health checks, restarts, deploys and aborted streams
 	scripts/setup.sh bench-metrics
@@ -231,7 +238,7 @@ test-windows: ## build the Windows client, and use it under Wine against a daemo
 	  $(AS_ROOT) scripts/isolate.sh scripts/test-windows.sh $(or $(BINARY),target/debug/swarm) "$$client"
 
 test-upgrade: ## upgrade a cluster from each release under load, host by host and with `swarm upgrade`
-	scripts/setup.sh test-quick test-upgrade
+	scripts/setup.sh test test-upgrade
 	for commit in $(RELEASES); do scripts/build-release.sh $$commit; done
 	$(call ignored,upgrade) --no-capture
 
@@ -243,7 +250,7 @@ release-fixture: ## write the data directory of the last release, which `make te
 # CI=true: without PostgreSQL this fails instead of being skipped.
 chaos: ## PostgreSQL, then status and notifications, under random faults; SEED=n, DURATION=seconds
 	scripts/setup.sh test
-	CI=true SWARM_CHAOS_SEED=$(SEED) SWARM_CHAOS_SECONDS=$(DURATION) \
+	CI=true SWARM_CHAOS_SEED=$(or $(SEED),$$RANDOM$$RANDOM) SWARM_CHAOS_SECONDS=$(or $(DURATION),600) \
 	  $(CARGO) nextest run --locked --workspace --profile chaos --no-capture
 
 test-vm: test-vm-kernel test-vm-systemd ## run the next two targets
@@ -288,7 +295,7 @@ lint-ui: ui ## run tsc, eslint and prettier on the dashboard and its browser tes
 
 lint-scripts: ## run shellcheck on the scripts and actionlint on the workflow
 	scripts/setup.sh lint-scripts
-	shellcheck -x src/cli/commands/machine/host.sh tests/webapps/setup.sh tests/cluster/harness/bare-host.sh compose/postgres-ha/*.sh vagrant/scenario.sh packaging/hook.sh packaging/deb/{postinst,prerm,postrm} scripts/{install,dist,check-dist,cross-build,build-client,test-windows,vm-debian}.sh scripts/vm/debian/*.sh
+	shellcheck -x src/cli/commands/machine/host.sh tests/webapps/setup.sh tests/cluster/harness/bare-host.sh tests/cluster/lifecycle/app.sh compose/postgres-ha/*.sh vagrant/scenario.sh packaging/hook.sh packaging/deb/{postinst,prerm,postrm} scripts/{install,dist,check-dist,cross-build,build-client,test-windows,vm-debian}.sh scripts/vm/debian/*.sh
 	shellcheck -x --check-sourced .ci/run scripts/{test,isolate,low-priority,check-test-plan,build-release,docs}.sh
 	@if [ -x target/tools/actionlint ]; then target/tools/actionlint .github/workflows/*.yml; \
 	else echo "lint-scripts: workflow NOT checked: install actionlint or micromamba" >&2; fi

@@ -34,6 +34,7 @@ mod image_policy;
 mod images;
 mod keys;
 mod layers;
+mod lifecycle;
 mod local_network;
 mod locked;
 mod log_drivers;

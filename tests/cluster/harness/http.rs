@@ -12,6 +12,7 @@ use serde_json::Value;
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// Longer answers are not expected of anything here.
 const BODY_BYTES_MAX: u64 = 64 << 20;
+const HOST: &str = "Host: test";
 
 #[derive(Debug)]
 pub struct Response {
@@ -33,10 +34,15 @@ impl Response {
 
 /// `GET` over TCP from the calling thread's network namespace.
 pub fn get(address: Ipv4Addr, port: u16, path: &str) -> io::Result<Response> {
+    get_with(address, port, path, HOST)
+}
+
+/// The same with these header lines, which must include `Host`.
+pub fn get_with(address: Ipv4Addr, port: u16, path: &str, headers: &str) -> io::Result<Response> {
     let stream = TcpStream::connect_timeout(&SocketAddr::from((address, port)), TIMEOUT)?;
     stream.set_read_timeout(Some(TIMEOUT))?;
     stream.set_write_timeout(Some(TIMEOUT))?;
-    request(stream, "GET", path, None)
+    request(stream, "GET", path, headers, None)
 }
 
 /// A request to a daemon's socket, in the Docker API's own version.
@@ -55,14 +61,20 @@ pub fn api_within(
     let stream = UnixStream::connect(socket)?;
     stream.set_read_timeout(Some(limit))?;
     stream.set_write_timeout(Some(limit))?;
-    request(stream, method, path, body)
+    request(stream, method, path, HOST, body)
 }
 
-fn request(mut stream: impl Read + Write, method: &str, path: &str, body: Option<&Value>) -> io::Result<Response> {
+fn request(
+    mut stream: impl Read + Write,
+    method: &str,
+    path: &str,
+    headers: &str,
+    body: Option<&Value>,
+) -> io::Result<Response> {
     let body = body.map(Value::to_string).unwrap_or_default();
     write!(
         stream,
-        "{method} {path} HTTP/1.1\r\nHost: test\r\nConnection: close\r\nContent-Type: application/json\r\nContent-Length: {}\r\n\r\n{body}",
+        "{method} {path} HTTP/1.1\r\n{headers}\r\nConnection: close\r\nContent-Type: application/json\r\nContent-Length: {}\r\n\r\n{body}",
         body.len()
     )?;
     let mut bytes = Vec::new();

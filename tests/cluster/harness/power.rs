@@ -24,11 +24,18 @@ impl Disks {
         for index in 1..=hosts {
             let data = Path::new("/var/lib/swarm-dev").join(Cluster::name_of(scenario)).join(index.to_string());
             std::fs::create_dir_all(&data).expect("this test runs as root");
-            std::fs::File::create(disks.image(index)).and_then(|image| image.set_len(bytes)).expect("a sparse file");
-            run("mkfs.ext4", &["-q", "-m", "0"], &[&disks.image(index)]);
+            disks.replace(index, bytes);
             run("mount", &["-o", "loop"], &[&disks.image(index), &data]);
         }
         disks
+    }
+
+    /// Gives a host that is off a new, empty disk.
+    pub fn replace(&self, index: u8, bytes: u64) {
+        let image = tempfile::NamedTempFile::new_in(&self.0).expect("the directory is writable");
+        image.as_file().set_len(bytes).expect("a sparse file");
+        run("mkfs.ext4", &["-q", "-m", "0"], &[image.path()]);
+        image.persist(self.image(index)).expect("the directory is writable");
     }
 
     fn image(&self, index: u8) -> PathBuf {

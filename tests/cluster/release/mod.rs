@@ -21,6 +21,10 @@ const V0_1: Release = Release { commit: "85e9bac", feature_level: 1 };
 const V0_2: Release = Release { commit: "110a421", feature_level: 2 };
 const LATEST: Release = V0_2;
 
+pub fn latest_binary() -> PathBuf {
+    LATEST.binary()
+}
+
 impl Release {
     fn binary(self) -> PathBuf {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/releases").join(self.commit).join("swarm");

@@ -1,0 +1,272 @@
+//! What developers, administrators and bad luck do to projects.
+
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+use rand::SeedableRng as _;
+use rand::rngs::StdRng;
+use rand::seq::IteratorRandom as _;
+
+use super::checker::{deploy_changes_nothing, each, keeps_tasks, outage_is_reported, serves_after, succeeds, waits};
+use super::journal::{Check, lock};
+use super::project::Project;
+use super::site::{Caller, HOSTS, Site, TARGET};
+use super::traits::TRAITS;
+use crate::harness::{Probe as _, SOON, wait_until};
+
+#[derive(Clone, Copy)]
+pub enum Act {
+    /// Happens to each project, and must not disturb the others. It gets a random number, or 0 in a fixed plan.
+    Project(fn(&Site, &mut Project, u64)),
+    /// Happens to one host.
+    Host(fn(&mut Site, &mut [Project], u8)),
+    Cluster(fn(&mut Site, &mut [Project])),
+}
+
+/// It can only come first, and the hosts then start with the last release.
+pub const UPGRADE: &str = "upgrade";
+
+/// In the order of the default plan.
+pub const EVENTS: &[(&str, Act)] = &[
+    (UPGRADE, Act::Cluster(upgrade)),
+    ("clone", Act::Project(deploy_from_a_clone)),
+    ("backup", Act::Cluster(|site, projects| back_up(site, projects))),
+    ("edit-code", Act::Project(|site, project, _| edit(site, project, Project::edit_code))),
+    ("edit-file", Act::Project(|site, project, _| edit(site, project, |it| it.release.files += 1))),
+    ("edit-secret", Act::Project(|site, project, _| edit(site, project, |it| it.release.secret += 1))),
+    ("restore", Act::Project(restore)),
+    ("failing-release", Act::Project(deploy_a_failing_release)),
+    ("rollback", Act::Project(roll_back)),
+    ("scale", Act::Project(scale_up_and_down)),
+    ("crash", Act::Project(crash)),
+    ("redeploy", Act::Project(remove_and_deploy)),
+    ("move-volume", Act::Project(|site, project, _| move_data(site, project, project.data_host % 3 + 1))),
+    ("prune", Act::Cluster(prune)),
+    ("daemon-kill", Act::Host(kill_daemon)),
+    ("power-cut", Act::Host(cut_power)),
+    ("partition", Act::Host(partition)),
+    ("drain", Act::Host(drain_and_return)),
+    ("remove-node", Act::Host(remove_and_add_node)),
+    ("lost-host", Act::Host(lose_host)),
+    ("lost-cluster", Act::Cluster(lose_all_hosts)),
+    ("add-trait", Act::Project(add_trait)),
+];
+
+/// Only an administrator can start backups, so the first deploy of a volume is theirs.
+pub fn deploy_as_administrator(site: &Site, project: &mut Project) {
+    let caller = project.administrator();
+    waits(site, project, &caller, &project.deploy_line(&caller));
+}
+
+fn edit(site: &Site, project: &mut Project, change: fn(&mut Project)) {
+    change(project);
+    project.commit(site);
+    let caller = project.developer.clone();
+    waits(site, project, &caller, &project.deploy_line(&caller));
+}
+
+fn deploy_from_a_clone(site: &Site, project: &mut Project, _: u64) {
+    let clone = tempfile::tempdir().expect("a temporary directory");
+    // Debian and Ubuntu differ in their users' default.
+    project.shell(&format!("umask 002 && git clone -q . {}", clone.path().display()));
+    deploy_changes_nothing(site, project, &Caller { checkout: Some(clone.path().into()), ..project.developer.clone() });
+}
+
+fn add_trait(site: &Site, project: &mut Project, random: u64) {
+    let absent = TRAITS.iter().filter(|one| project.can_add(one.name));
+    let Some(added) = absent.choose(&mut StdRng::seed_from_u64(random)) else { return };
+    site.journal.note(&format!("{} gets the trait {}", project.name, added.name));
+    let before = project.backed_up_volumes();
+    project.add(added.name);
+    project.commit(site);
+    deploy_as_administrator(site, project);
+    if project.backed_up_volumes() != before {
+        back_up(site, std::slice::from_mut(project));
+    }
+}
+
+/// The release also protects the route, and the automatic rollback must keep that.
+fn deploy_a_failing_release(site: &Site, project: &mut Project, _: u64) {
+    if project.has("route") {
+        project.add("password");
+    }
+    project.release.is_broken = true;
+    project.commit(site);
+    if site.run(&project.developer, &project.deploy_line(&project.developer)).is_ok {
+        site.journal.fail(&project.name, Check::Truth, "the deploy of a release that cannot start succeeds".into());
+    }
+    serves_after(site, project, "deploy has rolled back");
+    edit(site, project, |it| it.release.is_broken = false);
+}
+
+fn roll_back(site: &Site, project: &mut Project, _: u64) {
+    let earlier = project.release;
+    edit(site, project, |it| {
+        it.edit_code();
+        it.release.files += 1;
+        it.release.secret += 1;
+    });
+    project.release = earlier;
+    project.commit(site);
+    waits(site, project, &project.developer.clone(), &format!("stack rollback --timeout 60s {}", project.name));
+}
+
+fn scale_up_and_down(site: &Site, project: &mut Project, _: u64) {
+    for replicas in [3, project.checkout.replicas()] {
+        waits(site, project, &project.developer.clone(), &format!("service scale {}_web={replicas}", project.name));
+    }
+}
+
+fn crash(site: &Site, project: &mut Project, _: u64) {
+    for service in ["db", "web"].map(|role| format!("{}_{role}", project.name)) {
+        let Some(task) = site.tasks(&service).into_iter().find(|(_, pid)| *pid != 0) else { continue };
+        kill(Pid::from_raw(task.1.cast_signed()), Signal::SIGKILL).expect("a running task has a process");
+        wait_until("the crash is noticed", SOON, || !site.tasks(&service).contains(&task));
+    }
+    serves_after(site, project, "has restarted the tasks");
+}
+
+fn remove_and_deploy(site: &Site, project: &mut Project, _: u64) {
+    succeeds(site, &project.administrator(), &format!("stack rm --detach=false {}", project.name));
+    deploy_as_administrator(site, project);
+}
+
+/// The other volumes of its task move along. A host directory cannot move, so the product must refuse or leave it served.
+pub fn move_data(site: &Site, project: &mut Project, to: u8) {
+    let Some(volume) = project.checkout.stores.iter().find_map(|store| project.volume(store)) else { return };
+    let line = format!("volume move {volume} {}", site.hostname(to));
+    if project.has("host-directory") {
+        site.run(&project.administrator(), &line);
+        serves_after(site, project, &line);
+    } else {
+        waits(site, project, &project.administrator(), &line);
+    }
+}
+
+pub fn back_up(site: &Site, projects: &mut [Project]) {
+    let rows = each(projects, |project| lock(&project.client).rows.clone());
+    let Some(text) = succeeds(site, &Caller::default(), &format!("backup run {TARGET}")) else { return };
+    for (project, mut rows) in projects.iter_mut().zip(rows) {
+        rows.retain(|path, _| {
+            project.checkout.stores.iter().any(|store| store.path == *path && project.is_backed_up(store))
+        });
+        project.saved = rows;
+        let Some(first) = project.backed_up_volumes().into_iter().next() else { continue };
+        match text
+            .lines()
+            .filter(|line| line.starts_with(&first))
+            .find_map(|line| line.split_once("snapshot ")?.1.get(..8))
+        {
+            Some(id) => project.snapshots.push(id.into()),
+            None => site.journal.fail(&project.name, Check::Guards, format!("the backup left out {first}")),
+        }
+    }
+}
+
+fn restore(site: &Site, project: &mut Project, _: u64) {
+    if !project.has("backups") {
+        return;
+    }
+    let line = format!("volume restore {}", project.backed_up_volumes().join(" "));
+    if succeeds(site, &project.administrator(), &line).is_some() {
+        lock(&project.client).rows.extend(project.saved.clone());
+        serves_after(site, project, &line);
+    }
+}
+
+fn prune(site: &mut Site, _: &mut [Project]) {
+    succeeds(site, &Caller::default(), "image prune --cluster --force");
+    for host in HOSTS {
+        for line in ["system prune --force --volumes", "volume prune --all --force"] {
+            succeeds(site, &Caller { host: Some(host), ..Caller::default() }, line);
+        }
+    }
+}
+
+fn upgrade(site: &mut Site, projects: &mut [Project]) {
+    let before = each(projects, |project| project.tasks(site));
+    site.install();
+    for host in HOSTS {
+        site.cluster.stop_daemon(host);
+        site.cluster.dev(&["start", &host.to_string()]);
+        site.cluster.wait_all_ready(host);
+    }
+    projects.iter().zip(before).for_each(|(project, before)| keeps_tasks(site, project, &before, "the upgrade"));
+}
+
+/// A service manager starts it again at once.
+fn kill_daemon(site: &mut Site, _: &mut [Project], host: u8) {
+    site.cluster.dev(&["kill", &host.to_string()]);
+    site.cluster.dev(&["start", &host.to_string()]);
+}
+
+fn cut_power(site: &mut Site, projects: &mut [Project], host: u8) {
+    site.live.remove(&host);
+    site.disks.cut_power(&site.cluster, &[host]);
+    outage_is_reported(site, projects, host);
+    site.disks.power_on(&site.cluster, host);
+    site.live.insert(host);
+}
+
+fn partition(site: &mut Site, projects: &mut [Project], host: u8) {
+    site.live.remove(&host);
+    site.cluster.dev(&["partition", &host.to_string()]);
+    outage_is_reported(site, projects, host);
+    site.cluster.dev(&["heal"]);
+    site.live.insert(host);
+}
+
+/// A project with a directory on the host cannot leave it. The drain must then fail, or name that project.
+fn drain(site: &Site, projects: &mut [Project], host: u8) {
+    let is_stuck = |project: &Project| project.has("host-directory") && project.data_host == host;
+    let line = format!("node update --availability drain --move-volumes {}", site.hostname(host));
+    let said = match projects.iter().any(is_stuck) {
+        true => Some(site.run(&Caller::default(), &line)).filter(|output| output.is_ok).map(|output| output.text),
+        false => succeeds(site, &Caller::default(), &line),
+    };
+    let Some(said) = said else { return };
+    each(projects, |project| {
+        if !(is_stuck(project) && said.contains(&format!("{}_db", project.name))) {
+            serves_after(site, project, &line);
+        }
+    });
+}
+
+fn drain_and_return(site: &mut Site, projects: &mut [Project], host: u8) {
+    drain(site, projects, host);
+    site.must(site.manager(), &format!("node update --availability active {}", site.hostname(host)));
+}
+
+/// The host keeps its disk.
+fn remove_and_add_node(site: &mut Site, projects: &mut [Project], host: u8) {
+    drain(site, projects, host);
+    site.live.remove(&host);
+    site.must(site.manager(), &format!("node demote {}", site.hostname(host)));
+    site.must(host, "leave");
+    site.must(site.manager(), &format!("node rm {}", site.hostname(host)));
+    site.join(host);
+}
+
+/// The checker recovers from this by the advice of the status alone.
+fn lose_host(site: &mut Site, projects: &mut [Project], host: u8) {
+    site.destroy(host);
+    for project in projects.iter().filter(|project| project.data_host == host) {
+        lock(&project.client).rows = project.saved.clone();
+    }
+    outage_is_reported(site, projects, host);
+}
+
+fn lose_all_hosts(site: &mut Site, projects: &mut [Project]) {
+    back_up(site, projects);
+    HOSTS.into_iter().for_each(|host| site.destroy(host));
+    each(projects, |project| lock(&project.client).rows = project.saved.clone());
+    site.boot(1);
+    site.live.insert(1);
+    let (address, target) = (site.cluster.host(1).address, site.path(TARGET));
+    let line = format!("init --advertise-addr {address} --restic-image restic:test --restore-from {target}");
+    site.must(1, &line);
+    each(projects, |project| {
+        if project.checkout.stores.iter().all(|store| project.is_backed_up(store)) {
+            serves_after(site, project, "init --restore-from");
+        }
+    });
+}

@@ -1,0 +1,244 @@
+//! The traits that projects are made of. Each adds files, and the facts that the application must then report.
+//!
+//! Every project has the services `web`, which clients ask, and `db`, which holds the data.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+
+use super::site::{HTPASSWD, Site, TARGET};
+
+pub struct Trait {
+    pub name: &'static str,
+    /// A trait that it cannot do without.
+    pub needs: Option<&'static str>,
+    add: fn(&mut Checkout, &Site),
+}
+
+const fn of(name: &'static str, needs: Option<&'static str>, add: fn(&mut Checkout, &Site)) -> Trait {
+    Trait { name, needs, add }
+}
+
+/// A stack token may not mount a host directory.
+pub const EXCLUSIVE: [&str; 2] = ["token", "host-directory"];
+
+/// Applied in this order.
+pub const TRAITS: &[Trait] = &[
+    of("private-image", None, |it, site| {
+        it.image = format!("{}/{}", site.registry(), it.image);
+        it.compose["services"]["web"]["image"] = json!(it.image);
+    }),
+    of("volume", None, |it, _| it.volume("data")),
+    of("data-directory", None, |it, _| {
+        it.file(".gitignore", "/uploads\n");
+        it.push("db", "volumes", "./uploads:/uploads");
+        it.store("/uploads", Some("dir-uploads"), true);
+    }),
+    of("lockstep", None, |it, _| {
+        it.volume("left");
+        it.volume("right");
+        it.facts.insert("db lockstep".into(), "yes".into());
+    }),
+    of("image-volume", None, |it, _| {
+        it.compose["services"]["db"]["image"] = json!(format!("{}-with-volume:0", it.name));
+        it.store("/state", Some("db.1-state"), false);
+    }),
+    of("shared-volume", None, |it, _| {
+        it.volume("shared");
+        it.service("reader", "serve");
+        it.push("reader", "volumes", "shared:/shared:ro");
+        it.append("reader", "SHOW", "/shared/rows");
+        it.append("web", "PEERS", "reader");
+    }),
+    of("host-directory", None, |it, site| {
+        it.push("db", "volumes", format!("{}/{}:/srv", site.host_directory(), it.name));
+        it.store("/srv", None, false);
+    }),
+    // In a second file, which only the administrator deploys.
+    of("backups", Some("volume"), |it, _| {
+        let policy = json!({ "x-backup": { "target": TARGET, "keep": { "daily": 14 } } });
+        let declared = it.stores.iter().filter(|store| store.is_declared).filter_map(|store| store.volume);
+        let volumes: Value = declared.map(|key| (key, policy.clone())).collect();
+        it.file("offsite.yaml", &json!({ "volumes": volumes }).to_string());
+    }),
+    of("file", None, |it, _| it.mount("db", "./init.sql:/init.sql", "init.sql")),
+    of("read-only-file", None, |it, _| it.mount("web", "./web.conf:/web.conf:ro", "web.conf")),
+    of("source-tree", None, |it, _| it.mount("web", "./src:/src", "src/lib/main.py")),
+    of("tracked-ignored-file", None, |it, _| {
+        it.file(".gitignore", "*.min.js\n");
+        it.file("static/index.html", "");
+        it.mount("web", "./static:/static:ro", "static/app.min.js");
+    }),
+    of("secret", None, |it, _| {
+        let content = format!("secret-{}", it.release.secret);
+        it.secret("key", &content);
+        it.push("web", "secrets", "key");
+        it.shows("web", "/run/secrets/key", content);
+    }),
+    of("env-file", None, |it, _| {
+        let greeting = format!("hello {}", it.release.files);
+        it.file("web.env", &format!("GREETING='{greeting}'\n"));
+        it.push("web", "env_file", "web.env");
+        it.facts.insert("web greeting".into(), greeting);
+    }),
+    of("migration", Some("volume"), |it, _| {
+        it.service("migrate", "migrate")["restart"] = json!("no");
+        it.web()["depends_on"]["migrate"] = json!({ "condition": "service_completed_successfully" });
+        it.append("web", "NEEDS_SCHEMA", "yes");
+    }),
+    of("replicas", None, |it, _| it.web()["deploy"]["replicas"] = json!(2)),
+    of("worker", None, |it, _| {
+        it.service("worker", "work")["depends_on"] = json!(["db"]);
+        it.shows("db", "/tmp/seen-worker", it.release.code);
+    }),
+    of("scheduled-job", None, |it, _| {
+        it.service("job", "once")["deploy"] =
+            json!({ "mode": "replicated-job", "x-schedule": { "cron": "*/10 * * * * *" } });
+        it.shows("db", "/tmp/seen-job", it.release.code);
+    }),
+    of("sidecar", None, |it, _| {
+        let replicas = it.replicas();
+        let sidecar = it.service("sidecar", "serve");
+        (sidecar["network_mode"], sidecar["deploy"]["replicas"]) = (json!("service:web"), json!(replicas));
+        it.append("sidecar", "PORT", "81");
+        it.append("web", "PEERS", "127.0.0.1:81");
+        it.compose["volumes"]["pod"] = json!({ "x-scratch": true });
+        it.push("web", "volumes", "pod:/pod");
+        it.push("sidecar", "volumes", "pod:/pod");
+        it.shows("sidecar", "/pod/web", "here");
+    }),
+    of("init-container", None, |it, _| {
+        it.compose["volumes"]["prepared"] = json!({ "x-scratch": true });
+        it.push("web", "volumes", "prepared:/prepared");
+        it.push("web", "pre_start", json!({ "command": [PROGRAM, "init"], "per_replica": true }));
+        it.shows("web", "/prepared/version", it.release.code);
+    }),
+    of("health-check", None, |it, _| {
+        let test = ["CMD", "wget", "-q", "-O", "-", "http://127.0.0.1/"];
+        it.web()["healthcheck"] = json!({ "test": test, "interval": "3s", "timeout": "20s" });
+    }),
+    of("route", None, |it, _| {
+        it.push("web", "x-routes", json!({ "host": format!("{}.test", it.name), "port": 80, "tls": "off" }));
+    }),
+    of("password", Some("route"), |it, _| {
+        it.secret("staff", HTPASSWD);
+        it.web()["x-routes"][0]["basic_auth"] = json!("staff");
+    }),
+    of("allow-list", Some("route"), |it, site| it.web()["x-routes"][0]["allow"] = json!([site.client_address()])),
+    of("published-port", None, |it, _| it.push("web", "ports", format!("{}:80", it.port))),
+    // It changes who deploys, and no file.
+    of("token", None, |_, _| ()),
+];
+
+pub const PROGRAM: &str = "/www/cgi-bin/app";
+
+/// What a developer edits. Each number is part of the content that it stands for.
+#[derive(Clone, Copy, Default)]
+pub struct Release {
+    pub code: u32,
+    pub files: u32,
+    pub secret: u32,
+    pub is_broken: bool,
+}
+
+/// A directory in which `db` keeps rows.
+pub struct Store {
+    /// The file of its rows, in the container.
+    pub path: String,
+    /// Without the project's name. A host directory has none.
+    pub volume: Option<&'static str>,
+    /// Whether a compose file can name it, and so back it up.
+    pub is_declared: bool,
+}
+
+/// The files of one commit, and what follows from them.
+#[derive(Default)]
+pub struct Checkout {
+    name: String,
+    port: u16,
+    release: Release,
+    image: String,
+    pub compose: Value,
+    pub files: BTreeMap<String, String>,
+    /// Lines that each report must have, as key and value.
+    pub facts: BTreeMap<String, String>,
+    pub stores: Vec<Store>,
+}
+
+impl Checkout {
+    pub fn new(site: &Site, name: &str, port: u16, traits: &[&str], release: Release) -> Self {
+        let mut it =
+            Self { name: name.into(), port, release, image: format!("{name}:{}", release.code), ..Self::default() };
+        it.service("db", "serve")["image"] = json!(format!("{name}-db:0"));
+        it.service("web", "serve")["deploy"]["update_config"] = json!({ "failure_action": "rollback" });
+        it.append("web", "PEERS", "db");
+        it.facts.insert("web version".into(), release.code.to_string());
+        if release.is_broken {
+            it.append("web", "BROKEN", "yes");
+        }
+        TRAITS.iter().filter(|one| traits.contains(&one.name)).for_each(|one| (one.add)(&mut it, site));
+        it.file("compose.yaml", &format!("{:#}", it.compose));
+        it
+    }
+
+    pub fn replicas(&self) -> u64 {
+        self.compose["services"]["web"]["deploy"]["replicas"].as_u64().unwrap_or(1)
+    }
+
+    fn service(&mut self, role: &str, command: &str) -> &mut Value {
+        let environment = json!({ "ROLE": role, "NODE": "{{.Node.Hostname}}" });
+        let service = &mut self.compose["services"][role];
+        *service = json!({ "image": self.image, "command": [PROGRAM, command], "environment": environment });
+        service
+    }
+
+    fn web(&mut self) -> &mut Value {
+        &mut self.compose["services"]["web"]
+    }
+
+    fn push(&mut self, role: &str, key: &str, item: impl Into<Value>) {
+        let list = &mut self.compose["services"][role][key];
+        *list = list.as_array().into_iter().flatten().cloned().chain([item.into()]).collect();
+    }
+
+    /// Adds a word to a variable.
+    fn append(&mut self, role: &str, variable: &str, word: &str) {
+        let value = &mut self.compose["services"][role]["environment"][variable];
+        *value = json!(format!("{} {word}", value.as_str().unwrap_or_default()).trim());
+    }
+
+    fn file(&mut self, path: &str, text: &str) {
+        self.files.entry(path.into()).or_default().push_str(text);
+    }
+
+    fn secret(&mut self, name: &str, content: &str) {
+        self.file(name, content);
+        self.compose["secrets"][name] = json!({ "file": name });
+    }
+
+    fn shows(&mut self, role: &str, path: &str, content: impl ToString) {
+        self.append(role, "SHOW", path);
+        self.facts.insert(format!("{role} {path}"), content.to_string());
+    }
+
+    /// The container has `file` at the same path below its root.
+    fn mount(&mut self, role: &str, mount: &str, file: &str) {
+        let content = format!("content-{}", self.release.files);
+        self.file(file, &content);
+        self.push(role, "volumes", mount);
+        self.shows(role, &format!("/{file}"), content);
+    }
+
+    fn volume(&mut self, key: &'static str) {
+        self.compose["volumes"][key] = json!({});
+        self.push("db", "volumes", format!("{key}:/{key}"));
+        self.store(&format!("/{key}"), Some(key), true);
+    }
+
+    fn store(&mut self, directory: &str, volume: Option<&'static str>, is_declared: bool) {
+        let path = format!("{directory}/rows");
+        self.append("db", "STORES", directory);
+        self.append("db", "SHOW", &path);
+        self.stores.push(Store { path, volume, is_declared });
+    }
+}
