@@ -48,7 +48,7 @@ SEED ?=
 DURATION ?=
 
 # The commits of the releases, oldest first, as in tests/cluster/release/mod.rs.
-RELEASES := 85e9bac 110a421
+RELEASES := 85e9bac 110a421 7992c45
 # $(call ignored,PROFILE): runs the ignored tests that a profile of .config/nextest.toml selects.
 # scripts/check-test-plan.sh looks for these options in the commands of `make test-release`.
 ignored = $(CARGO) nextest run --locked --workspace --run-ignored only --profile $(1)

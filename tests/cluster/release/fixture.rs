@@ -6,7 +6,7 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::{LATEST, Release, V0_1, V0_2, objects, state};
+use super::{LATEST, Release, V0_1, V0_2, V0_3, objects, state};
 use crate::harness::{Cluster, Probe as _, SOON, assert_success, wait_until};
 
 /// Containers record absolute paths, so the data is restored where it was written.
@@ -42,6 +42,12 @@ fn the_data_directory_of_0_1_opens_with_everything_in_it() {
 fn the_data_directory_of_0_2_opens_with_everything_in_it() {
     prereq::require!("curl");
     assert_opens(V0_2);
+}
+
+#[test]
+fn the_data_directory_of_0_3_opens_with_everything_in_it() {
+    prereq::require!("curl");
+    assert_opens(V0_3);
 }
 
 fn assert_opens(release: Release) {

@@ -19,7 +19,8 @@ struct Release {
 
 const V0_1: Release = Release { commit: "85e9bac", feature_level: 1 };
 const V0_2: Release = Release { commit: "110a421", feature_level: 2 };
-const LATEST: Release = V0_2;
+const V0_3: Release = Release { commit: "7992c45", feature_level: 3 };
+const LATEST: Release = V0_3;
 
 pub fn latest_binary() -> PathBuf {
     LATEST.binary()

@@ -68,6 +68,18 @@ services:
     deploy: {mode: replicated-job, x-schedule: {cron: '0 0 29 2 *', timezone: Europe/Berlin}}
 ";
 
+/// For `swarm deploy`: uploaded files, a directory that becomes a volume, an init container and a route's options.
+const LEVEL_3_PROJECT: &str = "
+services:
+  app:
+    image: site:1
+    command: [busybox, httpd, -f, -p, '8080', -h, /www]
+    stop_grace_period: 1s
+    volumes: ['/usr:/usr:ro', './motd:/motd:ro', './key:/key', './pages:/pages']
+    pre_start: [{command: [busybox, 'true']}]
+    x-routes: [{host: wiki.test, port: 8080, tls: 'off', allow: [192.0.2.0/24], rate_limit: 10/s}]
+";
+
 /// Fills a cluster, and returns once everything runs. Objects of a single host are on host 1.
 pub fn create(cluster: &Cluster, release: Release) {
     let cli = |line: &str| release.cli(cluster, 1, line);
@@ -114,11 +126,18 @@ pub fn create(cluster: &Cluster, release: Release) {
         cli("node lock -- true");
         wait_route(cluster);
     }
+    if release.feature_level >= 3 {
+        write("wiki.yml", LEVEL_3_PROJECT);
+        cli("deploy -f wiki.yml -p wiki");
+        cli("service exec wiki_app busybox cp /www/index.html /pages/first");
+        cli("stack quota set --tasks 17 wiki");
+        cli("notify add hook http://127.0.0.1:9/hook");
+    }
 }
 
 /// How many containers run after [`create`].
 pub fn running_containers(cluster: &Cluster, release: Release) -> usize {
-    6 + cluster.hosts.len() + usize::from(release.feature_level >= 2)
+    6 + cluster.hosts.len() + usize::from(release.feature_level >= 2) + usize::from(release.feature_level >= 3)
 }
 
 /// Waits until host 1 serves the route with a certificate of the route CA.
@@ -153,8 +172,13 @@ pub fn assert_contents(cluster: &Cluster, release: Release) {
     assert!(cli("logs exited").contains("/notes/note"));
     assert!(cli("diff changed").lines().any(|line| line == "A /copy"));
     if release.feature_level >= 2 {
-        assert_eq!(cli("audit --action cluster-image.publish --format {{.Object}}"), "site:1\n");
+        assert!(cli("audit --action cluster-image.publish --format {{.Object}}").lines().any(|name| name == "site:1"));
         wait_route(cluster);
+    }
+    if release.feature_level >= 3 {
+        cluster.wait_running(1, "wiki_app", 1, SOON);
+        assert_eq!(cli("service exec wiki_app busybox cat /motd /key /pages/first"), format!("hellosesame 2{PAGE}"));
+        assert!(cli("stack quota ls").contains("17") && cli("notify ls").contains("hook"));
     }
 }
 

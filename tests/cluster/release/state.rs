@@ -36,10 +36,14 @@ const LEVEL_2_STORED: &[(&str, &[&str])] = &[
     ("/stacks/site", &[]),
 ];
 
+/// And of feature level 3.
+const LEVEL_3_STORED: &[(&str, &[&str])] =
+    &[("/cluster-volumes/wiki_dir-pages", &["Name", "NodeID"]), ("/stacks/wiki", &[])];
+
 /// The stored state as host 1 shows it, by path.
 pub fn read(cluster: &Cluster, release: Release) -> Value {
-    let added = if release.feature_level >= 2 { LEVEL_2_STORED } else { &[] };
-    STORED.iter().chain(added).map(|(path, fields)| (*path, select(cluster.api(1, path), fields))).collect()
+    let levels = [STORED, LEVEL_2_STORED, LEVEL_3_STORED].into_iter().take(release.feature_level as usize);
+    levels.flatten().map(|(path, fields)| (*path, select(cluster.api(1, path), fields))).collect()
 }
 
 /// Keeps `fields` of an object. A list of objects with ids becomes a map by id, as its order is not defined.

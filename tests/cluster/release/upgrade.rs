@@ -10,7 +10,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::objects::{self, PAGE, PROGRAMS};
-use super::{Release, V0_1, V0_2, state};
+use super::{Release, V0_1, V0_2, V0_3, state};
 use crate::harness::background::Background;
 use crate::harness::daemon::start_time;
 use crate::harness::http::get;
@@ -41,7 +41,36 @@ fn from_0_2_host_by_host() {
 #[test]
 #[ignore = "needs the released binary: `make test-upgrade` runs it"]
 fn from_0_2_with_swarm_upgrade() {
-    let scene = Scene::up(V0_2, &V0_2.binary(), &["--allow-upgrade"]);
+    with_swarm_upgrade(V0_2);
+}
+
+#[test]
+#[ignore = "needs the released binary: `make test-upgrade` runs it"]
+fn from_0_3_host_by_host() {
+    host_by_host(V0_3);
+}
+
+#[test]
+#[ignore = "needs the released binary: `make test-upgrade` runs it"]
+fn from_0_3_with_swarm_upgrade() {
+    with_swarm_upgrade(V0_3);
+}
+
+/// The release deploys them and backs them up. After each event, an unchanged deploy must restart nothing.
+#[test]
+#[ignore = "needs the released binary: `make test-upgrade` runs it"]
+fn projects_of_the_last_release_keep_their_tasks_and_their_backups_restore() {
+    let projects = [
+        "backups data-directory file source-tree secret password token",
+        "image-volume migration read-only-file env-file",
+    ];
+    let results = crate::lifecycle::Plan::fixed(&projects, "upgrade restore").run();
+    results.assert_only_known_failures();
+    assert!(results.known.is_empty(), "{:?}", results.known);
+}
+
+fn with_swarm_upgrade(release: Release) {
+    let scene = Scene::up(release, &release.binary(), &["--allow-upgrade"]);
     let (cluster, new) = (&scene.cluster, scene.cluster.dir.path().join("new"));
     // With its symbols, a debug build can exceed the size limit of an upload.
     assert_success("strip", &Command::new("strip").arg("-o").arg(&new).arg(SWARM).output().expect("strip runs"));
@@ -50,7 +79,7 @@ fn from_0_2_with_swarm_upgrade() {
         |host: &Host| std::fs::read(daemon_binary(cluster, host.index)).expect("it is installed") == content;
     assert!(!cluster.hosts.iter().any(is_upgraded));
     // Nobody supplies the unlock key: each manager hands it to its next process.
-    V0_2.cli(cluster, 1, "upgrade new");
+    release.cli(cluster, 1, "upgrade new");
     assert!(cluster.hosts.iter().all(is_upgraded));
     scene.assert_undisturbed(1);
     scene.finish();
@@ -160,6 +189,9 @@ impl Scene {
         if release.feature_level >= 2 {
             cluster.swarm(3, &["stack", "rm", "site"]);
         }
+        if release.feature_level >= 3 {
+            cluster.swarm(3, &["stack", "rm", "wiki"]);
+        }
         wait_until("all containers exit", SOON, || processes.values().all(|(pid, _)| start_time(*pid).is_none()));
     }
 }
@@ -180,7 +212,12 @@ fn the_existing_volume_is_adopted_and_moves(cluster: &Cluster) {
     let node = || cluster.wait_running(1, "shop_db", 1, SOON).remove(0).node;
     let before = node();
     wait_until("the volume is recorded where its task runs", SOON, || {
-        cluster.api(1, "/cluster-volumes")["Volumes"][0]["NodeID"] == before
+        let listed = cluster.api(1, "/cluster-volumes");
+        listed["Volumes"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .any(|volume| volume["Name"] == "shop_data" && volume["NodeID"] == before)
     });
     cluster.swarm(1, &["volume", "move", "shop_data"]);
     assert_ne!(node(), before);
