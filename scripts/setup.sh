@@ -6,6 +6,13 @@ set -euo pipefail
 
 say() { printf 'setup: %s\n' "$*" >&2; }
 die() { say "$*"; exit 1; }
+# skips REASON TESTS: CI may skip no test for want of a program, so it fails here and not an hour later.
+skips() {
+    case ${CI-} in
+        '' | 0 | false) say "$1: $2 will be skipped" ;;
+        *) die "$1, and CI may not skip $2" ;;
+    esac
+}
 
 as_root() {
     if [ "$(id -u)" = 0 ]; then "$@"
@@ -68,7 +75,7 @@ take_out() {
             break
         done
         rm -rf "$work"
-        [ -x "$tools/$command" ] || say "cannot fetch $command from the packages $*: tests that need it will be skipped"
+        [ -x "$tools/$command" ] || skips "cannot fetch $command from the packages $*" "tests that need it"
     }
 }
 
@@ -95,7 +102,7 @@ take_docker_py() {
     PYTHONPATH=$into python3 -c 'import docker' 2>/dev/null && return
     say "installing docker-py into target/tools/python"
     python3 -m pip install --quiet --disable-pip-version-check --root-user-action=ignore --target "$into" docker==7.1.0 >&2 \
-        || say "cannot install docker-py: tests that need it will be skipped"
+        || skips "cannot install docker-py" "tests that need it"
 }
 
 # take_conda NAME PACKAGE [PROGRAM]: a program that Debian does not package, from conda-forge into target/tools.
@@ -242,6 +249,12 @@ take_wireguard_go() {
 
 is_docker_28() { [[ $("$1" --version 2>/dev/null) = "Docker version 28."* ]]; }
 
+# Tests compare output with this version. They look in target/tools before PATH.
+take_docker_cli() {
+    is_docker_28 "$top/target/tools/docker" || is_docker_28 docker && return
+    take_conda docker-cli-28 docker-cli=28 docker && ln -sf docker-cli-28 "$top/target/tools/docker"
+}
+
 # Docker 28 for `make test-docker` and `make bench`, linked into target/tools/docker-28/bin, unless the machine has that version.
 # Debian's stable releases are older, so it is unpacked from testing or unstable, with package lists of its own.
 # Nothing is installed and no service is started. runc and tini come from this release, to match its libraries.
@@ -325,33 +338,33 @@ for part in "$@"; do
         test) packages cc=gcc nft=nftables ip=iproute2 iptables=iptables busybox=busybox-static redis-check-rdb=redis-tools \
                 ethtool=ethtool sysctl=procps python3=python3 pip3=python3-pip runc=runc curl=curl musl-gcc=musl-tools buildah=buildah
             packages git=git script=bsdutils pebble=pebble nsenter=util-linux wrk=wrk /usr/lib/python3/dist-packages/pip=python3-pip
-            packages chromium=chromium || say "cannot install Chromium: the dashboard's test will be skipped"
-            take_wheels || say "cannot download the Python packages of compose/shop: its test will be skipped"
+            packages chromium=chromium || skips "cannot install Chromium" "the dashboard's test"
+            take_wheels || skips "cannot download the Python packages of compose/shop" "its test"
             take_docker_py
-            take_clients || say "cannot install Testcontainers and Ansible: their tests will be skipped"
-            # The command line as a client, a registry to pull from. The former is in docker.io in older releases.
-            take_out docker docker-cli docker.io; take_out docker-registry docker-registry
+            take_clients || skips "cannot install Testcontainers and Ansible" "their tests"
+            take_docker_cli || skips "cannot get version 28 of the docker CLI without micromamba" "its tests"
+            take_out docker-registry docker-registry
             take_out prometheus prometheus; take_out promtool promtool prometheus; take_out etcd etcd-server
             take_out prometheus-alertmanager prometheus-alertmanager; packages aiosmtpd=python3-aiosmtpd
             take_out etcdctl etcd-client; packages xfs_io=xfsprogs mkfs.ext4=e2fsprogs
-            take_python patroni 'patroni[etcd3]==4.1.5' psycopg2-binary==2.9.10 || say "cannot install Patroni: its test will be skipped"
-            take_conda weed seaweedfs=4 || say "cannot get SeaweedFS without micromamba: the tests of backups will be skipped"
-            take_collectors || say "cannot get rsyslog: the test of log drivers will be skipped"
-            take_sshd || say "cannot get sshd: the tests of swarm machine will be skipped"
-            take_postgres || say "cannot get PostgreSQL: the chaos test will be skipped"
+            take_python patroni 'patroni[etcd3]==4.1.5' psycopg2-binary==2.9.10 || skips "cannot install Patroni" "its test"
+            take_conda weed seaweedfs=4 || skips "cannot get SeaweedFS without micromamba" "the tests of backups"
+            take_collectors || skips "cannot get rsyslog" "the test of log drivers"
+            take_sshd || skips "cannot get sshd" "the tests of swarm machine"
+            take_postgres || skips "cannot get PostgreSQL" "the chaos test"
             take_out nginx nginx; take_out setcap libcap2-bin
             packages ping=iputils-ping /usr/lib/cni/bridge=containernetworking-plugins
             packages fusermount3=fuse3 openssl=openssl; take_out runsc runsc
-            take_conda rclone rclone=1 || say "cannot get rclone without micromamba: its test will be skipped"
+            take_conda rclone rclone=1 || skips "cannot get rclone without micromamba" "its test"
             take_files bird2 bird && take_files mosquitto mosquitto && take_files mosquitto-clients mosquitto_pub mosquitto_sub \
                 && take_files openvswitch-common ovsdb-tool ovsdb-server \
                 && take_files openvswitch-switch ovs-vswitchd ovs-vsctl vswitch.ovsschema \
-                || say "cannot get BIRD, mosquitto or Open vSwitch: their tests will be skipped"
+                || skips "cannot get BIRD, mosquitto or Open vSwitch" "their tests"
             for package in traefik=3 docker-compose=5 restic=0.18; do
-                take_conda "${package%=*}" $package || say "cannot get ${package%=*} without micromamba: its test will be skipped"
+                take_conda "${package%=*}" $package || skips "cannot get ${package%=*} without micromamba" "its test"
             done
             for package in 2.6 3.0; do
-                take_conda "cosign-$package" "cosign=$package" cosign || say "cannot get cosign without micromamba: its test will be skipped"
+                take_conda "cosign-$package" "cosign=$package" cosign || skips "cannot get cosign without micromamba" "its test"
             done
             rust_tool cargo-nextest $nextest ;;
         test-quick) packages cc=gcc nft=nftables ip=iproute2 busybox=busybox-static; rust_tool cargo-nextest $nextest ;;
@@ -396,11 +409,12 @@ for part in "$@"; do
         wine) packages wine=wine /usr/lib/wine/wine64=wine64 python3=python3 nft=nftables ip=iproute2 busybox=busybox-static ;;
         check-dist) packages lintian=lintian rpm=rpm systemd-analyze=systemd python3=python3 curl=curl ;;
         publish) packages gh=gh ;;
+        check-workflow) packages mmdebstrap=mmdebstrap git=git; command -v micromamba >/dev/null || die "micromamba is not in PATH" ;;
         lint-scripts) packages shellcheck=shellcheck; take_conda actionlint actionlint || true ;;
         wan) packages cc=gcc nft=nftables ip=iproute2 ping=iputils-ping vde_switch=vde-switch wirefilter=vde-wirefilter ;;
         check) packages cc=gcc; take_conda cargo-deny cargo-deny=0.19 || cargo_tool deny cargo-deny ;;
         # The fuzzer's engine is C++.
         fuzz) packages cc=gcc c++=g++; cargo_tool fuzz cargo-fuzz ;;
-        *) die "unknown part '$part'; known: build ui test test-quick test-upgrade docs test-docker test-proxy-comparison test-webapps check demo bench bench-network bench-proxy bench-dashboard bench-metrics bench-scale fuzz vm vm-systemd vm-arm64 cross dist client-macos client-windows wine check-dist publish lint-scripts lint-python wan" ;;
+        *) die "unknown part '$part'; known: build ui test test-quick test-upgrade docs test-docker test-proxy-comparison test-webapps check demo bench bench-network bench-proxy bench-dashboard bench-metrics bench-scale fuzz vm vm-systemd vm-arm64 cross dist client-macos client-windows wine check-dist check-workflow publish lint-scripts lint-python wan" ;;
     esac
 done

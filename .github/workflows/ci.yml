@@ -37,8 +37,10 @@ jobs:
           init-shell: none
       - name: Free disk space
         run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet
-      # A hosted runner lacks the data sets of docs/internals/testing.md. With CI empty, their tests are listed as skipped.
-      - run: make ${{ matrix.targets }} CI=
+      - uses: Swatinem/rust-cache@v2
+        with:
+          key: ${{ strategy.job-index }}
+      - run: make ${{ matrix.targets }}
 
   vm:
     if: github.event_name == 'push'
@@ -57,6 +59,10 @@ jobs:
         with:
           # The upgrade test builds a release from history.
           fetch-depth: 0
+      # For restic.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
       - run: make ${{ matrix.target }}
 
   release:
