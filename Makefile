@@ -56,8 +56,16 @@ ignored = $(CARGO) nextest run --locked --workspace --run-ignored only --profile
 .PHONY: install uninstall dist check-dist publish lint-scripts test-vm-kernel test-vm-systemd test-vm-arm64
 .PHONY: help demo demo-down test test-unit test-sim test-cluster test-upgrade release-fixture chaos test-vm soak fuzz check tidy deny bench bench-network build clean
 
-help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+# $(call targets,TITLE,PATTERN): a group of `make help`. A target is in the first group that matches it.
+targets = '$(1)=^($(2))$$'
+help:
+	@awk -f scripts/help.awk Makefile \
+	  $(call targets,Start here,demo|demo-down|test|check|install) \
+	  $(call targets,Build and package,ui|build.*|docs|dist|uninstall|clean) \
+	  $(call targets,What CI runs,test-all|test-unit|test-sim|test-cluster|lint-.*|tidy) \
+	  $(call targets,Release,test-release|check-.*|release-.*|publish) \
+	  $(call targets,Benchmarks,bench.*) \
+	  $(call targets,Long tests,.*)
 
 .PHONY: ui lint-ui
 ui: ## build the dashboard into src/ui/dist; the next cargo build embeds it
@@ -258,7 +266,7 @@ chaos: ## PostgreSQL, then status and notifications, under random faults; SEED=n
 	CI=true SWARM_CHAOS_SEED=$(or $(SEED),$$RANDOM$$RANDOM) SWARM_CHAOS_SECONDS=$(or $(DURATION),600) \
 	  $(CARGO) nextest run --locked --workspace --profile chaos --no-capture
 
-test-vm: test-vm-kernel test-vm-systemd ## run the next two targets
+test-vm: test-vm-kernel test-vm-systemd ## run test-vm-kernel and test-vm-systemd
 
 test-vm-kernel: ## run the runtime, overlay and single-node tests in a cgroup v2 VM
 	scripts/setup.sh vm
