@@ -38,7 +38,7 @@ all() {
     make test || failed=1
     stage test-plan scripts/check-test-plan.sh "${built[@]}"
     run_profile shared
-    join_all
+    # The background stages go on. They get only idle CPU time, and most of this phase is spent waiting.
     run_profile exclusive
 }
 
