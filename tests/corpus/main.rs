@@ -24,13 +24,12 @@ fn beside(path: &str) -> PathBuf {
 /// The large collection, where this machine has it.
 fn large() -> Option<PathBuf> {
     let named = std::env::var_os("SWARM_COMPOSE_CORPUS").map(PathBuf::from);
-    let is_named = named.is_some();
+
     let path = named.unwrap_or_else(|| Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../shared/compose-corpus"));
     if path.is_dir() {
         return Some(path);
     }
-    assert!(!is_named, "SWARM_COMPOSE_CORPUS names no directory: {}", path.display());
-    prereq::missing("the corpus of real stack files is absent (set SWARM_COMPOSE_CORPUS)");
+    prereq::missing_outside_data("the corpus of real stack files", "SWARM_COMPOSE_CORPUS");
     None
 }
 

@@ -1,7 +1,7 @@
 //! Prerequisites of tests: external programs, data sets and kernel features.
 //!
 //! Rust's test harness cannot skip a test at run time, so a test that lacks something returns early and records that
-//! here. `make test` prints the records when it ends. With `CI` set, a missing program or data set fails the test.
+//! here. `make test` prints the records when it ends. With `CI` set, a missing program fails the test.
 #![forbid(unsafe_code)]
 
 use std::io::Write as _;
@@ -12,6 +12,14 @@ use std::process::Command;
 const SKIP_LOG_VARIABLE: &str = "SWARM_SKIP_LOG";
 /// The oldest docker CLI that has every flag the tests use.
 const DOCKER_MAJOR_MIN: u32 = 28;
+/// The tests that read other projects' files, which a clone does not have.
+const OUTSIDE_DATA_TESTS: &[&str] = &[
+    "real_files_are_read_as_docker_reads_them",
+    "every_file_is_deployed_or_refused_with_a_reason",
+    "no_key_of_a_file_is_dropped_without_a_word",
+    "responses_are_checked_against_the_published_definitions",
+    "the_validator_finds_what_is_wrong",
+];
 
 /// Skips the calling test, by returning from it, unless all the named programs are installed.
 #[macro_export]
@@ -58,6 +66,16 @@ pub fn docker_major(docker: &Path) -> Option<u32> {
 pub fn missing(reason: &str) {
     assert!(!is_ci(std::env::var("CI").ok().as_deref()), "{reason}, and CI may not skip this test");
     record(reason);
+}
+
+/// Records that the calling test is skipped for want of data that is not part of the repository. CI allows that only for
+/// the tests in `OUTSIDE_DATA_TESTS`, and only if `variable`, which names the data's directory, is not set.
+#[track_caller]
+pub fn missing_outside_data(what: &str, variable: &str) {
+    assert!(std::env::var_os(variable).is_none(), "{variable} does not name a directory");
+    let reason = format!("{what} not found (set {variable})");
+    let is_listed = std::thread::current().name().is_some_and(|test| OUTSIDE_DATA_TESTS.contains(&test));
+    if is_listed { record(&reason) } else { missing(&reason) }
 }
 
 /// Records that the calling test is skipped because the running kernel cannot do it. This is allowed in CI.

@@ -205,7 +205,7 @@ fn success_faults(document: &Document, asked: u16, method: &str, path: &str, ans
 #[cfg(test)]
 fn newest_published() -> Option<std::sync::Arc<Document>> {
     if document::folder().is_none() {
-        prereq::missing("the Engine API definitions are absent (set SWARM_ENGINE_API); only one version is checked");
+        prereq::missing_outside_data("the Engine API definitions", "SWARM_ENGINE_API");
         return None;
     }
     let newest = document::published().last().copied().expect("the directory of API definitions is not empty");
