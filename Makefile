@@ -104,7 +104,11 @@ check-dist: ## check target/dist with lintian and systemd-analyze, and test inst
 	scripts/setup.sh check-dist
 	scripts/check-dist.sh target/dist
 
-.PHONY: check-workflow
+.PHONY: check-api check-workflow
+check-api: ## compare the crates' public functions with those of the last release
+	scripts/setup.sh check-api
+	scripts/check-api.sh $(lastword $(RELEASES))
+
 check-workflow: ## run the set-up of each job of the GitHub workflow in a bare Debian root; ONLY="vm" selects jobs
 	scripts/setup.sh check-workflow
 	$(AS_ROOT) env PATH="$$PATH" HOME="$$HOME" scripts/check-workflow.sh $(ONLY)
@@ -132,7 +136,7 @@ test-all: ## run `make test`, then the kernel, cluster, dashboard and simulator 
 	scripts/test.sh all $(if $(filter check,$(MAKECMDGOALS)),$(LINTS))
 
 test-release: ## run `make check test-all` and every long target; takes hours
-	$(MAKE) --keep-going check test-all check-workflow test-upgrade test-lifecycle test-long test-log-drivers test-timers test-optimized \
+	$(MAKE) --keep-going check test-all check-api check-workflow test-upgrade test-lifecycle test-long test-log-drivers test-timers test-optimized \
 	  test-ageing test-fleet test-docker test-buildx test-compose test-proxy-comparison test-webapps test-windows test-wan chaos fuzz test-vm test-vm-arm64
 
 test-unit: test-ui test-doc ## run each crate's and the dashboard's tests, without the cluster tests
@@ -309,7 +313,7 @@ lint-ui: ui ## run tsc, eslint and prettier on the dashboard and its browser tes
 lint-scripts: ## run shellcheck on the scripts and actionlint on the workflow
 	scripts/setup.sh lint-scripts
 	shellcheck -x src/cli/commands/machine/host.sh tests/webapps/setup.sh tests/cluster/harness/bare-host.sh tests/cluster/lifecycle/app.sh compose/postgres-ha/*.sh vagrant/scenario.sh packaging/hook.sh packaging/deb/{postinst,prerm,postrm} scripts/{install,dist,check-dist,cross-build,build-client,test-windows,vm-debian}.sh scripts/vm/debian/*.sh
-	shellcheck -x --check-sourced .ci/run scripts/{test,isolate,low-priority,check-test-plan,check-workflow,build-release,docs}.sh
+	shellcheck -x --check-sourced .ci/run scripts/{test,isolate,low-priority,check-test-plan,check-api,check-workflow,build-release,docs}.sh
 	@if [ -x target/tools/actionlint ]; then target/tools/actionlint .github/workflows/*.yml; \
 	else echo "lint-scripts: workflow NOT checked: install actionlint or micromamba" >&2; fi
 
