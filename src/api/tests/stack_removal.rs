@@ -99,3 +99,45 @@ async fn a_brief_stack_has_its_version_and_revisions_without_their_objects() {
     assert_eq!((&brief["Version"], &brief["Revisions"][0]["Revision"]), (&full["Version"], &json!(1)));
     assert_eq!([&full, &brief].map(|stack| stack["Revisions"][0].get("Services").is_some()), [true, false]);
 }
+
+#[tokio::test]
+async fn only_an_administrator_ends_backups_and_that_is_audited() {
+    use swarm_core::model::BackupTarget;
+    use swarm_core::store::Change;
+
+    let world = World::manager();
+    world.cluster.apply(vec![Change::Create(BackupTarget::new("s3", Default::default()).into())]);
+    let ci = token(&world, json!({ "Name": "ci", "Stacks": ["shop"] })).await;
+    let post = async |token: Option<&str>, verb: &str, body: &Value| -> Value {
+        let response =
+            world.open_as(token, Method::POST, &format!("/stacks/shop/{verb}"), body.to_string().into()).await;
+        serde_json::from_slice(&response.into_body().collect().await.unwrap().to_bytes()).unwrap()
+    };
+    let deploy = async |token: Option<&str>, tag: u32, volume: &str| {
+        let services = format!("{{web: {{image: 'web:1'}}, db: {{image: 'db:{tag}', volumes: ['data:/data']}}}}");
+        let mut body = json!({ "File": format!("services: {services}\nvolumes: {{data: {{{volume}}}}}") });
+        let plan = post(token, "plan", &body).await;
+        body["Ticket"] = plan["Ticket"].clone();
+        if plan["Ticket"].is_null() { plan } else { post(token, "apply", &body).await }
+    };
+    let db = || {
+        let spec = world.cluster.view().service_by_name("shop_db").unwrap().spec.clone();
+        format!("{} with {}", &spec.task.container.image[..4], spec.backups.len())
+    };
+    deploy(None, 1, "").await;
+    deploy(None, 2, "x-backup: s3").await;
+    let said = post(Some(&ci), "rollback", &json!({})).await;
+    assert_eq!(db(), "db:1 with 1", "{said}");
+    let said = deploy(Some(&ci), 3, "").await;
+    assert_eq!(db(), "db:3 with 1", "{said}");
+    let said = deploy(Some(&ci), 4, "x-backup: {target: s3, command: 'echo x'}").await.to_string();
+    assert!(said.contains("backup mode or command"), "{said}");
+    assert_eq!(remove(&world, Some(&ci), "shop").await.0, StatusCode::BAD_REQUEST);
+    assert_eq!(left(&world, "shop").len(), 3);
+
+    assert_eq!(remove(&world, None, "shop").await.0, StatusCode::NO_CONTENT);
+    let view = world.cluster.view();
+    let weakened: Vec<_> =
+        view.audit().records().filter(|record| record.action == "service.weaken").map(|it| it.detail.clone()).collect();
+    assert_eq!(weakened, ["volume shop_data is no longer backed up; its snapshots stay"]);
+}

@@ -27,7 +27,8 @@ pub async fn remove(call: Call, name: &str) -> Outcome {
     // Checked before anything goes, since the stack would otherwise be left with only the services that have backups.
     for parts in groups.iter().filter(|_| call.scope.stacks().is_some()) {
         let (txn, _) = control::remove_stack_parts(&view, parts, call.ports.cluster.now());
-        swarm_core::access::check_backups_go_on(&view, &call.scope, &txn)?;
+        // Not 403: clients take that for a manager without this route, and remove the parts one by one.
+        swarm_core::access::check_backups_go_on(&view, &call.scope, &txn).map_err(|denied| ApiError::bad(denied.0))?;
     }
     let mut failures = Vec::new();
     for parts in &groups {

@@ -259,6 +259,19 @@ fn a_stack_keeps_the_backups_that_an_administrator_has_set() {
     let denied = check(&world.view(), &scope(&["shop"]), &removal).unwrap_err();
     assert!(denied.0.contains("would end the backups of volume shop_data"), "{denied}");
     assert_eq!(check(&world.view(), &Scope::default(), &removal), Ok(()));
+
+    let preview = |expires| {
+        let (id, name, revisions) = (crate::StackId(1), "shop".into(), vec![StackRevision::default()]);
+        crate::store::Object::Stack(
+            Stack { id, meta: Meta::default(), name, revisions, expires: Some(WallTime(expires)) }.into(),
+        )
+    };
+    let view = Store::restore(1, world.store.objects().into_iter().chain([preview(5)])).view();
+    let is_allowed = |expires| {
+        check(&view, &scope(&["shop"]), &Txn { changes: vec![Change::Replace(preview(expires))], ..Txn::default() })
+            .is_ok()
+    };
+    assert_eq!([4, 5, 6].map(is_allowed), [false, true, true]);
 }
 
 /// Past `control`, which may refuse for reasons of its own.

@@ -33,13 +33,33 @@ pub fn check_backups_go_on(view: &View, scope: &Scope, txn: &Txn) -> Result<(), 
     if scope.stacks().is_none() {
         return Ok(());
     }
+    let denied = |what: String, remedy: &str| {
+        Err(Denied(format!("{what}, which is not allowed for a token scoped to {}: {remedy}", scope.stacks_in_words())))
+    };
     for found in guard::weakened(view, std::slice::from_ref(txn)) {
-        if let Loss::Backup { volume, how: BackupLoss::Ended | BackupLoss::Target(_) } = found.loss {
-            return Err(Denied(format!(
-                "this would end the backups of volume {volume}, which is not allowed for a token scoped to {}: keep the \
-                 volume in a service, or ask an administrator to deploy the stack without its x-backup first",
-                scope.stacks_in_words()
-            )));
+        match found.loss {
+            Loss::Backup { volume, how: BackupLoss::Ended | BackupLoss::Target(_) } => {
+                let remedy = "ask an administrator; a deploy or a rollback of the whole stack keeps them while a service \
+                              mounts the volume";
+                return denied(format!("this would end the backups of volume {volume}"), remedy);
+            }
+            // Any command's output would pass for a backup, and retention would then delete the real ones.
+            Loss::Backup { volume, how: BackupLoss::Mode } => {
+                return denied(
+                    format!("this would change the backup mode or command of volume {volume}"),
+                    "ask an administrator to deploy it",
+                );
+            }
+            Loss::Backup { .. } | Loss::Route { .. } => {}
+        }
+    }
+    for change in &txn.changes {
+        let Change::Replace(Object::Stack(new)) = change else { continue };
+        let is_earlier = new.expires.is_some() && new.expires < view.stack(new.id).and_then(|old| old.expires);
+        let has_backups =
+            |service: &Service| stack_of(&service.spec.labels) == Some(&new.name) && !service.spec.backups.is_empty();
+        if is_earlier && view.services().any(|service| has_backups(service)) {
+            return denied(format!("this would end the backups of stack {} earlier", new.name), "pass a longer --ttl");
         }
     }
     Ok(())

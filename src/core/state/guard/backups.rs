@@ -18,7 +18,7 @@ pub enum BackupLoss {
     Schedule,
     #[error("keeps fewer snapshots; the others are deleted after its next backup")]
     Retention,
-    #[error("is backed up in another mode, which may not give a consistent copy")]
+    #[error("is backed up with another mode or command; check that its next backup restores")]
     Mode,
     #[error("no longer has its backups verified")]
     Verification,
@@ -34,11 +34,12 @@ pub(super) fn successor<'a>(
 
 pub(super) fn losses(old: &BackupPolicy, new: Option<&BackupPolicy>) -> Vec<BackupLoss> {
     let Some(new) = new else { return vec![BackupLoss::Ended] };
+    let is_stricter = (old.mode, new.mode) == (BackupMode::Live, BackupMode::Freeze);
     let found = [
         (new.target != old.target, BackupLoss::Target(old.target.clone())),
         (new.schedule != old.schedule && longest_gap(&new.schedule) > longest_gap(&old.schedule), BackupLoss::Schedule),
         (most_of(old.keep, new.keep) != new.keep, BackupLoss::Retention),
-        (new.mode != old.mode && old.mode != BackupMode::Live, BackupLoss::Mode),
+        (!is_stricter && (new.mode, &new.command) != (old.mode, &old.command), BackupLoss::Mode),
         (new.verify.is_empty() && !old.verify.is_empty(), BackupLoss::Verification),
     ];
     found.into_iter().filter_map(|(is_lost, loss)| is_lost.then_some(loss)).collect()
