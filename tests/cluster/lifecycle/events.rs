@@ -91,8 +91,11 @@ fn deploy_a_failing_release(site: &Site, project: &mut Project, _: u64) {
     }
     project.release.is_broken = true;
     project.commit(site);
-    if site.run(&project.developer, &project.deploy_line(&project.developer)).is_ok {
+    let output = site.run(&project.developer, &project.deploy_line(&project.developer));
+    if output.is_ok {
         site.journal.fail(&project.name, Check::Truth, "the deploy of a release that cannot start succeeds".into());
+    } else if project.has("password") && !output.text.contains("are not rolled back") {
+        site.journal.fail(&project.name, Check::Truth, "the rollback does not say that the password file stays".into());
     }
     serves_after(site, project, "deploy has rolled back");
     edit(site, project, |it| it.release.is_broken = false);

@@ -415,7 +415,7 @@ impl<'a> Watch<'a> {
     /// # Errors
     /// When it paused: nothing more will happen.
     fn note_update(&mut self, service: &Value) -> Result<()> {
-        let message = text(service, "/UpdateStatus/Message");
+        let (message, was_rolling_back) = (text(service, "/UpdateStatus/Message"), self.rollback);
         match text(service, "/UpdateStatus/State") {
             "paused" => return Err(CliError::usage(format!("service update paused: {message}"))),
             "rollback_paused" => return Err(CliError::usage(format!("service rollback paused: {message}"))),
@@ -430,6 +430,9 @@ impl<'a> Watch<'a> {
                 self.failed = Some(message.to_owned());
             }
             _ => {}
+        }
+        if self.rollback && !was_rolling_back && !self.asked {
+            password_notes(service).iter().for_each(|note| self.report.event(note));
         }
         Ok(())
     }
@@ -550,6 +553,15 @@ fn snapshot<'a>(
         waiting: Some(text(service, "/Waiting")).filter(|waiting| is_updating && !waiting.is_empty()),
         verifying: verifying.map(|left| left.as_secs() + u64::from(left.subsec_nanos() > 0)),
     }
+}
+
+/// A route always has the newest content of its password file, which is not part of the spec that was rolled back.
+fn password_notes(service: &Value) -> BTreeSet<String> {
+    let secrets = list(service, "/Spec/Swarm/Routes").iter().map(|route| text(route, "/BasicAuthSecret"));
+    let note = |secret| {
+        format!("the passwords in secret {secret} are not rolled back; if this release changed them, that change stays")
+    };
+    secrets.filter(|secret| !secret.is_empty()).map(note).collect()
 }
 
 #[cfg(test)]
