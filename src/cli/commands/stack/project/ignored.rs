@@ -52,6 +52,23 @@ impl Repository {
         from_path.take_while(move |file| file.starts_with(path))
     }
 
+    /// A submodule in, at or above `path` that is not checked out, relative to the top.
+    pub fn empty_submodule(&self, path: &Path) -> Result<Option<String>> {
+        let file = self.top.join(".gitmodules");
+        let text = match std::fs::read(&file) {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+            read => String::from_utf8_lossy(&read.map_err(|error| CliError::file("read", &file, &error))?).into_owned(),
+        };
+        let settings = text.lines().filter_map(|line| line.split_once('='));
+        let mut names = settings.filter(|(key, _)| key.trim() == "path").map(|(_, name)| name.trim().trim_matches('"'));
+        let is_empty = |name: &&str| {
+            let module = self.top.join(name);
+            (module.starts_with(path) || path.starts_with(&module))
+                && module.read_dir().is_ok_and(|mut entries| entries.next().is_none())
+        };
+        Ok(names.find(is_empty).map(str::to_owned))
+    }
+
     /// Why git could not list its files when they were needed.
     pub fn failure(&self) -> Option<&CliError> {
         self.tracked.get()?.as_ref().err()

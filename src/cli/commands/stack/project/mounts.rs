@@ -116,6 +116,32 @@ impl Source<'_> {
         }
     }
 
+    /// Warns if the checkout may lack tracked files here. Fails if that would make the path a volume, since later deploys
+    /// keep that choice.
+    fn check_tracked_files(
+        &self,
+        choice: MountChoice,
+        checkout: &Checkout,
+        deployed: &Deployed,
+    ) -> Result<Option<String>> {
+        let is_new_volume =
+            choice == MountChoice::Volume && self.first.choice.is_none() && self.earlier(deployed).is_none();
+        if let Some(error) = checkout.repository.failure().filter(|_| is_new_volume && self.found == Found::Ignored) {
+            let problem = format!("is ignored, and git cannot tell whether it tracks files there: {error}");
+            return Err(
+                self.error(&problem, "make git work in this checkout, or add \"x-mounts: {PATH: volume}\", or files")
+            );
+        }
+        let Some(module) = checkout.repository.empty_submodule(&self.path)? else { return Ok(None) };
+        let problem = format!("lacks the files of submodule {module}");
+        let remedy = "run \"git submodule update --init --recursive\", and then \"swarm deploy\"";
+        if is_new_volume {
+            return Err(self.error(&problem, remedy));
+        }
+        Ok((choice == MountChoice::Files)
+            .then(|| format!("{}: {} {problem}; {remedy}", self.first.place, self.first.name)))
+    }
+
     /// An ignored file is often a secret or generated one that the application needs.
     fn omission(&self, missed: &[String]) -> Option<String> {
         let LocalMount { place, name, choice, .. } = self.first;
@@ -278,6 +304,7 @@ pub fn plan(stack: &mut Stack, checkout: &Checkout, deployed: &Deployed) -> Resu
             (source.found, source.is_partly_tracked) = (Found::Directory, true);
         }
         let (choice, reason) = source.choose(deployed)?;
+        plan.warnings.extend(source.check_tracked_files(choice, checkout, deployed)?);
         plan.warnings.extend(source.warning(choice));
         decided.push(Decision { source, choice, reason, mounts, enclosing });
     }

@@ -270,6 +270,23 @@ fn a_tracked_file_is_uploaded_whatever_pattern_matches_it() {
     assert!(plan().unwrap().1.warnings[0].contains("./conf is uploaded without b.local, gen/deep/.env; to include"));
     project.write(".git/index", "damaged");
     assert!(plan().unwrap().1.warnings[1].contains("git cannot list them"));
+    let unsure = project.plan("services: {web: {image: web, volumes: ['./rules:/x']}}", &Deployed::default());
+    assert!(unsure.unwrap_err().to_string().contains("git cannot tell"));
     project.write("conf/.gitignore/", "");
     assert!(plan().unwrap_err().to_string().contains("conf/.gitignore: "));
+}
+
+#[test]
+fn a_submodule_that_is_not_checked_out_is_named_and_becomes_no_volume() {
+    let modules = "[submodule \"theme\"]\r\n\tpath = www/theme\r\n";
+    let project = Project::with(&[(".gitmodules", modules), ("www/index", "x"), ("www/theme/", "")]);
+    let plan = |path: &str| {
+        project.plan(&format!("services: {{web: {{image: web, volumes: ['{path}:/x']}}}}"), &Deployed::default())
+    };
+    assert!(plan("./www").unwrap().1.warnings[0].contains("./www lacks the files of submodule www/theme"));
+    for path in ["./www/theme", "./www/theme/css"] {
+        assert!(plan(path).unwrap_err().to_string().contains("submodule www/theme"));
+    }
+    project.write("www/theme/main.css", "x");
+    assert!(plan("./www").unwrap().1.warnings.is_empty());
 }
