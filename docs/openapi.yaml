@@ -2439,6 +2439,7 @@ definitions:
       Node: {type: string}
       Tasks: {type: array, items: {type: string}}
       Error: {type: string, description: Why the last move failed}
+      Removed: {type: boolean, description: A user has removed or pruned the current copy}
       Generation: {type: integer, format: int64, x-nullable: true, description: Of the current copy as far as it is known}
       Move:
         type: object

@@ -143,6 +143,11 @@ fn a_drain_moves_volumes_only_when_asked_and_nothing_else_deletes_them() {
     assert_eq!(restored, rows(&cluster, target));
     assert_eq!(cluster.api(1, "/cluster-volumes/restored")["NodeID"], node.as_str());
 
+    // The record of a deleted volume does not stop a drain.
+    cluster.swarm(source, &["volume", "rm", "restored"]);
+    wait_until("the removal is reported", SOON, || cluster.api(1, "/cluster-volumes/restored")["Removed"] == true);
+    cluster.swarm(target, &["node", "update", "--availability", "drain", "--move-volumes", &node]);
+
     cluster.swarm(1, &["volume", "release", "--force", "restored"]);
     assert!(fails(&["volume", "move", "restored"]).contains("no record of volume restored"));
 

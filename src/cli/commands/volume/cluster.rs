@@ -36,10 +36,15 @@ pub struct AdoptArgs {
     node: String,
 }
 
-/// The volumes that the store records on the node `id`.
+/// The volumes that the store records on the node `id`. A record outlives a prune, but then there is nothing to move or lose.
 pub async fn held_by(client: &Client, id: &str) -> Result<Vec<Value>> {
     let response = client.get("/cluster-volumes").await?;
-    Ok(list(&response, "/Volumes").iter().filter(|volume| text(volume, "/NodeID") == id).cloned().collect())
+    let is_gone = |volume: &Value| volume["Removed"] == true && list(volume, "/Tasks").is_empty();
+    Ok(list(&response, "/Volumes")
+        .iter()
+        .filter(|volume| text(volume, "/NodeID") == id && !is_gone(volume))
+        .cloned()
+        .collect())
 }
 
 pub async fn ls(client: &Client, args: ListArgs) -> Result<()> {
