@@ -18,6 +18,9 @@ const ADVICE_DELAY: Duration = Duration::from_secs(8);
 /// How long the projects and the status have to recover after the event, or after the last remedy.
 const RECOVERY_LIMIT: Duration = Duration::from_secs(60);
 
+/// The same while a backup has failed, which is tried again after one minute and then after two.
+const BACKUP_LIMIT: Duration = Duration::from_secs(200);
+
 /// Calls `act` for all projects at the same time.
 pub fn each<T: Send>(projects: &mut [Project], act: impl Fn(&mut Project) -> T + Sync) -> Vec<T> {
     std::thread::scope(|scope| {
@@ -152,7 +155,9 @@ pub fn recovers(site: &Site, projects: &mut [Project]) {
     let (mut operator, mut since, mut noted) = (Operator::default(), Instant::now(), String::new());
     let (probes, problems) = loop {
         let (probes, problems) = (each(projects, |project| project.probe(site)), site.problems());
-        if problems.is_empty() && probes.iter().all(Result::is_ok) || since.elapsed() > RECOVERY_LIMIT {
+        let limit =
+            if problems.iter().any(|problem| problem["Kind"] == "backup") { BACKUP_LIMIT } else { RECOVERY_LIMIT };
+        if problems.is_empty() && probes.iter().all(Result::is_ok) || since.elapsed() > limit {
             break (probes, problems);
         }
         let status: String = problems.iter().map(|problem| format!("\n  {}", describe(problem))).collect();

@@ -218,20 +218,16 @@ fn partition(site: &mut Site, projects: &mut [Project], host: u8) {
     site.live.insert(host);
 }
 
-/// A project with a directory on the host cannot leave it. The drain must then fail, or name that project.
+/// A project with a directory on the host cannot leave it. The drain may then fail, and must name that project.
 fn drain(site: &Site, projects: &mut [Project], host: u8) {
-    let is_stuck = |project: &Project| project.has("host-directory") && project.data_host == host;
-    let line = format!("node update --availability drain --move-volumes {}", site.hostname(host));
-    let said = match projects.iter().any(is_stuck) {
-        true => Some(site.run(&Caller::default(), &line)).filter(|output| output.is_ok).map(|output| output.text),
-        false => succeeds(site, &Caller::default(), &line),
-    };
-    let Some(said) = said else { return };
-    each(projects, |project| {
-        if !(is_stuck(project) && said.contains(&format!("{}_db", project.name))) {
-            serves_after(site, project, &line);
-        }
-    });
+    let line = format!("node update --availability drain --move-volumes --timeout 30s {}", site.hostname(host));
+    let output = site.run(&Caller::default(), &line);
+    let error = output.text.lines().rfind(|line| !line.starts_with("hint")).unwrap_or_default();
+    let is_stuck = |it: &Project| it.has("host-directory") && it.data_host == host && error.contains(&it.name);
+    if !output.is_ok && !projects.iter().any(is_stuck) {
+        site.journal.fail("", Check::Command, format!("swarm {line}: {error}"));
+    }
+    each(projects, |project| serves_after(site, project, &line));
 }
 
 fn drain_and_return(site: &mut Site, projects: &mut [Project], host: u8) {

@@ -93,6 +93,10 @@ impl Journal {
         }
     }
 
+    pub fn has_failed(&self, project: &str) -> bool {
+        lock(&self.pending).failures.iter().any(|failure| failure.project == project)
+    }
+
     pub fn take(&self) -> Pending {
         std::mem::take(&mut lock(&self.pending))
     }

@@ -2,21 +2,59 @@
 
 use super::journal::{Check, Failure};
 
-/// In the default plan, it must occur in each of its events.
 pub struct Known {
-    /// A project with any of these fails. None stands for a failure of the cluster.
-    pub traits: &'static [&'static str],
+    /// A project with any of these fails.
+    traits: &'static [&'static str],
+    /// The default plan fails unless it occurs in each of these.
     pub events: &'static [&'static str],
-    pub checks: &'static [Check],
+    /// It occurs in these only with other traits, or after other events.
+    other_events: &'static [&'static str],
+    checks: &'static [Check],
     pub cause: &'static str,
 }
 
-pub const KNOWN: &[Known] = &[];
+pub const KNOWN: &[Known] = &[
+    Known {
+        traits: &["file", "read-only-file", "source-tree", "tracked-ignored-file"],
+        events: &["clone"],
+        other_events: &[],
+        checks: &[Check::Unchanged],
+        cause: "the modes of uploaded files come from the clone's umask, and not from git",
+    },
+    Known {
+        traits: &["migration"],
+        events: &["restore"],
+        other_events: &["lost-host", "lost-cluster"],
+        checks: &[Check::Serves, Check::Truth, Check::Advice],
+        cause: "a migration does not run again on data that is older than it",
+    },
+    Known {
+        traits: &["sidecar"],
+        events: &["scale"],
+        other_events: &[],
+        checks: &[Check::Truth],
+        cause: "a service that is scaled up gets no more sidecars",
+    },
+    Known {
+        traits: &["host-directory"],
+        events: &["remove-node"],
+        other_events: &[],
+        checks: &[Check::Serves, Check::Advice],
+        cause: "a host directory is recorded by node and not by disk, so it is not found after its host has joined again",
+    },
+    Known {
+        traits: &["host-directory"],
+        events: &["lost-host", "lost-cluster"],
+        other_events: &[],
+        checks: &[Check::Serves, Check::Advice],
+        cause: "the remedy for a lost host directory is not a command",
+    },
+];
 
 impl Known {
     pub fn covers(&self, traits: &[&str], event: &str, failure: &Failure) -> bool {
-        let has_trait =
-            self.traits.iter().any(|name| traits.contains(name)) || self.traits.is_empty() && traits.is_empty();
-        has_trait && self.events.contains(&event) && self.checks.contains(&failure.check)
+        self.traits.iter().any(|name| traits.contains(name))
+            && (self.events.contains(&event) || self.other_events.contains(&event))
+            && self.checks.contains(&failure.check)
     }
 }

@@ -95,6 +95,7 @@ impl Plan {
             if self.deadline.is_some_and(|deadline| Instant::now() > deadline) {
                 break;
             }
+            // New projects take their place, so that one failure does not hide the results of later events.
             wanted.extend(remove_broken(&site, &mut projects));
             replace_lost_hosts(&mut site, &mut projects);
             let mut new: Vec<_> = wanted
@@ -104,12 +105,18 @@ impl Plan {
                 .collect();
             new.iter().for_each(|project| println!("{}: {}", project.name, project.traits.join(" ")));
             each(&mut new, |project| events::deploy_as_administrator(&site, project));
+            // One that never served would fail every event in the same way.
+            each(&mut new, |project| project.is_broken = site.journal.has_failed(&project.name));
             let needs_backup = new.iter().any(|project| project.has("backups"));
             projects.append(&mut new);
             if needs_backup {
                 events::back_up(&site, &mut projects);
             }
             results.record(&site, &projects, "set-up", &[]);
+            remove_broken(&site, &mut projects);
+            if projects.is_empty() {
+                break;
+            }
 
             println!("{:4} s: {event}", started.elapsed().as_secs());
             site.journal.note(&format!("== {event}"));
@@ -156,7 +163,7 @@ fn gather(site: &Site, projects: &mut [Project]) -> u8 {
     host
 }
 
-/// Returns their traits. New projects take their place, so that one failure does not hide the results of later events.
+/// Returns their traits.
 fn remove_broken(site: &Site, projects: &mut Vec<Project>) -> Vec<Vec<&'static str>> {
     let remove = |project: Project| {
         site.must(site.manager(), &format!("stack rm {}", project.name));
