@@ -268,7 +268,7 @@ release-fixture: ## write the data directory of the last release, which `make te
 chaos: ## PostgreSQL, then status and notifications, under random faults; SEED=n, DURATION=seconds
 	scripts/setup.sh test
 	CI=true SWARM_CHAOS_SEED=$(or $(SEED),$$RANDOM$$RANDOM) SWARM_CHAOS_SECONDS=$(or $(DURATION),600) \
-	  $(CARGO) nextest run --locked --workspace --profile chaos --no-capture
+	  $(CARGO) nextest run --locked --workspace --run-ignored all --profile chaos --no-capture
 
 test-vm: test-vm-kernel test-vm-systemd ## run test-vm-kernel and test-vm-systemd
 

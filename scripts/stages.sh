@@ -24,14 +24,16 @@ start() {
     running[$1]=$!
 }
 
-# Waits for all background stages, and prints their output.
+# Waits for a background stage, and prints its output.
+join_stage() {
+    wait "${running[$1]}" || failed=1
+    cat "$SWARM_TEST_RUN/$1.log"
+    unset "running[$1]"
+}
+
 join_all() {
     local name
-    for name in "${!running[@]}"; do
-        wait "${running[$name]}" || failed=1
-        cat "$SWARM_TEST_RUN/$name.log"
-    done
-    running=()
+    for name in "${!running[@]}"; do join_stage "$name"; done
 }
 
 report() {

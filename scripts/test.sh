@@ -30,10 +30,10 @@ all() {
     stage setup scripts/setup.sh test-quick ui && stage dashboard make ui || return
     # Only this stage installs anything, so no two runs of apt meet.
     start "tools${1:+-and-lint}" make --keep-going test-tools test-ui "$@"
-    stage build build || return
-    join_all
-
     start simulator scripts/low-priority.sh make test-sim
+    stage build build || return
+    join_stage "tools${1:+-and-lint}"
+
     start "doctests${1:+-and-clippy}" scripts/low-priority.sh make --keep-going ${1:+lint-rust} test-doc
     make test || failed=1
     stage test-plan scripts/check-test-plan.sh "${built[@]}"

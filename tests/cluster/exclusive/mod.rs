@@ -1,5 +1,6 @@
 //! Scenarios that a busy machine would fail or weaken: they assert a latency, that no request fails, or that a
-//! restarted daemon is back before its node is declared down. Each runs alone.
+//! restarted daemon is back before its node is declared down. Each runs alone, except for the pairs that
+//! `.config/nextest.toml` allows.
 
 mod canary;
 pub mod chaos;

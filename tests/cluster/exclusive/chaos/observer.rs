@@ -229,8 +229,15 @@ fn is_all_resolved(receiver: &Receiver) -> bool {
     notices.iter().all(ends)
 }
 
-#[test]
-fn status_and_notifications_agree_with_an_outside_client() {
+mod long {
+    #[test]
+    #[ignore = "takes minutes: `make test-long` and `make chaos` run it"]
+    fn status_and_notifications_agree_with_an_outside_client() {
+        super::observe();
+    }
+}
+
+fn observe() {
     let cluster = Cluster::apart("observer", OUTSIDE);
     cluster.form(WORKER, WORKER - 1);
     cluster.load_app(1);
