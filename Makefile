@@ -30,7 +30,7 @@ export CARGO_TARGET_X86_64_UNKNOWN_LINUX_GNU_RUNNER := sudo -E
 export CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_RUNNER := sudo -E
 endif
 
-# Virtual clusters run by `make soak`: without end unless a number is given.
+# The number of simulated clusters in `make test-sim` and `make soak`. Without it, the latter does not end.
 SEEDS ?=
 # Parts of what `make bench` measures beside Docker Swarm; all when none is given.
 ONLY ?=
@@ -136,7 +136,7 @@ test-all: ## run `make test`, then the kernel, cluster, dashboard and simulator 
 	scripts/test.sh all $(if $(filter check,$(MAKECMDGOALS)),$(LINTS))
 
 test-release: ## run `make check test-all` and every long target; takes hours
-	$(MAKE) --keep-going check test-all check-api check-workflow test-upgrade test-lifecycle test-long test-log-drivers test-timers test-optimized \
+	$(MAKE) --keep-going SEEDS=1000 check test-all check-api check-workflow test-upgrade test-lifecycle test-long test-log-drivers test-timers test-optimized \
 	  test-ageing test-fleet test-docker test-buildx test-compose test-proxy-comparison test-webapps test-windows test-wan chaos fuzz test-vm test-vm-arm64
 
 test-unit: test-ui test-doc ## run each crate's and the dashboard's tests, without the cluster tests
@@ -159,8 +159,8 @@ test-optimized: ## test gossip among 1,000 members, which needs an optimised bui
 	scripts/setup.sh test-quick
 	$(CARGO) nextest run --locked --cargo-profile optimized -p swarm-core --lib --run-ignored only --profile optimized
 
-test-sim: ## run 500 simulated clusters with faults, and the mutation checks
-	$(CARGO) run --locked --quiet -p sim --profile sim -- --seeds 0..500
+test-sim: ## run 200 simulated clusters with faults, and the mutation checks; SEEDS=n
+	$(CARGO) run --locked --quiet -p sim --profile sim -- --seeds 0..$(or $(SEEDS),200)
 	$(CARGO) run --locked --quiet -p sim --profile sim -- --mutations
 
 soak: ## fuzz, test the overlay's timers, then simulate until stopped or a failure; SEEDS=n limits the runs

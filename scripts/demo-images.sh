@@ -26,13 +26,11 @@ with_libs() {
 
 # A root file system with a shell and the tools of busybox.
 base() {
-    local applet
     mkdir -p "$1"/{bin,dev,etc,proc,sys,root,run,var,usr/bin}
     install -d -m 1777 "$1/tmp"
     with_libs "$1" "$(command -v busybox)" /bin/busybox
-    busybox --list | while read -r applet; do
-        [ "$applet" = busybox ] || ln -s busybox "$1/bin/$applet"
-    done
+    # One process for all links: most tests make such a root, and 260 calls of ln take a second.
+    busybox --list | (cd "$1/bin" && perl -nle '$_ eq "busybox" or symlink "busybox", $_ or die "$_: $!"')
     printf 'root:x:0:0:root:/root:/bin/sh\nnobody:x:65534:65534:nobody:/:/bin/false\n' > "$1/etc/passwd"
     printf 'root:x:0:\nnobody:x:65534:\n' > "$1/etc/group"
 }

@@ -55,6 +55,6 @@ join_all
 report
 if [ "$1" = quick ]; then
     echo "Left out: the overlay's and the runtime's kernel tests, the other cluster tests, the dashboard's tests, doctests,"
-    echo "500 simulator seeds and the mutation checks (make test-all); upgrades, long scenarios and VMs (make test-release)."
+    echo "200 simulator seeds and the mutation checks (make test-all); upgrades, long scenarios and VMs (make test-release)."
 fi
 [ "$failed" = 0 ]

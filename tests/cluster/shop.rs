@@ -55,8 +55,7 @@ impl Drop for Load {
     }
 }
 
-#[test]
-fn the_example_deploys_with_one_command_and_redeploys_one_layer_under_load() {
+fn deploy_and_redeploy() {
     prereq::require!("buildah", "pebble", "pebble-challtestsrv", "curl", "postgres", "wrk");
     if !prereq::tools_dir().join("wheels").is_dir() {
         return prereq::missing("the example's Python packages are not in target/tools/wheels");
@@ -136,6 +135,12 @@ mod long {
         let container = cluster.wait_running(host, "shop_db", 1, SOON).remove(0).container;
         let exec = ["exec", "-ePGHOST=/tmp", "-ePGUSER=shop", "-ePGPASSWORD=secret", &container];
         exec.iter().chain(command).map(|word| (*word).to_owned()).collect()
+    }
+
+    #[test]
+    #[ignore = "long"]
+    fn the_example_deploys_with_one_command_and_redeploys_one_layer_under_load() {
+        super::deploy_and_redeploy();
     }
 
     #[test]

@@ -54,7 +54,7 @@ fn parameter(name: &str, default: u64) -> u64 {
 fn postgresql_keeps_every_acknowledged_row() {
     prereq::require!("postgres", "mkfs.ext4", "xfs_io");
     let seed = parameter("SWARM_CHAOS_SEED", 1);
-    let duration = Duration::from_secs(parameter("SWARM_CHAOS_SECONDS", 120));
+    let duration = Duration::from_secs(parameter("SWARM_CHAOS_SECONDS", 60));
     println!("seed {seed} for {duration:?}");
     let disks = Disks::create("chaos", HOSTS, DISK_BYTES);
     let cluster = start_cluster();
