@@ -136,6 +136,14 @@ pub fn host_node(view: &View, task: &Task) -> Option<NodeId> {
     ((is_available || is_bound) && meets_constraints(task, node)).then_some(id)
 }
 
+/// The node that the task may not leave, because `swarm deploy` keeps its service's data in a host directory there. A
+/// constraint of the service that rules the node out gives that data up.
+pub fn host_anchor(view: &View, task: &Task) -> Option<NodeId> {
+    let node = host_node(view, task).filter(|_| task.spec.container.keep_data)?;
+    let (constraints, known) = (&view.service(task.service)?.spec.task.placement.constraints, view.node(node)?);
+    Constraint::parse_all(constraints).unwrap_or_default().iter().all(|it| it.matches(known)).then_some(node)
+}
+
 pub(crate) fn meets_constraints(task: &Task, node: &Node) -> bool {
     let constraints = Constraint::parse_all(&task.spec.placement.constraints).unwrap_or_default();
     constraints.iter().all(|constraint| constraint.matches(node))

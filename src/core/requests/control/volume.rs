@@ -93,6 +93,14 @@ fn cannot_follow(view: &View, task: &Task, moved: &Volume, to: NodeId) -> Option
     }
     // A restore may go to a node that has yet to get its labels. The task then waits, and says why.
     let is_restore = moved.node == to || view.is_node_lost(moved.node);
+    if !is_restore && volume::host_anchor(view, task) == Some(moved.node) {
+        return Some(format!(
+            "service {name} also writes to a host directory on {}, which does not move; mount that with :ro if it holds \
+             no data, or else copy it yourself and give the service the constraint node.hostname=={}",
+            view.node_name(moved.node),
+            view.node_name(to)
+        ));
+    }
     let fits =
         is_restore || view.node(to).is_some_and(|node| crate::scheduler::fits(&service.spec.task.placement, node));
     (!fits).then(|| format!("that node does not meet the placement constraints of service {name}"))

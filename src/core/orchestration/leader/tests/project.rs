@@ -71,6 +71,28 @@ fn a_host_directory_binds_a_single_replica_until_a_constraint_names_another_node
     assert_eq!(node_of(&world, db), Some(3 - home));
 }
 
+/// It runs, with these volumes besides. Returns its node too.
+fn with_host_directory(world: &mut World, volumes: &[&str]) -> (ServiceId, u128) {
+    let (mut spec, source) =
+        (keeping("db"), MountSource::Bind { path: "/srv".into(), propagation: String::new(), create: true });
+    spec.task.container.mounts = volumes.iter().map(|name| mount(name)).collect();
+    spec.task.container.mounts.push(Mount { target: "/srv".to_owned(), source, read_only: false });
+    let db = world.create(spec);
+    world.pass(MINUTE);
+    (db, node_of(world, db).unwrap())
+}
+
+#[test]
+fn a_volume_leaves_its_service_s_host_directory_only_with_a_constraint() {
+    let mut world = World::upgraded(2);
+    let (db, home) = with_host_directory(&mut world, &["data"]);
+    let start = |world: &World| control::volume::start_move(&world.view(), "data", NodeId(3 - home), world.now);
+    assert!(start(&world).unwrap_err().to_string().contains("also writes to a host directory"));
+    world.update(db, |spec| spec.task.placement.constraints = vec![format!("node.hostname==host{}", 3 - home)]);
+    world.pass(MINUTE);
+    start(&world).unwrap();
+}
+
 /// It mounts project files in the volume `files`.
 fn with_files(name: &str) -> ServiceSpec {
     let (mut spec, mut shared) = (keeping(name), mount("files"));
