@@ -61,11 +61,13 @@ async fn watch(client: &Client, id: &str, name: &str, timeout: Duration, board: 
         }
         let tasks = client.list("/tasks", &[]).await?;
         let left = left(id, &tasks);
-        let volumes = match cluster::held_by(client, id).await {
+        let data = match client.get("/cluster-volumes").await {
             // A daemon of an earlier version records no volumes.
-            Err(error) if error.is_not_found() => Vec::new(),
-            volumes => volumes?,
+            Err(error) if error.is_not_found() => Value::Null,
+            data => data?,
         };
+        let volumes = cluster::listed_on(&data, id);
+        let has_directory = |task: &Value| texts(&data, "/HostDirectoryTasks").iter().any(|id| id == text(task, "/ID"));
         let (moving, held): (Vec<&Value>, Vec<&Value>) =
             volumes.iter().partition(|volume| object(volume, "/Move").is_some());
         let stuck = || tasks.iter().filter_map(|task| Some((names.task(task), volume_of(task, &held)?))).collect();
@@ -77,6 +79,7 @@ async fn watch(client: &Client, id: &str, name: &str, timeout: Duration, board: 
         let line = |task: &Value| match (volume_of(task, &held), volume_of(task, &moving)) {
             (Some(volume), _) => format!("stays with volume {volume}"),
             (None, Some(volume)) => format!("moves with volume {volume}"),
+            (None, None) if has_directory(task) => "stays with its host directory".to_owned(),
             (None, None) => why(task, &tasks),
         };
         let lines: BTreeMap<String, String> =
@@ -87,7 +90,18 @@ async fn watch(client: &Client, id: &str, name: &str, timeout: Duration, board: 
         for gone in shown.keys().filter(|task| !lines.contains_key(*task)) {
             board.set(gone, &format!("{gone}: stopped"));
         }
-        if left.iter().all(|task| volume_of(task, &held).is_some()) {
+        if left.iter().all(|task| volume_of(task, &held).is_some() || has_directory(task)) {
+            let bound: Vec<String> =
+                left.iter().filter(|task| has_directory(task)).map(|task| names.task(task)).collect();
+            if !bound.is_empty() {
+                return Err(CliError::hinted(
+                    format!(
+                        "these tasks cannot leave {name}, because they write to a directory there: {}",
+                        bound.join(", ")
+                    ),
+                    "copy the directory to another node, and give the service the constraint node.hostname==NAME",
+                ));
+            }
             return check_none_stuck(name, &stuck());
         }
         if lines != shown || left.len() != left_before || !moving.is_empty() {

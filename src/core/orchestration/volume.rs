@@ -144,6 +144,11 @@ pub fn host_anchor(view: &View, task: &Task) -> Option<NodeId> {
     Constraint::parse_all(constraints).unwrap_or_default().iter().all(|it| it.matches(known)).then_some(node)
 }
 
+/// Whether the task is at its [`host_anchor`], so that stopping it would only take its service down.
+pub fn runs_on_host_anchor(view: &View, task: &Task) -> bool {
+    is_live(task) && host_anchor(view, task).is_some_and(|node| task.node == Some(node))
+}
+
 pub(crate) fn meets_constraints(task: &Task, node: &Node) -> bool {
     let constraints = Constraint::parse_all(&task.spec.placement.constraints).unwrap_or_default();
     constraints.iter().all(|constraint| constraint.matches(node))

@@ -72,7 +72,11 @@ pub async fn list(call: Call) -> Outcome {
             volume["Copies"] = copies(&view, name, inventories, &mut warnings).into();
         }
     }
-    ok(json!({ "Volumes": volumes.into_values().collect::<Vec<_>>(), "Warnings": warnings }))
+    let bound = view.tasks().filter(|task| task.is_wanted() && volume::runs_on_host_anchor(&view, task));
+    let bound: Vec<_> = bound.map(|task| task.id.to_string()).collect();
+    ok(
+        json!({ "Volumes": volumes.into_values().collect::<Vec<_>>(), "HostDirectoryTasks": bound, "Warnings": warnings }),
+    )
 }
 
 async fn inventories(call: &Call, view: &View, warnings: &mut Vec<String>) -> BTreeMap<NodeId, Inventory> {

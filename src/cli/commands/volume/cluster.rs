@@ -38,13 +38,17 @@ pub struct AdoptArgs {
 
 /// The volumes that the store records on the node `id`. A record outlives a prune, but then there is nothing to move or lose.
 pub async fn held_by(client: &Client, id: &str) -> Result<Vec<Value>> {
-    let response = client.get("/cluster-volumes").await?;
+    Ok(listed_on(&client.get("/cluster-volumes").await?, id))
+}
+
+/// As [`held_by`], from the response of `/cluster-volumes`.
+pub fn listed_on(response: &Value, id: &str) -> Vec<Value> {
     let is_gone = |volume: &Value| volume["Removed"] == true && list(volume, "/Tasks").is_empty();
-    Ok(list(&response, "/Volumes")
+    list(response, "/Volumes")
         .iter()
         .filter(|volume| text(volume, "/NodeID") == id && !is_gone(volume))
         .cloned()
-        .collect())
+        .collect()
 }
 
 pub async fn ls(client: &Client, args: ListArgs) -> Result<()> {

@@ -33,6 +33,12 @@ pub(super) fn blocker(view: &View, service: &Service, old: &Task) -> Option<Stri
         let obstacle = volume::obstacle(view, node.id).or_else(|| misfit(view, service, old, node))?;
         return Some(volume::waiting_for(view, &claim.name, node.id, obstacle));
     }
+    if volume::runs_on_host_anchor(view, old)
+        && spec::writes_host_directory(&service.spec.task.container)
+        && let Some(obstacle) = volume::obstacle(view, node.id)
+    {
+        return Some(format!("waiting for its host directory on {}, which {obstacle}", node.display_name()));
+    }
     // The task could not be stopped, and would run beside its replacement.
     match node.status.state {
         NodeState::Down | NodeState::Disconnected => {

@@ -93,6 +93,20 @@ fn a_volume_leaves_its_service_s_host_directory_only_with_a_constraint() {
     start(&world).unwrap();
 }
 
+#[test]
+fn a_task_with_a_host_directory_runs_on_through_a_drain_and_an_update_meanwhile() {
+    let mut world = World::upgraded(2);
+    let (db, home) = with_host_directory(&mut world, &[]);
+    let first = world.only(db).id;
+    set_availability(&mut world, home, Availability::Drain);
+    world.update(db, |spec| spec.task.container.image = "app:2".to_owned());
+    world.pass(MINUTE);
+    assert_eq!(world.only(db).id, first);
+    world.update(db, |spec| spec.task.placement.constraints = vec![format!("node.hostname==host{}", 3 - home)]);
+    world.pass(MINUTE);
+    assert_eq!(node_of(&world, db), Some(3 - home));
+}
+
 /// It mounts project files in the volume `files`.
 fn with_files(name: &str) -> ServiceSpec {
     let (mut spec, mut shared) = (keeping(name), mount("files"));
