@@ -112,7 +112,11 @@ impl<'a> Collector<'a> {
                 copies.entry(&image.id).or_default().insert(*node, image);
             }
         }
-        Self { named: Named::in_view(view), holders, copies, reports }
+        // Any node may have to run restic or lego, and one that cannot pull has only the copy that was loaded on it.
+        let lego = view.cluster().map(|cluster| cluster.spec.acme.dns.image.as_str());
+        let lego = lego.filter(|image| !image.is_empty()).unwrap_or(crate::model::LEGO_IMAGE);
+        let helpers = view.backup_targets().map(|target| target.access.image()).chain([lego]);
+        Self { named: Named::in_view_and(view, helpers), holders, copies, reports }
     }
 
     /// What `node` may remove of the images that were idle for `min_age`, least recently used first.

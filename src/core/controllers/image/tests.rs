@@ -260,3 +260,14 @@ fn collection_takes_what_can_be_fetched_again_least_recently_used_first() {
     assert!(policy.starts(disk(85)) && !policy.starts(disk(84)) && policy.stops(disk(75)) && !policy.stops(disk(76)));
     assert!(!Policy { high: 100, ..policy }.starts(disk(100)));
 }
+
+#[test]
+fn collection_leaves_the_image_of_a_backup_target_on_every_node() {
+    use crate::model::{BackupTarget, TargetAccess};
+
+    let target = BackupTarget::new("s3", TargetAccess { image: "restic:own".into(), ..TargetAccess::default() });
+    let view = crate::controller::testing::cluster([target.into()]).view();
+    let loaded = |number, name: &str| Stored { id: id(number), names: vec![name.into()], ..Stored::default() };
+    let reports = (1..=3).map(|node| (NodeId(node), vec![loaded(1, "restic:own"), loaded(2, "other:1")])).collect();
+    assert_eq!(Collector::new(&view, &reports).removable(NodeId(3), Duration::ZERO), [&loaded(2, "other:1")]);
+}

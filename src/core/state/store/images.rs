@@ -82,6 +82,11 @@ pub struct Named<'a> {
 impl<'a> Named<'a> {
     /// O(tasks).
     pub fn in_view(view: &'a View) -> Self {
+        Self::in_view_and(view, [])
+    }
+
+    /// The same with these further references.
+    pub(crate) fn in_view_and(view: &'a View, others: impl IntoIterator<Item = &'a str>) -> Self {
         let of_stacks = view.stacks().flat_map(|stack| &stack.revisions).flat_map(|revision| &revision.services);
         let specs = view.services().flat_map(|service| kept_specs(service)).chain(of_stacks).map(|spec| &spec.task);
         let mut all: BTreeSet<&str> = specs.flat_map(|spec| spec.container.images()).map(String::as_str).collect();
@@ -90,7 +95,7 @@ impl<'a> Named<'a> {
             all.extend(task.pull.as_ref().map(|pull| pull.image.as_str()));
         }
         let mut named = Self::default();
-        for reference in all {
+        for reference in all.into_iter().chain(others) {
             let parts = Parts::of(reference);
             named.references.insert(parts);
             named.id_prefixes.extend(id_prefix(reference));
