@@ -424,7 +424,8 @@ impl<'a> Watch<'a> {
                 (self.rollback, self.since) = (true, None);
                 self.failed = Some(message.to_owned());
             }
-            "rollback_completed" if self.since.is_none() => {
+            // Tasks are read after their service, so the old ones may have passed for the new before a rollback was seen.
+            "rollback_completed" if self.since.is_none() || !self.rollback => {
                 self.report.event(&format!("service rolled back: {message}"));
                 self.rollback = true;
                 self.failed = Some(message.to_owned());
