@@ -173,6 +173,12 @@ pub fn recovers(site: &Site, projects: &mut [Project]) {
         let problem = problems.iter().find(|problem| names(problem, &project.name)).map(describe);
         project.is_broken = probe.is_err() || problem.is_some();
         let fail = |check, text| site.journal.fail(&project.name, check, text);
+        // Only data without a backup may have to be given up.
+        let is_saved = project.checkout.stores.iter().all(|store| project.is_backed_up(store));
+        let mut released = operator.done.iter().filter_map(|line| line.strip_prefix("volume release "));
+        if let Some(volume) = released.find(|volume| volume.starts_with(&project.name) && is_saved) {
+            fail(Check::Advice, format!("the status advises giving up {volume}, although no data is lost"));
+        }
         match (&probe, problem) {
             (Ok(()), None) => {}
             (Ok(()), Some(problem)) => fail(Check::Truth, format!("it serves, but the status has {problem}")),
@@ -192,8 +198,8 @@ fn describe(problem: &Value) -> String {
     format!("{kind} {name}: {message} ({remedy})")
 }
 
-/// All checks. `is_after_backup` adds that of the snapshots, which is slow.
-pub fn check(site: &Site, projects: &mut [Project], is_after_backup: bool) {
+/// All checks.
+pub fn check(site: &Site, projects: &mut [Project]) {
     recovers(site, projects);
     each(projects, |project| {
         if !project.is_broken {
@@ -204,7 +210,7 @@ pub fn check(site: &Site, projects: &mut [Project], is_after_backup: bool) {
             }
             deploy_changes_nothing(site, project, &project.developer);
             serves_after(site, project, "deploy");
-            backups_go_on(site, project, is_after_backup);
+            backups_go_on(site, project);
         }
         if let Some(breach) = lock(&project.client).breach.take() {
             site.journal.fail(&project.name, Check::Guards, breach);
@@ -212,7 +218,7 @@ pub fn check(site: &Site, projects: &mut [Project], is_after_backup: bool) {
     });
 }
 
-fn backups_go_on(site: &Site, project: &Project, with_snapshots: bool) {
+fn backups_go_on(site: &Site, project: &Project) {
     let lists = |line: &str, wanted: &[String]| {
         let listed = site.run_unrecorded(&Caller::default(), line).text;
         if let Some(missing) = wanted.iter().find(|name| !listed.contains(*name)) {
@@ -222,7 +228,5 @@ fn backups_go_on(site: &Site, project: &Project, with_snapshots: bool) {
     let volumes = project.backed_up_volumes();
     let Some(first) = volumes.first() else { return };
     lists("backup ls", &volumes);
-    if with_snapshots {
-        lists(&format!("volume snapshots {first}"), &project.snapshots);
-    }
+    lists(&format!("volume snapshots {first}"), &project.snapshots);
 }

@@ -7,7 +7,7 @@ pub struct Known {
     traits: &'static [&'static str],
     /// The default plan fails unless it occurs in each of these.
     pub events: &'static [&'static str],
-    /// It occurs in these only with other traits, or after other events.
+    /// It occurs in these only by chance, with other traits, or after other events.
     other_events: &'static [&'static str],
     checks: &'static [Check],
     pub cause: &'static str,
@@ -34,6 +34,13 @@ pub const KNOWN: &[Known] = &[
         other_events: &[],
         checks: &[Check::Truth],
         cause: "a service that is scaled up gets no more sidecars",
+    },
+    Known {
+        traits: &["host-directory"],
+        events: &[],
+        other_events: &["redeploy"],
+        checks: &[Check::Rows, Check::Truth],
+        cause: "the node of a host directory is forgotten with its service, so a new deploy may start on another node",
     },
     Known {
         traits: &["host-directory"],

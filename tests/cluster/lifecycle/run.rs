@@ -121,7 +121,7 @@ impl Plan {
             println!("{:4} s: {event}", started.elapsed().as_secs());
             site.journal.note(&format!("== {event}"));
             let struck = self.strike(&mut site, &mut projects, act);
-            checker::check(&site, &mut projects, event == "backup");
+            checker::check(&site, &mut projects);
             results.record(&site, &projects, event, &struck);
         }
         results
