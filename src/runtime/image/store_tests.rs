@@ -375,7 +375,10 @@ fn a_damaged_snapshot_record_affects_one_container_and_keeps_its_mounted_layers(
     let store = reopen(store);
     store.remount("sound").expect("is unaffected");
     let error = store.remount("damaged").expect_err("is damaged").to_string();
-    assert!(error.ends_with("create it again, which deletes its files outside volumes"), "{error}");
+    assert!(
+        error.ends_with("remove the container and create it again, which deletes its files outside volumes"),
+        "{error}"
+    );
     store.remove("a:1", false).expect("removes");
     assert_eq!(fs::read_to_string(root.path.join("f")).expect("its layer stays"), "a:1");
     store.release("damaged").expect("releases");

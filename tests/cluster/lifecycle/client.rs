@@ -10,7 +10,7 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use super::journal::lock;
 use super::site::LOGIN;
 use crate::harness::background::Background;
-use crate::harness::http::get_with;
+use crate::harness::http::{get, get_with};
 use crate::harness::within;
 
 const PAUSE: Duration = Duration::from_millis(500);
@@ -86,7 +86,7 @@ impl Client {
                 lock(&shared).breach = Some(breach);
             }
             // The lock is not held while a dead host times out. A write that fails was not acknowledged.
-            if access.ports.first().is_some_and(|port| get_with(host, *port, "/", "Host: test").is_ok()) {
+            if access.ports.first().is_some_and(|port| get(host, *port, "/").is_ok()) {
                 let _ = lock(&shared).write(host);
             }
         });

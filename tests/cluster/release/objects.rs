@@ -172,7 +172,9 @@ pub fn assert_contents(cluster: &Cluster, release: Release) {
     assert!(cli("logs exited").contains("/notes/note"));
     assert!(cli("diff changed").lines().any(|line| line == "A /copy"));
     if release.feature_level >= 2 {
-        assert!(cli("audit --action cluster-image.publish --format {{.Object}}").lines().any(|name| name == "site:1"));
+        let published = cli("audit --action cluster-image.publish --format {{.Object}}");
+        // A project's uploaded files are cluster images too.
+        assert_eq!(Vec::from_iter(published.lines().filter(|name| !name.starts_with("wiki-files:"))), ["site:1"]);
         wait_route(cluster);
     }
     if release.feature_level >= 3 {
