@@ -374,6 +374,7 @@ pub fn outdate_reports(view: &View) -> impl Iterator<Item = Change> {
                 is_outdated: true,
                 copies: Copies::new(),
                 owners: Default::default(),
+                removed_services: Vec::new(),
             };
             Change::Create(disk.into())
         }

@@ -1772,6 +1772,9 @@ pub struct Disk {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
+    /// Feature level 4.
+    #[prost(string, repeated, tag = "6")]
+    pub removed_services: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// Feature level 2.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -466,6 +466,7 @@ fn changes(text: &str, number: u64) -> Vec<Change> {
                 is_outdated: true,
                 copies: copies.clone(),
                 owners: [(text.into(), "shop".into())].into(),
+                removed_services: vec![text.into()],
             }
             .into(),
         ),

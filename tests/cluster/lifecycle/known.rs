@@ -37,13 +37,6 @@ pub const KNOWN: &[Known] = &[
     },
     Known {
         traits: &["host-directory"],
-        events: &[],
-        other_events: &["redeploy"],
-        checks: &[Check::Rows, Check::Truth],
-        cause: "the node of a host directory is forgotten with its service, so a new deploy may start on another node",
-    },
-    Known {
-        traits: &["host-directory"],
         events: &["remove-node"],
         other_events: &[],
         checks: &[Check::Serves, Check::Advice],

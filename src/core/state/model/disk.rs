@@ -89,6 +89,9 @@ pub struct Disk {
     /// Set by the store: the stack that first used each copy, by the volume's name. It outlives the stack.
     #[serde(default)]
     pub owners: BTreeMap<String, String>,
+    /// Set by the store: the removed services that left data in a host directory here. Feature level 4.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub removed_services: Vec<String>,
 }
 
 /// The copy that a volume's record stands for. A task carries it to its node, which checks it.

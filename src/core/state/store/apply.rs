@@ -466,7 +466,14 @@ fn create(view: &mut View, stamp: Stamp, object: &Object, events: &mut Vec<Event
     if let Object::Service(service) = &mut object
         && service.spec.task.container.keep_data
     {
-        Arc::make_mut(service).image_volumes = volumes::recorded_image_volumes(view, &service.spec.name);
+        let service = Arc::make_mut(service);
+        service.image_volumes = volumes::recorded_image_volumes(view, &service.spec.name);
+        if let Some(node) = volumes::recorded_host_node(view, &service.spec.name) {
+            service.host_node = Some(node);
+            edit_disk(view, stamp, node, events, |disk| {
+                disk.removed_services.retain(|name| *name != service.spec.name)
+            });
+        }
     }
     put(view, object.clone(), None);
     events.push(Event::Created(object));
@@ -494,6 +501,13 @@ fn replace(view: &mut View, stamp: Stamp, object: &Object, events: &mut Vec<Even
     }
     let object =
         stamped(object, Some(&old), Meta { version: stamp.index, created: old.meta().created, updated: stamp });
+    // Like a volume, a host directory outlives its service, and the next deploy must find it.
+    if let (Object::Service(old), Object::Service(new)) = (&old, &object)
+        && let Some(node) = new.host_node.filter(|_| new.removing && !old.removing && new.spec.task.container.keep_data)
+        && feature::level(view) >= 4
+    {
+        edit_disk(view, stamp, node, events, |disk| disk.removed_services.push(new.spec.name.clone()));
+    }
     put(view, object.clone(), Some(&old));
     events.push(Event::Updated { old, new: object });
     Ok(())

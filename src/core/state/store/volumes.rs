@@ -24,7 +24,8 @@ pub(super) fn reported(view: &View, node: NodeId, changed: &Copies, gone: &[Stri
             owners.insert(name.clone(), owner.to_owned());
         }
     }
-    Disk { node, meta, is_outdated: false, copies, owners }
+    let removed_services = view.disk(node).map(|disk| disk.removed_services.clone()).unwrap_or_default();
+    Disk { node, meta, is_outdated: false, copies, owners, removed_services }
 }
 
 impl View {
@@ -53,6 +54,11 @@ pub(super) fn new_host_node(view: &View, task: TaskId) -> Option<(ServiceId, Nod
     let has_run = matches!(task.status.state, TaskState::Running | TaskState::Complete);
     (has_run && task.is_wanted() && spec::is_singleton(&service.spec) && feature::level(view) >= 3)
         .then_some((service.id, task.node?))
+}
+
+/// The node on which a removed service of this name left its host directory.
+pub(super) fn recorded_host_node(view: &View, service: &str) -> Option<NodeId> {
+    view.disks.values().find(|disk| disk.removed_services.iter().any(|name| name == service)).map(|disk| disk.node)
 }
 
 /// Adds the mounts that the task's node has given it for the `VOLUME` paths in its status, so that they bind it.

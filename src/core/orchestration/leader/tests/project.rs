@@ -83,6 +83,26 @@ fn with_host_directory(world: &mut World, volumes: &[&str]) -> (ServiceId, u128)
 }
 
 #[test]
+fn a_service_that_is_removed_and_deployed_again_returns_to_its_host_directory() {
+    let mut world = World::upgraded(2);
+    let (mut db, home) = with_host_directory(&mut world, &[]);
+    let spec = (*world.view().service(db).unwrap().spec).clone();
+    report(&mut world, home, "other", CopyContent::Empty);
+    for pause in [Duration::ZERO, MINUTE] {
+        set_availability(&mut world, home, Availability::Pause);
+        world.remove(db);
+        world.pass(pause);
+        report(&mut world, home, "other", CopyContent::Data);
+        db = world.create(spec.clone());
+        world.pass(MINUTE);
+        assert_eq!(node_of(&world, db), None, "it does not start empty on the other node");
+        set_availability(&mut world, home, Availability::Active);
+        assert_eq!(node_of(&world, db), Some(home));
+        assert!(world.view().disk(NodeId(home)).unwrap().removed_services.is_empty());
+    }
+}
+
+#[test]
 fn a_volume_leaves_its_service_s_host_directory_only_with_a_constraint() {
     let mut world = World::upgraded(2);
     let (db, home) = with_host_directory(&mut world, &["data"]);
