@@ -346,6 +346,12 @@ pub fn discover(view: &View, task: &Task, mounted: &LocalVolume<'_>) -> Option<D
     }
 }
 
+/// Whether a user has removed or pruned the volume's current copy.
+pub fn is_removed(view: &View, record: &Volume) -> bool {
+    let copy = view.disk(record.node).and_then(|disk| disk.copies.get(&record.name));
+    copy.is_some_and(|copy| copy.content == CopyContent::Removed)
+}
+
 /// Whether a service may still need the volume.
 pub fn is_needed(view: &View, record: &Volume) -> bool {
     record.moving.is_some()

@@ -39,7 +39,6 @@ pub fn write(view: &View, volume: &Volume) -> Value {
     });
     let users = volume::users(view, &volume.name).filter(|task| task.is_wanted());
     let bound = users.filter(|task| volume::claims(view, task).iter().any(|claim| claim.id == volume.id));
-    let copy = view.disk(volume.node).and_then(|disk| disk.copies.get(&volume.name));
     json!({
         "Name": volume.name,
         "NodeID": volume.node.to_string(),
@@ -47,7 +46,7 @@ pub fn write(view: &View, volume: &Volume) -> Value {
         "Tasks": bound.map(|task| task.id.to_string()).collect::<Vec<_>>(),
         "Move": moving,
         "Error": volume.error,
-        "Removed": copy.is_some_and(|copy| copy.content == CopyContent::Removed),
+        "Removed": swarm_core::copies::is_removed(view, volume),
         "Generation": volume.current.as_ref().map(|current| current.generation),
     })
 }

@@ -7,7 +7,7 @@ use crate::model::{Availability, Node, NodeState, Severity};
 use crate::store::View;
 use crate::store::quota::Usage;
 use crate::trust::{BACKDATE, Validity};
-use crate::{NodeId, WallTime, maintenance};
+use crate::{NodeId, WallTime, copies, maintenance, spec};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -146,16 +146,30 @@ fn state(view: &View, node: &Node) -> Option<Problem> {
     let name = node.display_name();
     let demote = if node.raft.is_some() { format!("\"swarm node demote {}\" and ", node.id) } else { String::new() };
     let start = if node.has_left() { "" } else { "start its host and daemon; if it is gone for good, " };
-    let mut held = view.volumes().filter(|it| it.node == node.id && !crate::copies::is_unwritten(view, it));
+    let mut held = data_on(view, node.id);
     let loss = held.next().map(|first| {
         let others = match held.count() {
             0 => String::new(),
             more => format!(" and {more} more"),
         };
-        format!("; the data of volume {}{others} is on it, and is lost unless it has a backup", first.name)
+        format!("; {first}{others} is on it, and is lost unless it has a backup")
     });
     let remedy = format!("{start}run {demote}\"swarm node rm {}\"{}", node.id, loss.unwrap_or_default());
     Some(Problem { severity, ..Problem::new(Kind::Node, &name, "state", node.status.since, message, remedy) })
+}
+
+/// What would be lost with the node, in words.
+fn data_on(view: &View, node: NodeId) -> impl Iterator<Item = String> {
+    let volumes = view
+        .volumes()
+        .filter(move |it| it.node == node && !copies::is_unwritten(view, it) && !copies::is_removed(view, it));
+    let services = view.services().filter(move |it| {
+        it.host_node == Some(node) && !it.removing && spec::writes_host_directory(&it.spec.task.container)
+    });
+    let removed = view.disk(node).into_iter().flat_map(|disk| &disk.removed_services);
+    let services = services.map(|service| &service.spec.name).chain(removed);
+    let volumes = volumes.map(|volume| format!("the data of volume {}", volume.name));
+    volumes.chain(services.map(|name| format!("the host directory of service {name}")))
 }
 
 /// A node renews at about half of its certificate's lifetime, so with a quarter left, renewal is failing.

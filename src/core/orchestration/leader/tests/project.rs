@@ -103,6 +103,21 @@ fn a_service_that_is_removed_and_deployed_again_returns_to_its_host_directory() 
 }
 
 #[test]
+fn the_advice_to_remove_a_node_names_a_host_directory_and_no_pruned_volume() {
+    for (content, lost) in [
+        (CopyContent::Data, "; the data of volume data and 1 more is on it"),
+        (CopyContent::Removed, "; the host directory of service db is on it"),
+    ] {
+        let mut world = World::upgraded(2);
+        let (_, home) = with_host_directory(&mut world, &["data"]);
+        world.node_state(home, NodeState::Down);
+        report(&mut world, home, "data", content);
+        let problems = crate::health::find(&world.view(), true, &Default::default(), world.now).problems;
+        assert!(problems.iter().any(|it| it.remedy.contains("node rm") && it.remedy.contains(lost)), "{problems:?}");
+    }
+}
+
+#[test]
 fn a_volume_leaves_its_service_s_host_directory_only_with_a_constraint() {
     let mut world = World::upgraded(2);
     let (db, home) = with_host_directory(&mut world, &["data"]);
