@@ -1244,7 +1244,7 @@ paths:
             required: [Volumes, Warnings]
             properties:
               Volumes: {type: array, items: {$ref: "#/definitions/ClusterVolume"}}
-              HostDirectoryTasks: {type: array, items: {type: string}, description: The tasks that a host directory keeps on their node}
+              HostDirectoryTasks: {type: object, description: "For each task that needs a host directory, the ID of the node that has it"}
               Warnings: {type: array, items: {type: string}}
         default: {$ref: "#/responses/error"}
   /cluster-volumes/{id}:

@@ -67,13 +67,18 @@ async fn watch(client: &Client, id: &str, name: &str, timeout: Duration, board: 
             data => data?,
         };
         let volumes = cluster::listed_on(&data, id);
-        let has_directory = |task: &Value| texts(&data, "/HostDirectoryTasks").iter().any(|id| id == text(task, "/ID"));
+        let has_directory = |task: &Value| data["HostDirectoryTasks"][text(task, "/ID")] == id;
         let (moving, held): (Vec<&Value>, Vec<&Value>) =
             volumes.iter().partition(|volume| object(volume, "/Move").is_some());
-        let stuck = || tasks.iter().filter_map(|task| Some((names.task(task), volume_of(task, &held)?))).collect();
+        let conclude = || {
+            let with_volume = tasks.iter().filter_map(|task| Some((names.task(task), volume_of(task, &held)?)));
+            let with_directory: Vec<_> =
+                tasks.iter().filter(|task| has_directory(task)).map(|task| names.task(task)).collect();
+            check_none_stuck(name, &with_volume.collect(), &with_directory)
+        };
         if text(&node, "/Status/State") == "down" {
             board.set("", &format!("node {name} is down: its tasks are running elsewhere or pending"));
-            return check_none_stuck(name, &stuck());
+            return conclude();
         }
         board.set("", &headline(name, left.len()));
         let line = |task: &Value| match (volume_of(task, &held), volume_of(task, &moving)) {
@@ -91,18 +96,7 @@ async fn watch(client: &Client, id: &str, name: &str, timeout: Duration, board: 
             board.set(gone, &format!("{gone}: stopped"));
         }
         if left.iter().all(|task| volume_of(task, &held).is_some() || has_directory(task)) {
-            let bound: Vec<String> =
-                left.iter().filter(|task| has_directory(task)).map(|task| names.task(task)).collect();
-            if !bound.is_empty() {
-                return Err(CliError::hinted(
-                    format!(
-                        "these tasks cannot leave {name}, because they write to a directory there: {}",
-                        bound.join(", ")
-                    ),
-                    "copy the directory to another node, and give the service the constraint node.hostname==NAME",
-                ));
-            }
-            return check_none_stuck(name, &stuck());
+            return conclude();
         }
         if lines != shown || left.len() != left_before || !moving.is_empty() {
             (left_before, changed) = (left.len(), Instant::now());
@@ -127,16 +121,25 @@ fn volume_of<'a>(task: &Value, volumes: &[&'a Value]) -> Option<&'a str> {
     volumes.iter().find(uses).map(|volume| text(volume, "/Name"))
 }
 
-/// Fails with the tasks that cannot leave the node, each with its volume, and the commands that would move them.
-fn check_none_stuck(node: &str, stuck: &BTreeMap<String, &str>) -> Result<()> {
-    let Some(example) = stuck.values().next() else { return Ok(()) };
-    let tasks: Vec<String> = stuck.iter().map(|(task, volume)| format!("{task} (volume {volume})")).collect();
-    Err(CliError::hinted(
-        format!("these tasks cannot leave {node}, because their data is there: {}", tasks.join(", ")),
+/// Fails with the tasks that cannot leave the node, each with its data, and the steps that would move them.
+fn check_none_stuck(node: &str, with_volume: &BTreeMap<String, &str>, with_directory: &[String]) -> Result<()> {
+    let volumes = with_volume.iter().map(|(task, volume)| format!("{task} (volume {volume})"));
+    let tasks: Vec<String> =
+        volumes.chain(with_directory.iter().map(|task| format!("{task} (host directory)"))).collect();
+    if tasks.is_empty() {
+        return Ok(());
+    }
+    let moving = with_volume.values().next().map(|example| {
         format!(
             "move them with \"swarm node update --availability drain --move-volumes {node}\", or one volume with \
              \"swarm volume move {example} NODE\""
-        ),
+        )
+    });
+    let copying = "copy a host directory to another node, and give its service the constraint node.hostname==NAME";
+    let hints: Vec<&str> = moving.as_deref().into_iter().chain(with_directory.first().map(|_| copying)).collect();
+    Err(CliError::hinted(
+        format!("these tasks cannot leave {node}, because their data is there: {}", tasks.join(", ")),
+        hints.join("; "),
     ))
 }
 
@@ -213,5 +216,12 @@ mod tests {
             ]
         );
         assert_eq!(headline("n", 1), "draining n: 1 task left");
+    }
+
+    #[test]
+    fn one_error_names_the_tasks_with_volumes_and_those_with_host_directories() {
+        assert!(check_none_stuck("a", &BTreeMap::new(), &[]).is_ok());
+        let error = check_none_stuck("a", &[("db.1".into(), "data")].into(), &["web.1".into()]).unwrap_err();
+        assert!(error.to_string().contains("db.1 (volume data), web.1 (host directory)"), "{error}");
     }
 }

@@ -374,8 +374,7 @@ fn placed_where_allowed(view: &View, found: &mut Vec<String>) {
         };
         // One in another's network goes when that one does, which is looked at in its turn: see `beside_their_lenders`.
         let stays = || {
-            volume::anchor(view, task).is_some()
-                || volume::runs_on_host_anchor(view, task)
+            volume::is_anchored(view, task)
                 || plan::stay(view, service, task).is_some()
                 || crate::maintenance::keeps_serving(view, task)
         };

@@ -9,7 +9,9 @@
 //! `plan::volumes` writes the records, [`crate::copies`] compares them with the disks, and `scheduler::volumes` places tasks by them.
 
 use crate::constraint::Constraint;
-use crate::model::{Availability, Mount, MountSource, Node, NodeState, Service, ServiceSpec, Task, TaskState, Volume};
+use crate::model::{
+    Availability, Mount, MountSource, Node, NodeState, Placement, Service, ServiceSpec, Task, TaskState, Volume,
+};
 use crate::spec::{self, LocalVolume};
 use crate::store::{ObjectRef, View};
 use crate::{NodeId, VolumeId, pod, template};
@@ -140,17 +142,20 @@ pub fn host_node(view: &View, task: &Task) -> Option<NodeId> {
 /// constraint of the service that rules the node out gives that data up.
 pub fn host_anchor(view: &View, task: &Task) -> Option<NodeId> {
     let node = host_node(view, task).filter(|_| task.spec.container.keep_data)?;
-    let (constraints, known) = (&view.service(task.service)?.spec.task.placement.constraints, view.node(node)?);
-    Constraint::parse_all(constraints).unwrap_or_default().iter().all(|it| it.matches(known)).then_some(node)
+    allows(&view.service(task.service)?.spec.task.placement, view.node(node)?).then_some(node)
 }
 
-/// Whether the task is at its [`host_anchor`], so that stopping it would only take its service down.
-pub fn runs_on_host_anchor(view: &View, task: &Task) -> bool {
-    is_live(task) && host_anchor(view, task).is_some_and(|node| task.node == Some(node))
+/// Whether a volume or a host directory keeps the task on its node, so that stopping it would only take its service down.
+pub fn is_anchored(view: &View, task: &Task) -> bool {
+    anchor(view, task).is_some() || is_live(task) && host_anchor(view, task).is_some_and(|node| task.node == Some(node))
 }
 
 pub(crate) fn meets_constraints(task: &Task, node: &Node) -> bool {
-    let constraints = Constraint::parse_all(&task.spec.placement.constraints).unwrap_or_default();
+    allows(&task.spec.placement, node)
+}
+
+fn allows(placement: &Placement, node: &Node) -> bool {
+    let constraints = Constraint::parse_all(&placement.constraints).unwrap_or_default();
     constraints.iter().all(|constraint| constraint.matches(node))
 }
 

@@ -71,8 +71,9 @@ pub async fn list(call: Call) -> Outcome {
             volume["Copies"] = copies(&view, name, inventories, &mut warnings).into();
         }
     }
-    let bound = view.tasks().filter(|task| task.is_wanted() && volume::runs_on_host_anchor(&view, task));
-    let bound: Vec<_> = bound.map(|task| task.id.to_string()).collect();
+    let bound = view.tasks().filter(|task| task.is_wanted() && !task.status.state.is_terminal());
+    let bound: BTreeMap<_, _> =
+        bound.filter_map(|task| Some((task.id.to_string(), volume::host_anchor(&view, task)?.to_string()))).collect();
     ok(
         json!({ "Volumes": volumes.into_values().collect::<Vec<_>>(), "HostDirectoryTasks": bound, "Warnings": warnings }),
     )

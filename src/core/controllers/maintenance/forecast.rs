@@ -122,7 +122,7 @@ fn fate(view: &View, table: &mut NodeTable, node: &Node, task: &Task, obstacles:
     if task.network_of.is_some() {
         return Fate::Waits;
     }
-    if task.slot > 0 && volume::anchor(view, task).is_none() && !volume::runs_on_host_anchor(view, task) {
+    if task.slot > 0 && !volume::is_anchored(view, task) {
         let mut copy = Task { node: None, assigned_resources: Default::default(), ..task.clone() };
         if let Some(target) = first_fit(table, node.id, &copy) {
             table.add(target, &Arc::new(copy));

@@ -33,7 +33,7 @@ pub(super) fn blocker(view: &View, service: &Service, old: &Task) -> Option<Stri
         let obstacle = volume::obstacle(view, node.id).or_else(|| misfit(view, service, old, node))?;
         return Some(volume::waiting_for(view, &claim.name, node.id, obstacle));
     }
-    if volume::runs_on_host_anchor(view, old)
+    if volume::host_anchor(view, old) == Some(node.id)
         && spec::writes_host_directory(&service.spec.task.container)
         && let Some(obstacle) = volume::obstacle(view, node.id)
     {

@@ -106,11 +106,7 @@ fn must_leave(view: &View, service: &Service, task: &Task, node: &Node) -> bool 
     };
     match node.spec.availability == Availability::Drain || !scheduler::fits(placement, node) {
         // It could start nowhere else, so it runs until its volume is moved or released.
-        true => {
-            volume::anchor(view, task).is_none()
-                && !volume::runs_on_host_anchor(view, task)
-                && !serves_volumes(view, task, node)
-        }
+        true => !volume::is_anchored(view, task) && !serves_volumes(view, task, node),
         false => volume::is_misplaced(view, task) && volume::anchor(view, task).is_none(),
     }
 }
