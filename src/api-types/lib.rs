@@ -10,3 +10,6 @@ pub mod lookup;
 pub mod records;
 
 pub use error::ApiError;
+
+/// Carries one percent-encoded warning in a response that has no body, as many of Docker's routes do not.
+pub const WARNING_HEADER: &str = "swarm-warning";

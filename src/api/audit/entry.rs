@@ -9,9 +9,10 @@ use crate::json::says_nothing;
 use crate::server::lookup;
 use crate::server::request::Query;
 use crate::server::routes::Route;
-use axum::body::{Body, to_bytes};
-use axum::http::{HeaderMap, StatusCode};
+use axum::body::{Body, HttpBody as _, to_bytes};
+use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::Response;
+use percent_encoding::{CONTROLS, utf8_percent_encode};
 use serde_json::Value;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use swarm_core::access::Scope;
@@ -52,6 +53,11 @@ const PARAMETERS: &[(&str, &str, &str)] = &[
 const NOT_AWAITED: [&str; 6] =
     ["container.forward", "container.create", "container.attach", "container.start", "container.exec", "exec.start"];
 
+/// The action of a record about a weakened guard.
+const WEAKEN: &str = "service.weaken";
+/// Clients and proxies limit the headers of a response.
+const WARNINGS_MAX: usize = 10;
+
 /// The record of a request that is being served. Dropping it before [`Entry::finish`] records an unknown outcome.
 pub(crate) struct Entry {
     recorder: Recorder,
@@ -72,6 +78,8 @@ struct Draft {
     /// A 503 does not prove that nothing happened.
     is_uncertain: bool,
     is_finished: bool,
+    /// The guards that its committed transactions have weakened, in words.
+    weakened: Vec<String>,
 }
 
 impl Entry {
@@ -260,6 +268,8 @@ impl Entry {
             draft.record.key = 0;
         }
         draft.is_committed |= result.is_ok();
+        let weakened = records.iter().filter(|record| result.is_ok() && record.action == WEAKEN);
+        draft.weakened.extend(weakened.map(|record| format!("service {}: {}", record.object, record.detail)));
         drop(draft);
         for record in records.into_iter().filter(|_| result.is_ok()) {
             if is_carried {
@@ -293,7 +303,7 @@ impl Entry {
             ..own.clone()
         };
         let weakened = guard::weakened(view, std::slice::from_ref(txn)).into_iter().map(|found| Record {
-            action: "service.weaken".to_owned(),
+            action: WEAKEN.to_owned(),
             object: found.service,
             stack: found.stack,
             fields: Vec::new(),
@@ -322,11 +332,30 @@ impl Entry {
         if status == StatusCode::CREATED {
             self.created(response).await;
         }
+        // A response with a body has its warnings there.
+        if response.body().is_end_stream() {
+            self.warn(response.headers_mut());
+        }
         let Some(record) = self.conclude(Some(status)) else { return };
         let waits = record.outcome == Outcome::Success && !NOT_AWAITED.contains(&&*record.action);
         let key = self.recorder.record(record);
         if waits {
             self.recorder.committed(key).await;
+        }
+    }
+
+    fn warn(&self, headers: &mut HeaderMap) {
+        let mut warnings = std::mem::take(&mut self.draft().weakened);
+        if warnings.len() > WARNINGS_MAX {
+            warnings.truncate(WARNINGS_MAX);
+            warnings.push(format!("more guards were weakened; see {WEAKEN} in \"swarm audit\""));
+        }
+        for warning in warnings {
+            if let Ok(value) =
+                HeaderValue::try_from(utf8_percent_encode(&warning, const { &CONTROLS.add(b'%') }).to_string())
+            {
+                headers.append(api_types::WARNING_HEADER, value);
+            }
         }
     }
 

@@ -135,7 +135,10 @@ async fn only_an_administrator_ends_backups_and_that_is_audited() {
     assert_eq!(remove(&world, Some(&ci), "shop").await.0, StatusCode::BAD_REQUEST);
     assert_eq!(left(&world, "shop").len(), 3);
 
-    assert_eq!(remove(&world, None, "shop").await.0, StatusCode::NO_CONTENT);
+    let response = world.open_as(None, Method::POST, "/stacks/shop/remove", Vec::new()).await;
+    assert_eq!(response.status(), StatusCode::NO_CONTENT);
+    let warning = &response.headers()[api_types::WARNING_HEADER];
+    assert_eq!(warning, "service shop_db: volume shop_data is no longer backed up; its snapshots stay");
     let view = world.cluster.view();
     let weakened: Vec<_> =
         view.audit().records().filter(|record| record.action == "service.weaken").map(|it| it.detail.clone()).collect();

@@ -24,7 +24,7 @@ use futures_util::{Stream, StreamExt, stream::BoxStream};
 use http_body_util::{BodyExt, BodyStream, Full, StreamBody, combinators::UnsyncBoxBody};
 use hyper::body::{Frame, Incoming};
 use hyper::{Method, Request, Response, StatusCode};
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode, utf8_percent_encode};
 use serde_json::Value;
 use std::convert::Infallible;
 use swarm_core::error::chain;
@@ -233,6 +233,9 @@ impl Client {
         }
         let request = request.body(body).map_err(|error| CliError::usage(format!("request for {path}: {error}")))?;
         let response = self.endpoint.send(request).await?;
+        for warning in response.headers().get_all(api_types::WARNING_HEADER) {
+            eprintln!("warning: {}", percent_decode(warning.as_bytes()).decode_utf8_lossy());
+        }
         if response.status().is_success() || response.status() == StatusCode::SWITCHING_PROTOCOLS {
             return Ok(response);
         }

@@ -129,7 +129,10 @@ fn crash(site: &Site, project: &mut Project, _: u64) {
 }
 
 fn remove_and_deploy(site: &Site, project: &mut Project, _: u64) {
-    succeeds(site, &project.administrator(), &format!("stack rm --detach=false {}", project.name));
+    let text = succeeds(site, &project.administrator(), &format!("stack rm --detach=false {}", project.name));
+    if text.is_some_and(|text| !text.contains("is no longer backed up")) && project.has("backups") {
+        site.journal.fail(&project.name, Check::Guards, "stack rm does not say that backups end".into());
+    }
     deploy_as_administrator(site, project);
 }
 
