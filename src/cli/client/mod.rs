@@ -89,6 +89,12 @@ impl Client {
         Ok(client)
     }
 
+    /// For tests of code that holds a client and sends nothing.
+    #[cfg(test)]
+    pub(crate) fn unconnected() -> Self {
+        Self { endpoint: Endpoint::new(Host::Unix("/nonexistent".into()), None), prefix: String::new() }
+    }
+
     /// Where the daemon is.
     pub fn host(&self) -> &Host {
         &self.endpoint.host

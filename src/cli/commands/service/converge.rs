@@ -630,4 +630,14 @@ mod tests {
         assert_eq!((found.running, found.wanted), (1, 2));
         assert_eq!(progress(&service, &[], &nodes).wanted, 1);
     }
+
+    #[test]
+    fn a_rollback_that_starts_and_ends_between_two_polls_fails_the_wait() {
+        let (client, stall) = (Client::unconnected(), Stall::new(TimeoutOption::default(), Instant::now()));
+        let mut watch = Watch::new(&client, "web", Report::new(None, None), false, &stall);
+        // The previous poll took the restored tasks for the new ones.
+        watch.since = Some(Instant::now());
+        watch.note_update(&json!({"UpdateStatus": {"State": "rollback_completed", "Message": "exit 1"}})).unwrap();
+        assert_eq!(watch.failed.as_deref(), Some("exit 1"));
+    }
 }
