@@ -3,7 +3,7 @@
 //! The request reaches that service's tasks directly, and its refusal reaches the client. So another stack's service can
 //! be asked only for what one of its routes offers to everyone anyway.
 
-use crate::model::{ForwardAuth, Route, Service, stack_of};
+use crate::model::{ForwardAuth, Route, Service, is_under_path, stack_of};
 use crate::store::View;
 
 /// Why a route answers every request with 503.
@@ -23,9 +23,8 @@ pub enum Unusable {
 pub(super) fn check(asker: &str, auth: &ForwardAuth, stack: &str, routes: &[Route]) -> Result<(), Unusable> {
     let path = auth.path.split('?').next().unwrap_or_default().to_ascii_lowercase();
     let covers = |route: &&Route| {
-        let rest = path.strip_prefix(route.path.to_ascii_lowercase().trim_end_matches('/'));
         route.port == auth.port
-            && (route.options.strip_prefix || rest.is_some_and(|it| it.is_empty() || it.starts_with('/')))
+            && (route.options.strip_prefix || is_under_path(&path, &route.path.to_ascii_lowercase()))
     };
     let covering = || routes.iter().filter(covers);
     if routes.is_empty() {

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use swarm_core::certificate::{Fault, FaultKind, Outcome};
-use swarm_core::model::{AcmeAccount, AcmeSettings, LEGO_IMAGE, Secret};
+use swarm_core::model::{AcmeAccount, AcmeSettings, Secret};
 use swarm_core::spec::dns_variables;
 use swarm_core::{Sensitive, WallTime};
 
@@ -128,7 +128,7 @@ fn task(
     SystemTask {
         name: "lego",
         pull: true,
-        image: if dns.image.is_empty() { LEGO_IMAGE.to_owned() } else { dns.image.clone() },
+        image: dns.image().to_owned(),
         args,
         env: Sensitive::new(env),
         files: Sensitive::new(files),

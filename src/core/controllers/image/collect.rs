@@ -113,9 +113,8 @@ impl<'a> Collector<'a> {
             }
         }
         // Any node may have to run restic or lego, and one that cannot pull has only the copy that was loaded on it.
-        let lego = view.cluster().map(|cluster| cluster.spec.acme.dns.image.as_str());
-        let lego = lego.filter(|image| !image.is_empty()).unwrap_or(crate::model::LEGO_IMAGE);
-        let helpers = view.backup_targets().map(|target| target.access.image()).chain([lego]);
+        let lego = view.cluster().map(|cluster| cluster.spec.acme.dns.image());
+        let helpers = view.backup_targets().map(|target| target.access.image()).chain(lego);
         Self { named: Named::in_view_and(view, helpers), holders, copies, reports }
     }
 

@@ -28,11 +28,9 @@ pub fn check(view: &View, scope: &Scope, txn: &Txn) -> Result<(), Denied> {
     check_backups_go_on(view, scope, txn)
 }
 
-/// Only an administrator can start a volume's backups, so only an administrator may end them.
+/// Only an administrator can start a volume's backups, so only an administrator may end them. `scope` is that of a
+/// stack token.
 pub fn check_backups_go_on(view: &View, scope: &Scope, txn: &Txn) -> Result<(), Denied> {
-    if scope.stacks().is_none() {
-        return Ok(());
-    }
     let denied = |what: String, remedy: &str| {
         Err(Denied(format!("{what}, which is not allowed for a token scoped to {}: {remedy}", scope.stacks_in_words())))
     };

@@ -1,7 +1,7 @@
 //! Compares the guards of routes.
 
 use super::Pending;
-use crate::model::{ANY_HOST, RateLimit, Route, RouteOptions, RouteSecret, parent_domain};
+use crate::model::{ANY_HOST, RateLimit, Route, RouteOptions, RouteSecret, is_under_path, parent_domain};
 use crate::spec::passwords;
 use ipnet::IpNet;
 
@@ -31,10 +31,7 @@ fn matches(route: &Route, host: &str, path: &str) -> bool {
     let has_host = route.host == host
         || route.host == ANY_HOST
         || route.is_wildcard() && parent_domain(&route.host) == parent_domain(host);
-    has_host
-        && path
-            .strip_prefix(route.path.trim_end_matches('/'))
-            .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+    has_host && is_under_path(path, &route.path)
 }
 
 /// Whether the proxy chooses `route` out of `table` for this request.

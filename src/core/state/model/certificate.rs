@@ -39,6 +39,13 @@ pub struct DnsSettings {
     pub resolver: String,
 }
 
+impl DnsSettings {
+    /// The image of lego in effect.
+    pub fn image(&self) -> &str {
+        if self.image.is_empty() { LEGO_IMAGE } else { &self.image }
+    }
+}
+
 impl AcmeSettings {
     /// The URL of the directory in effect.
     pub fn directory(&self) -> &str {

@@ -108,6 +108,11 @@ impl fmt::Display for RouteTls {
     }
 }
 
+/// Whether `path` is `prefix` or lies below it, by whole segments.
+pub(crate) fn is_under_path(path: &str, prefix: &str) -> bool {
+    path.strip_prefix(prefix.trim_end_matches('/')).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+}
+
 impl Route {
     /// All paths of `host`, with the default protocol and TLS setting.
     pub fn new(host: &str, port: u16) -> Self {

@@ -222,10 +222,8 @@ impl CanaryAnalysis {
 /// Pairs each protected route of `old` with the unprotected route of `new` that serves its requests instead.
 pub fn opened_routes<'a>(old: &'a [Route], new: &'a [Route]) -> impl Iterator<Item = (&'a Route, &'a Route)> {
     old.iter().filter(|route| route.options.protects()).filter_map(|protected| {
-        let covers = |route: &&Route| {
-            let rest = protected.path.strip_prefix(route.path.trim_end_matches('/'));
-            route.shares_host(protected) && rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
-        };
+        let covers =
+            |route: &&Route| route.shares_host(protected) && super::is_under_path(&protected.path, &route.path);
         let serving = new.iter().filter(covers).max_by_key(|route| (route.host == protected.host, route.path.len()))?;
         (!serving.options.protects()).then_some((protected, serving))
     })
