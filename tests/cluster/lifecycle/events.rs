@@ -29,7 +29,8 @@ pub const UPGRADE: &str = "upgrade";
 pub const EVENTS: &[(&str, Act)] = &[
     (UPGRADE, Act::Cluster(upgrade)),
     ("clone", Act::Project(deploy_from_a_clone)),
-    ("backup", Act::Cluster(|site, projects| back_up(site, projects))),
+    // Twice, because retention spares the oldest and the newest snapshot anyway.
+    ("backup", Act::Cluster(|site, projects| (0..2).for_each(|_| back_up(site, projects)))),
     ("edit-code", Act::Project(|site, project, _| edit(site, project, Project::edit_code))),
     ("edit-file", Act::Project(|site, project, _| edit(site, project, |it| it.release.files += 1))),
     ("edit-secret", Act::Project(|site, project, _| edit(site, project, |it| it.release.secret += 1))),
