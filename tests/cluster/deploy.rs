@@ -83,10 +83,15 @@ fn the_hosts_reach_each_other(cluster: &Cluster) {
 }
 
 #[test]
-fn stacks_are_isolated_from_each_other() {
-    let cluster = Cluster::up("isolate", 2);
+fn several_stacks_share_a_cluster() {
+    let cluster = Cluster::up("isolate", 3);
     cluster.load_app(1);
     cluster.load_app(2);
+    what_a_service_writes_is_read_from_any_manager(&cluster);
+    stacks_are_isolated_from_each_other(&cluster);
+}
+
+fn stacks_are_isolated_from_each_other(cluster: &Cluster) {
     let stack = |image: &str, port: u16| {
         format!(
             "services:\n  web: {{image: '{image}'}}\n  probe:\n    image: app:1\n    ports: [{{target: 8080, published: {port}, mode: host}}]\n    deploy: {{mode: global}}\n"
@@ -105,10 +110,7 @@ fn stacks_are_isolated_from_each_other() {
     }
 }
 
-#[test]
-fn what_a_service_writes_is_read_from_any_manager() {
-    let cluster = Cluster::up("logs", 3);
-    cluster.load_app(1);
+fn what_a_service_writes_is_read_from_any_manager(cluster: &Cluster) {
     let say = "services:\n  say:\n    image: app:1\n    command: [sh, -c, 'echo out of $$HOSTNAME; echo wrong >&2; sleep 1000']\n    deploy: {replicas: 3}\n";
     cluster.deploy(1, "talk", say);
     cluster.wait_running(1, "talk_say", 3, SOON);

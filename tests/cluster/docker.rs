@@ -6,10 +6,15 @@ use crate::harness::{Cluster, Probe as _, SOON, wait_until};
 const EVERY_CLUSTERS_NETWORKS: usize = 4;
 
 #[test]
-fn docker_lists_nodes_and_services_as_our_own_commands_do() {
+fn docker_deploys_removes_and_lists_a_stack() {
     prereq::require!("docker");
     let cluster = Cluster::up("docker", 3);
     cluster.load_app(1);
+    a_stack_is_deployed_removed_and_deployed_again_at_once_by_docker(&cluster);
+    docker_lists_nodes_and_services_as_our_own_commands_do(&cluster);
+}
+
+fn docker_lists_nodes_and_services_as_our_own_commands_do(cluster: &Cluster) {
     cluster.deploy(1, "shop", "services:\n  web: {image: 'app:1', ports: ['8080:8080'], deploy: {replicas: 3}}\n");
     cluster.wait_running(1, "shop_web", 3, SOON);
     cluster.wait_all_ready(1);
@@ -36,11 +41,7 @@ fn docker_lists_nodes_and_services_as_our_own_commands_do() {
     }
 }
 
-#[test]
-fn a_stack_is_deployed_removed_and_deployed_again_at_once_by_docker() {
-    prereq::require!("docker");
-    let cluster = Cluster::up("dockerstack", 3);
-    cluster.load_app(1);
+fn a_stack_is_deployed_removed_and_deployed_again_at_once_by_docker(cluster: &Cluster) {
     let file = cluster.dir.path().join("shop.yml");
     let yaml =
         "services:\n  web: {image: 'app:1', ports: ['8080:8080'], stop_grace_period: 1s, deploy: {replicas: 3}}\n";

@@ -28,12 +28,14 @@ fn host(scenario: &str) -> Cluster {
 type Client = fn(&Cluster, u8) -> Command;
 
 #[test]
-fn a_container_runs_and_gives_back_its_output_and_exit_code() {
+fn a_container_runs_keeps_its_files_and_publishes_its_ports() {
     prereq::require!("docker");
     let cluster = host("run");
     for client in [Cluster::docker_command as Client, Cluster::swarm_command] {
         runs_and_gives_back(&cluster, client);
     }
+    a_container_keeps_its_files_its_name_and_its_limits_until_it_is_removed(&cluster);
+    a_container_reaches_the_outside_and_its_published_ports_lead_to_it(&cluster);
 }
 
 fn runs_and_gives_back(cluster: &Cluster, client: Client) {
@@ -102,10 +104,7 @@ fn at_a_terminal(cluster: &Cluster, client: Client) {
     cluster.docker(1, &["rm", "term"]);
 }
 
-#[test]
-fn a_container_keeps_its_files_its_name_and_its_limits_until_it_is_removed() {
-    prereq::require!("docker");
-    let cluster = host("runkeep");
+fn a_container_keeps_its_files_its_name_and_its_limits_until_it_is_removed(cluster: &Cluster) {
     let docker = |args: &[&str]| cluster.docker(1, args).trim().to_owned();
     let refused = |args: &[&str]| all(&cluster.try_docker(1, args)).2;
     let state = |name: &str| docker(&["inspect", "-f", "{{.State.Status}} {{.State.ExitCode}}", name]);
@@ -203,10 +202,7 @@ fn a_container_is_started_again_as_its_policy_says_and_tells_of_its_health() {
     docker(&["rm", "-f", "fails", "always", "never", "ill"]);
 }
 
-#[test]
-fn a_container_reaches_the_outside_and_its_published_ports_lead_to_it() {
-    prereq::require!("docker");
-    let cluster = host("runports");
+fn a_container_reaches_the_outside_and_its_published_ports_lead_to_it(cluster: &Cluster) {
     let docker = |args: &[&str]| cluster.docker(1, args).trim().to_owned();
     docker(&["run", "-d", "--name", "web", "-p", "8080:8080", "-p", "127.0.0.1::8080", "app:1"]);
     let ports = docker(&["port", "web"]);

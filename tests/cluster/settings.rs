@@ -93,12 +93,10 @@ fn what_a_stack_file_sets_holds_in_the_containers_and_hooks_run_around_the_progr
     wait_until("the program was told to stop after its hook", SOON, || {
         read(&said.join("order").display().to_string()) == "start hook 65534\nstop\nterm\n"
     });
+    a_task_fails_with_its_hook_and_without_an_image_it_may_not_pull(&cluster);
 }
 
-#[test]
-fn a_task_fails_with_its_hook_and_without_an_image_it_may_not_pull() {
-    let cluster = Cluster::up("hooks", 1);
-    cluster.load_app(1);
+fn a_task_fails_with_its_hook_and_without_an_image_it_may_not_pull(cluster: &Cluster) {
     let file = cluster.dir.path().join("broken.yml");
     std::fs::write(&file, BROKEN).expect("write");
     cluster.swarm(1, &["stack", "deploy", "--detach", "-c", &file.display().to_string(), "broken"]);
