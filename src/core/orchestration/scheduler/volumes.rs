@@ -109,6 +109,15 @@ impl NewHomes {
                 "volume {name} is on {node} and volume {other} is on {there}; run \"swarm volume move {other} {node}\""
             ));
         }
+        // A restore away from a lost node gives its host directory up. Nothing else does.
+        if let Some(host) = volume::host_anchor(view, task)
+            .filter(|host| *host != node && !view.is_node_lost(*host) && !view.is_node_lost(node))
+        {
+            let (node, host) = (view.node_name(node), view.node_name(host));
+            return Binding::Wait(format!(
+                "volume {name} is on {node} and its host directory is on {host}; run \"swarm volume move {name} {host}\""
+            ));
+        }
         let in_another_network = task.node.is_some_and(|bound| bound != node);
         match volume::obstacle(view, node).or(in_another_network.then_some("is not the node that the task is bound to"))
         {
@@ -146,18 +155,26 @@ impl NewHomes {
     }
 }
 
-/// A volume of a service that shares project files with the task, and its node. That service cannot follow the files, so
-/// they must be created there.
-fn sharers_data<'a>(view: &'a View, task: &Task, claims: &[Claim]) -> Option<(&'a String, NodeId)> {
-    let files = claims.iter().filter(|claim| task.spec.container.has_files_in(&claim.name));
-    let sharers = files.flat_map(|claim| view.tasks_of_volume(claim.id)).filter(|other| other.is_wanted());
-    let sharers = sharers.filter(|other| other.service != task.service);
-    let mut records = sharers.flat_map(|other| volume::claims(view, other)).filter_map(|claim| view.volume(claim.id));
+/// A new volume of the task, and the node on which another service that mounts it has its data. That service cannot follow
+/// the volume, so it must be created there.
+fn sharers_data<'a>(view: &View, task: &Task, claims: &'a [Claim]) -> Option<(&'a String, NodeId)> {
+    let is_new = |claim: &&Claim| {
+        task.spec.container.has_files_in(&claim.name) || !claim.per_slot && view.copies(&claim.name).next().is_none()
+    };
+    let data_node = |other: &Arc<Task>| {
+        let recorded = volume::claims(view, other).iter().find_map(|claim| Some(view.volume(claim.id)?.node));
+        recorded.or_else(|| volume::host_anchor(view, other))
+    };
     let can_go = |id: NodeId| {
         volume::obstacle(view, id).is_none() && view.node(id).is_some_and(|node| fits(&task.spec.placement, node))
     };
     let is_free = task.node.is_none() && volume::host_node(view, task).is_none();
-    records.find(|record| is_free && can_go(record.node)).map(|record| (&record.name, record.node))
+    claims.iter().filter(|_| is_free).filter(is_new).find_map(|claim| {
+        // By service, since the task that will mount it may not exist yet.
+        let sharers = view.users(ObjectRef::Volume(claim.id)).filter(|other| other.id != task.service);
+        let tasks = sharers.flat_map(|other| view.tasks_of_service(other.id)).filter(|other| other.is_wanted());
+        Some((&claim.name, tasks.filter_map(data_node).find(|node| can_go(*node))?))
+    })
 }
 
 /// The nodes that have data of the task's volumes and no replica of its service that stays. A recorded copy comes last.

@@ -117,6 +117,44 @@ fn the_advice_to_remove_a_node_names_a_host_directory_and_no_pruned_volume() {
     }
 }
 
+fn mounting(name: &str, volume: &str) -> ServiceSpec {
+    let mut spec = keeping(name);
+    spec.task.container.mounts = vec![mount(volume)];
+    spec
+}
+
+#[test]
+fn a_new_shared_volume_is_created_where_one_of_its_services_has_data() {
+    for has_host_directory in [false, true] {
+        let mut world = World::upgraded(3);
+        let db = if has_host_directory {
+            with_host_directory(&mut world, &[]).0
+        } else {
+            world.create(mounting("db", "data"))
+        };
+        world.pass(MINUTE);
+        let home = node_of(&world, db).unwrap();
+        world.update(db, |spec| spec.task.container.mounts.push(mount("shared")));
+        let reader = world.create(mounting("reader", "shared"));
+        world.pass(MINUTE);
+        assert_eq!([db, reader].map(|id| node_of(&world, id)), [Some(home); 2]);
+    }
+}
+
+#[test]
+fn a_service_does_not_leave_its_host_directory_for_a_volume_on_another_node() {
+    let mut world = World::upgraded(2);
+    let (db, home) = with_host_directory(&mut world, &[]);
+    let reader = world.create(mounting("reader", "shared"));
+    world.pass(MINUTE);
+    assert_eq!(node_of(&world, reader), Some(3 - home));
+    world.update(db, |spec| spec.task.container.mounts.push(mount("shared")));
+    world.pass(MINUTE);
+    let reason = waiting_reason(&world.view(), &world.only(db), world.now).unwrap();
+    assert!(reason.contains(&format!("swarm volume move shared host{home}")), "{reason}");
+    control::volume::start_move(&world.view(), "shared", NodeId(home), world.now).unwrap();
+}
+
 #[test]
 fn a_volume_leaves_its_service_s_host_directory_only_with_a_constraint() {
     let mut world = World::upgraded(2);
