@@ -282,6 +282,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
             "plan",
             "route_auth",
             "schedule",
+            "spec",
             "store",
             "trust",
             "units",
