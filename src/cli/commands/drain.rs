@@ -28,13 +28,12 @@ pub struct DrainArgs {
 
 /// Follows up on the drain of the node `id`: moves its volumes if asked to, and waits unless `detach` is set.
 pub async fn run(client: &Client, id: &str, name: &str, args: &DrainArgs, detach: bool) -> Result<()> {
-    if args.move_volumes {
-        moving::evacuate(client, id, detach).await?;
+    let moved = if args.move_volumes { moving::evacuate(client, id, detach).await } else { Ok(()) };
+    if detach {
+        return moved;
     }
-    match detach {
-        true => Ok(()),
-        false => wait(client, id, name, Duration::from_nanos(args.timeout.max(0).cast_unsigned())).await,
-    }
+    // The other tasks leave even if a volume stays, so the command waits for them before it fails.
+    moved.and(wait(client, id, name, Duration::from_nanos(args.timeout.max(0).cast_unsigned())).await)
 }
 
 /// Waits until nothing runs on the node `id` any more, or it is no longer drained.

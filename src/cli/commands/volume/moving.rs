@@ -45,16 +45,30 @@ pub async fn run(client: &Client, args: MoveArgs) -> Result<()> {
 
 /// Moves every volume that the node `id` holds: one after another, or all at once with `detach`.
 pub async fn evacuate(client: &Client, id: &str, detach: bool) -> Result<()> {
-    let mut failures = Vec::new();
+    let mut failures: Vec<CliError> = Vec::new();
     for volume in cluster::held_by(client, id).await? {
         let name = text(&volume, "/Name");
         // It may be moving together with an earlier one, or have left with it.
-        let state = client.get(&path(name)).await?;
-        if text(&state, "/NodeID") == id && object(&state, "/Move").is_none() {
-            failures.extend(move_volume(client, name, None, detach).await.err());
+        if state_on(id, client.get(&path(name)).await)?.is_none_or(|state| object(&state, "/Move").is_some()) {
+            continue;
+        }
+        let Err(error) = move_volume(client, name, None, detach).await else { continue };
+        let has_left = matches!(state_on(id, client.get(&path(name)).await), Ok(None));
+        // Volumes that share a task fail for the same reason.
+        if !has_left && failures.iter().all(|known| known.to_string() != error.to_string()) {
+            failures.push(error);
         }
     }
     tell(failures)
+}
+
+/// A volume's state, unless it has left the node `id`. During a drain the leader drops the record of a volume that holds
+/// only project files, at any moment.
+fn state_on(id: &str, response: Result<Value>) -> Result<Option<Value>> {
+    match response {
+        Err(error) if error.is_not_found() => Ok(None),
+        state => Ok(Some(state?).filter(|state| text(state, "/NodeID") == id)),
+    }
 }
 
 fn path(name: &str) -> String {
@@ -145,5 +159,13 @@ mod tests {
         assert_eq!(progress(&state, "1", 0).unwrap(), "moved to host1");
         let error = progress(&state, "2", 0).unwrap_err().to_string();
         assert_eq!(error, "volume db was not moved and stays on host1: host2: no space left on device");
+    }
+
+    #[test]
+    fn a_volume_without_a_record_has_left_its_node_but_another_error_proves_nothing() {
+        let failed = |status| state_on("1", Err(CliError::Daemon { status, message: String::new() }));
+        assert_eq!(failed(404).unwrap(), None);
+        assert!(failed(503).is_err());
+        assert_eq!(["1", "2"].map(|id| state_on(id, Ok(json!({"NodeID": "1"}))).unwrap().is_some()), [true, false]);
     }
 }
