@@ -160,7 +160,8 @@ impl Site {
             (format!("{}/root", root.path().display()), format!("{}/image.tar", root.path().display()));
         assert_success("cp", &Command::new("cp").args(["-al", &self.path("base"), &root]).output().expect("cp runs"));
         let version = format!("{}\n", local.rsplit(':').next().unwrap_or_default());
-        for (path, text) in [(PROGRAM, include_str!("app.sh")), ("/version", &version), ("/www/index.html", local)] {
+        // With its full name inside, a pushed image differs from those that run, and so can be removed again.
+        for (path, text) in [(PROGRAM, include_str!("app.sh")), ("/version", &version), ("/www/index.html", image)] {
             write(Path::new(&format!("{root}{path}")), text, 0o755);
         }
         let volume = if local.contains("-with-volume") { &["--volume", "/state"][..] } else { &[] };
