@@ -10,6 +10,8 @@ pub struct Known {
     /// It occurs in these only by chance, with other traits, or after other events.
     other_events: &'static [&'static str],
     checks: &'static [Check],
+    /// A part of the failure's message, where the other fields would hide unrelated failures.
+    text: &'static str,
     pub cause: &'static str,
 }
 
@@ -19,6 +21,7 @@ pub const KNOWN: &[Known] = &[
         events: &["clone"],
         other_events: &[],
         checks: &[Check::Unchanged],
+        text: "",
         cause: "the modes of uploaded files come from the clone's umask, and not from git",
     },
     Known {
@@ -26,6 +29,7 @@ pub const KNOWN: &[Known] = &[
         events: &["restore"],
         other_events: &["lost-host", "lost-cluster"],
         checks: &[Check::Serves, Check::Truth, Check::Advice],
+        text: "",
         cause: "a migration does not run again on data that is older than it",
     },
     Known {
@@ -33,6 +37,7 @@ pub const KNOWN: &[Known] = &[
         events: &["scale"],
         other_events: &[],
         checks: &[Check::Truth],
+        text: "",
         cause: "a service that is scaled up gets no more sidecars",
     },
     Known {
@@ -40,6 +45,7 @@ pub const KNOWN: &[Known] = &[
         events: &["remove-node"],
         other_events: &[],
         checks: &[Check::Serves, Check::Advice],
+        text: "",
         cause: "a host directory is recorded by node and not by disk, so it is not found after its host has joined again",
     },
     Known {
@@ -47,7 +53,16 @@ pub const KNOWN: &[Known] = &[
         events: &["lost-host", "lost-cluster"],
         other_events: &[],
         checks: &[Check::Serves, Check::Advice],
+        text: "",
         cause: "the remedy for a lost host directory is not a command",
+    },
+    Known {
+        traits: &["backups"],
+        events: &[],
+        other_events: &["power-cut", "lost-host", "lost-cluster"],
+        checks: &[Check::Truth],
+        text: "is locked by another restic",
+        cause: "a host that dies while it removes old snapshots leaves a lock, which stops backups for 30 minutes",
     },
 ];
 
@@ -56,5 +71,6 @@ impl Known {
         self.traits.iter().any(|name| traits.contains(name))
             && (self.events.contains(&event) || self.other_events.contains(&event))
             && self.checks.contains(&failure.check)
+            && failure.text.contains(self.text)
     }
 }
