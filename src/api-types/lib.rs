@@ -11,5 +11,5 @@ pub mod records;
 
 pub use error::ApiError;
 
-/// Carries one percent-encoded warning in a response that has no body, as many of Docker's routes do not.
+/// Carries one percent-encoded warning in a response that has no body, such as that of `DELETE /services/{id}`.
 pub const WARNING_HEADER: &str = "swarm-warning";

@@ -78,7 +78,7 @@ struct Draft {
     /// A 503 does not prove that nothing happened.
     is_uncertain: bool,
     is_finished: bool,
-    /// The guards that its committed transactions have weakened, in words.
+    /// A warning message for each guard that the request's committed transactions have weakened.
     weakened: Vec<String>,
 }
 

@@ -109,7 +109,7 @@ impl NewHomes {
                 "volume {name} is on {node} and volume {other} is on {there}; run \"swarm volume move {other} {node}\""
             ));
         }
-        // A restore away from a lost node gives its host directory up. Nothing else does.
+        // The task would start with an empty host directory. A lost node is exempt, so that a restore elsewhere can start.
         if let Some(host) = volume::host_anchor(view, task)
             .filter(|host| *host != node && !view.is_node_lost(*host) && !view.is_node_lost(node))
         {

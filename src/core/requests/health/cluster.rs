@@ -158,7 +158,7 @@ fn state(view: &View, node: &Node) -> Option<Problem> {
     Some(Problem { severity, ..Problem::new(Kind::Node, &name, "state", node.status.since, message, remedy) })
 }
 
-/// What would be lost with the node, in words.
+/// A description of each volume and host directory that would be lost with the node.
 fn data_on(view: &View, node: NodeId) -> impl Iterator<Item = String> {
     let volumes = view
         .volumes()
