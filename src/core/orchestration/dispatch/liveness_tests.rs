@@ -247,3 +247,22 @@ fn a_new_leader_of_a_large_cluster_waits_for_as_long_as_nodes_keep_arriving() {
     }
     bench.assert_down_after(overload_grace(1000) * 2, NodeState::Ready);
 }
+#[test]
+fn a_node_that_left_stays_down_although_the_end_of_its_session_arrives_later() {
+    let mut bench = Bench::ready();
+    let left = NodeStatus { state: NodeState::Down, message: NodeStatus::LEFT.to_owned(), ..bench.status() };
+    let changes = vec![Change::NodeStatus { node: NODE, status: left.clone() }];
+    let txn = crate::store::Txn { changes, ..Default::default() };
+    bench.store.apply(bench.store.view().index() + 1, 1, &txn).expect("applies");
+    bench.apply(Input::Committed(bench.store.view()));
+    bench.live(SECOND);
+    assert_eq!(bench.status(), left);
+    bench.apply(Input::Closed { session: SESSION });
+    bench.live(GRACE);
+    assert_eq!(bench.status(), left);
+
+    // A node that missed the response to its request is still a member, and opens a new session.
+    let write = bench.open(COPY).write.expect("ready");
+    bench.commit(write);
+    assert_eq!(bench.state(), NodeState::Ready);
+}

@@ -535,6 +535,18 @@ impl Dispatch {
             Self::dismiss(id, out);
             self.close(now, id, out);
         }
+        // A node closes its session before it leaves, but that news can arrive second. The session would then make
+        // the node ready again, which revives its tasks and erases the record that it has left.
+        for change in &touched.delta.nodes {
+            if let (Some(old), Some(new)) = (&change.old, &change.new)
+                && new.has_left()
+                && !old.has_left()
+                && let Some(id) = self.session_of(new.id)
+            {
+                out.sends.push((id, Message::End { reason: NodeStatus::LEFT.to_owned() }));
+                self.close(now, id, out);
+            }
+        }
         let changed = touched.delta.nodes.iter().filter_map(|node| node.both().next());
         self.advance_removals(wall, changed.map(|node| node.id).collect(), out);
         self.strangers.extend(touched.nodes);
