@@ -56,7 +56,9 @@ cargo_tool() {
 rust_tool() {
     take_conda "$1" "$1=$2" && return
     say "building $1 (first run only, takes a few minutes; with micromamba installed it is downloaded instead)"
-    cargo install --quiet --locked --debug --root "$top/target/tools" "$1@$2"
+    # Some tools optimise their dependencies even in a debug build, which takes several times as long.
+    cargo install --quiet --locked --debug --root "$top/target/tools" \
+        --config 'profile.dev.package."*".opt-level=0' --config profile.dev.debug=false "$1@$2"
     ln -sf "bin/$1" "$top/target/tools/$1"
 }
 
