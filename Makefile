@@ -302,10 +302,14 @@ endif
 lint-format:
 	$(CARGO) fmt --all --check
 
+# With clippy's environment and features, rustdoc reuses its output instead of checking every crate again.
+# --examples selects the features of dev-dependencies, as --all-targets does.
+AS_CLIPPY = RUSTC_WORKSPACE_WRAPPER=$$(rustc --print sysroot)/bin/clippy-driver CLIPPY_ARGS=-D__CLIPPY_HACKERY__warnings__CLIPPY_HACKERY__
 lint-rust: ## run clippy, also on the fuzz targets, and rustdoc
 	scripts/setup.sh build
 	$(CARGO) clippy --locked --workspace --features fuzz/targets --all-targets --keep-going --quiet -- -D warnings
-	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --locked --workspace --no-deps --keep-going --quiet
+	$(AS_CLIPPY) RUSTDOCFLAGS="-D warnings" $(CARGO) doc --locked --workspace --features fuzz/targets \
+	  --lib --bin swarm --bin swarm-client --examples --no-deps --keep-going --quiet
 
 lint-ui: ui ## run tsc, eslint and prettier on the dashboard and its browser test
 	npm --prefix src/ui run --silent check
