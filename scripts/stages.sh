@@ -45,4 +45,13 @@ report() {
     printf '%-20s %6d\n\n' total "$SECONDS"
     echo "$(sort -u "$SWARM_SKIP_LOG" | wc -l) skipped for a missing prerequisite (names in ${SWARM_SKIP_LOG#"$PWD"/})"
     sort -u "$SWARM_SKIP_LOG" | cut -d' ' -f4- | sort | uniq -c
+    failures
+}
+
+# The start of each failed test's message. It comes last, because CI services cut the middle out of a long log.
+failures() {
+    find "$SWARM_TEST_RUN" -name '*.xml' -exec awk '
+        /<failure/ { left = 12; sub(/^[^>]*>/, "\nFAILED: ") }
+        /^stack backtrace|<system-out/ { left = 0 }
+        left-- > 0 { gsub(/&quot;|&apos;/, "\""); print substr($0, 1, 400) }' {} +
 }
