@@ -332,8 +332,8 @@ impl Entry {
         if status == StatusCode::CREATED {
             self.created(response).await;
         }
-        // A response with a body has its warnings there.
-        if response.body().is_end_stream() {
+        // A successful response with a body has its warnings there. A failed request may have committed a part.
+        if response.body().is_end_stream() || !status.is_success() {
             self.warn(response.headers_mut());
         }
         let Some(record) = self.conclude(Some(status)) else { return };

@@ -143,4 +143,11 @@ async fn only_an_administrator_ends_backups_and_that_is_audited() {
     let weakened: Vec<_> =
         view.audit().records().filter(|record| record.action == "service.weaken").map(|it| it.detail.clone()).collect();
     assert_eq!(weakened, ["volume shop_data is no longer backed up; its snapshots stay"]);
+
+    // A removal that fails at a network has already ended the backups.
+    deploy(None, 5, "x-backup: s3").await;
+    world.create("/services/create", service("blog_web", "blog", "shop_default")).await;
+    let partial = world.open_as(None, Method::POST, "/stacks/shop/remove", Vec::new()).await;
+    assert_eq!(partial.status(), StatusCode::CONFLICT);
+    assert_eq!(partial.headers()[api_types::WARNING_HEADER], warning);
 }
