@@ -41,10 +41,16 @@ impl S3 {
         for args in [format!("address add {address}/24 dev br0"), "link set lo up".to_owned()] {
             assert_success(&args, &command(&namespace, "ip").args(args.split(' ')).output().expect("ip runs"));
         }
-        // It makes sockets with fixed names in /tmp, through which two servers would find each other.
+        // It makes sockets with fixed names in /tmp, through which two servers would find each other. The program is
+        // opened first, because the checkout may be there too.
         let mut weed = command(&namespace, "unshare");
-        weed.args(["--mount", "sh", "-c", r#"mount --no-canonicalize --bind . /tmp && exec "$0" "$@""#])
-            .arg(tool("weed"));
+        weed.args([
+            "--mount",
+            "sh",
+            "-c",
+            r#"exec 3< "$0"; mount --no-canonicalize --bind . /tmp && exec /dev/fd/3 "$@""#,
+        ])
+        .arg(tool("weed"));
         weed.args([
             "server",
             "-dir=/tmp",
