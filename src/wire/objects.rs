@@ -276,7 +276,8 @@ impl Wire for ContentVersion {
 impl ListItem for ContentVersion {}
 message!(Service => pb::Service {
     id, previous_spec, spec_version, previous_spec_version, update_status, job, history, scaled, removing,
-    revision, paused, host_node, token_images, held, image_volumes, awaits_client, repeated_revision;
+    revision, paused, host_node, token_images, held, image_volumes, awaits_client, repeated_revision,
+    hostnames;
     meta, spec, spec_written, endpoint; runs
 });
 
@@ -305,7 +306,8 @@ message!(RestartHistory => pb::RestartHistory { attempts, total, in_a_row });
 message!(Task => pb::Task {
     id, service, slot, node, spec_version, service_name, service_labels, desired, attachments, host_ports,
     start_after, job_iteration, origin, up_since, ended, ended_index, assigned_resources, preempted_by, on_host_network,
-    network_of, paused, revivable, pull, restricted_image, preferred_node, wake_port, volumes, reserved, proposal;
+    network_of, paused, revivable, pull, restricted_image, preferred_node, wake_port, volumes, reserved, proposal,
+    slot_hostname;
     meta, spec, status, restarts
 });
 message!(Attachment => pb::Attachment { id, node, name, networks, addresses, pending_reason; meta });

@@ -13,7 +13,7 @@ use swarm_core::model::{
 };
 use swarm_core::spec::volume_options;
 
-/// The container's host name: as asked for, else the first 12 digits of its id; with the host's UTS namespace, or its
+/// The container's host name: as asked for, else the task's default; with the host's UTS namespace, or its
 /// network and no name, the host's.
 pub fn hostname(task: &Task) -> String {
     let container = &task.spec.container;
@@ -23,7 +23,7 @@ pub fn hostname(task: &Task) -> String {
         return name.trim().to_owned();
     }
     match task.spec.container.hostname.as_str() {
-        "" => super::container_id(task.id)[..12].to_owned(),
+        "" => task.default_hostname(),
         given => given.to_owned(),
     }
 }

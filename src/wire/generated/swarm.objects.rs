@@ -1397,6 +1397,12 @@ pub struct Service {
     /// Feature level 3.
     #[prost(uint64, optional, tag = "143")]
     pub repeated_revision: ::core::option::Option<u64>,
+    /// Feature level 4.
+    #[prost(btree_map = "string, string", tag = "160")]
+    pub hostnames: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
 }
 /// --- stack ---
 /// `own` is there when the network is the stack's.
@@ -1643,6 +1649,9 @@ pub struct Task {
     /// Feature level 3.
     #[prost(message, optional, tag = "144")]
     pub proposal: ::core::option::Option<Proposal>,
+    /// Feature level 4.
+    #[prost(string, tag = "160")]
+    pub slot_hostname: ::prost::alloc::string::String,
 }
 /// --- container without a service ---
 #[derive(Clone, PartialEq, ::prost::Message)]

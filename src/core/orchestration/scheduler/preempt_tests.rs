@@ -64,6 +64,7 @@ fn service(id: u128, priority: i32, once: bool) -> Service {
         revision: 1,
         removing: false,
         awaits_client: false,
+        hostnames: Default::default(),
         image_volumes: Vec::new(),
         repeated_revision: None,
     }

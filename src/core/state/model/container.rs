@@ -212,7 +212,7 @@ pub struct ContainerSpec {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub files: Vec<super::FilesMount>,
     /// Extension: data stays as under Compose. Each slot keeps the volumes that the image declares, and a single replica
-    /// that writes to a host directory is bound to its node. Feature level 3.
+    /// that writes to a host directory is bound to its node. Feature level 3. From level 4, a slot also keeps its hostname.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub keep_data: bool,
     /// Extension: the name of an OCI runtime of the node; empty is the built-in one. Feature level 3.

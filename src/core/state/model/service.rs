@@ -469,6 +469,9 @@ pub struct Service {
     /// With `keep_data`: the `VOLUME` paths that its images have declared. Set by the store.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub image_volumes: Vec<String>,
+    /// With `keep_data`: the hostnames that its slots had before they were kept. Set by the store, from feature level 4.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub hostnames: BTreeMap<String, String>,
     /// A one-off job whose task must not start yet, because its client has not attached.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub awaits_client: bool,
@@ -580,6 +583,7 @@ impl Service {
             paused: None,
             host_node: None,
             image_volumes: Vec::new(),
+            hostnames: BTreeMap::new(),
             awaits_client: false,
             removing: false,
             repeated_revision: None,

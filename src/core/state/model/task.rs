@@ -11,6 +11,9 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+/// The length of a default hostname, as in Docker.
+pub const HOSTNAME_DIGITS: usize = 12;
+
 /// API `TaskState`; the order is the order of life.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum TaskState {
@@ -338,6 +341,9 @@ pub struct Task {
     /// Feature level 3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proposal: Option<super::Proposal>,
+    /// See [`Self::default_hostname`]. Set by the store, from feature level 4.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub slot_hostname: String,
 }
 
 impl Task {
@@ -377,6 +383,7 @@ impl Task {
             volumes: BTreeMap::new(),
             proposal: None,
             reserved: None,
+            slot_hostname: String::new(),
         }
     }
 
@@ -385,6 +392,14 @@ impl Task {
         match (self.slot, self.node) {
             (0, Some(node)) => format!("{}.{}.{}", self.service_name, node, self.id),
             (slot, _) => format!("{}.{}.{}", self.service_name, slot, self.id),
+        }
+    }
+
+    /// Its hostname unless the spec has one: that of its slot if that is kept, or else the start of the container's ID.
+    pub fn default_hostname(&self) -> String {
+        match self.slot_hostname.as_str() {
+            "" => self.id.container_id()[..HOSTNAME_DIGITS].to_owned(),
+            kept => kept.to_owned(),
         }
     }
 

@@ -1,7 +1,7 @@
 //! How one change alters a view.
 
 use super::index::{get, name_of, put, references, remove, service_of};
-use super::{Change, Conflict, Event, Object, ObjectRef, Precondition, View, volumes};
+use super::{Change, Conflict, Event, Object, ObjectRef, Precondition, View, hostnames, volumes};
 use crate::constraint::Constraint;
 use crate::model::*;
 use crate::{ConfigId, NetworkId, NodeId, SecretId, ServiceId, Stamp, TaskId, feature};
@@ -122,7 +122,11 @@ pub(super) fn change(view: &mut View, stamp: Stamp, change: &Change, events: &mu
             match view.cluster().filter(|cluster| is_supported && cluster.feature_level < *level) {
                 Some(cluster) => {
                     let raised = Cluster { feature_level: *level, ..(**cluster).clone() };
-                    replace(view, stamp, &Object::Cluster(Arc::new(raised)), events)
+                    let unkept = view.services().filter(|service| !hostnames::are_kept(view, service));
+                    let unkept: Vec<ServiceId> = unkept.map(|service| service.id).collect();
+                    replace(view, stamp, &Object::Cluster(Arc::new(raised)), events)?;
+                    unkept.into_iter().for_each(|service| adopt_hostnames(view, stamp, service, events));
+                    Ok(())
                 }
                 None => Ok(()),
             }
@@ -271,6 +275,13 @@ pub(super) fn change(view: &mut View, stamp: Stamp, change: &Change, events: &mu
             });
             Ok(())
         }
+    }
+}
+
+fn adopt_hostnames(view: &mut View, stamp: Stamp, id: ServiceId, events: &mut Vec<Event>) {
+    if let Some(service) = view.service(id).filter(|service| hostnames::are_kept(view, service)) {
+        let adopted = hostnames::adopted(view, service);
+        edit_service(view, stamp, id, events, |service| service.hostnames = adopted);
     }
 }
 
@@ -458,6 +469,9 @@ fn create(view: &mut View, stamp: Stamp, object: &Object, events: &mut Vec<Event
     let mut object = stamped(object, None, Meta { version: stamp.index, created: stamp, updated: stamp });
     if let Object::Task(task) = &mut object {
         Arc::make_mut(task).paused = view.service(task.service).is_some_and(|service| service.paused.is_some());
+        if let Some(hostname) = hostnames::of_new_task(view, task) {
+            Arc::make_mut(task).slot_hostname = hostname;
+        }
         let siblings = view.tasks_of_service(task.service).rev().take(SIBLINGS_MAX);
         if let Some(sibling) = siblings.into_iter().find(|sibling| sibling.spec_version == task.spec_version) {
             share_spec(task, &sibling.spec);
@@ -499,8 +513,12 @@ fn replace(view: &mut View, stamp: Stamp, object: &Object, events: &mut Vec<Even
     {
         check_no_service(view, &old)?;
     }
-    let object =
+    let mut object =
         stamped(object, Some(&old), Meta { version: stamp.index, created: old.meta().created, updated: stamp });
+    if let (Object::Service(old), Object::Service(new)) = (&old, &mut object) {
+        let begins = hostnames::are_kept(view, new) && !hostnames::are_kept(view, old);
+        Arc::make_mut(new).hostnames = if begins { hostnames::adopted(view, old) } else { old.hostnames.clone() };
+    }
     // Like a volume, a host directory outlives its service, and the next deploy must find it.
     if let (Object::Service(old), Object::Service(new)) = (&old, &object)
         && let Some(node) = new.host_node.filter(|_| new.removing && !old.removing && new.spec.task.container.keep_data)

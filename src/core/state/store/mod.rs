@@ -9,6 +9,7 @@ mod apply;
 mod contents;
 mod delta;
 pub mod fits;
+mod hostnames;
 pub(crate) mod images;
 mod index;
 pub mod quota;

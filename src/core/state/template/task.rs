@@ -70,7 +70,7 @@ pub fn fill_volume_name(name: &str, task: &Task, slot: u64) -> Option<String> {
 /// The hostname that `task` asks for, as its node expands it; `None` if that fails or is expensive. The leader calls this
 /// for every node that sees the task, so the usual fields are replaced without the template engine.
 pub fn fill_hostname(task: &Task, node: Option<&NodeDescription>) -> Option<String> {
-    let text = &task.spec.container.hostname;
+    let text = Some(&task.spec.container.hostname).filter(|it| !it.is_empty()).unwrap_or(&task.slot_hostname);
     let limits = Limits { output_bytes: HOSTNAME_BYTES_MAX, work_bytes: 16 * PATH_BYTES_MAX };
     if text.len() > PATH_BYTES_MAX {
         return None;

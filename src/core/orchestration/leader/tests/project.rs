@@ -344,3 +344,50 @@ fn scaling_down_keeps_the_replica_whose_copy_has_data() {
         assert_eq!((node_of(&world, web), home), (Some(written.into()), Some(written.into())));
     }
 }
+
+/// The hostnames of its wanted tasks after a forced update and a stop.
+fn hostnames_after_restarts(world: &mut World, id: ServiceId) -> Vec<String> {
+    let mode = world.service(id).spec.mode.clone();
+    world.update(id, |spec| spec.mode = ServiceMode::Replicated { replicas: 0 });
+    world.pass(MINUTE);
+    world.update(id, |spec| spec.mode = mode);
+    world.pass(MINUTE);
+    world.update(id, |spec| spec.task.force_update += 1);
+    hostnames(world, id)
+}
+
+fn hostnames(world: &mut World, id: ServiceId) -> Vec<String> {
+    world.pass(MINUTE);
+    world.running(id).iter().map(|task| task.default_hostname()).collect()
+}
+
+#[test]
+fn each_slot_keeps_a_hostname_that_depends_only_on_names() {
+    let mut world = World::upgraded(2);
+    let id = world.create(ServiceSpec { mode: ServiceMode::Replicated { replicas: 2 }, ..keeping("queue") });
+    // Data is stored under these, so no release may derive others.
+    let derived = ["bbe9bddacf90", "cd446cfe61f2"];
+    assert_eq!(hostnames(&mut world, id), derived);
+    assert_eq!(hostnames_after_restarts(&mut world, id), derived);
+
+    let plain = world.create(replicated("plain", "app:1", 1));
+    assert_ne!(hostnames(&mut world, plain), hostnames_after_restarts(&mut world, plain));
+}
+
+#[test]
+fn a_slot_keeps_the_hostname_from_before_an_upgrade_or_its_first_swarm_deploy() {
+    let mut world = World::new(1);
+    let support = |world: &mut World, level: &str| {
+        world.edit_node(1, |node| {
+            node.description.as_mut().unwrap().engine_labels.insert(crate::feature::LABEL.into(), level.into());
+        });
+        world.lead();
+    };
+    support(&mut world, "3");
+    let ids = [world.create(keeping("queue")), world.create(replicated("plain", "app:1", 1))];
+    let before = ids.map(|id| hostnames_after_restarts(&mut world, id));
+    assert_eq!(world.only(ids[0]).slot_hostname, "", "older managers would drop it");
+    support(&mut world, "4");
+    world.update(ids[1], |spec| spec.task.container.keep_data = true);
+    assert_eq!(ids.map(|id| hostnames_after_restarts(&mut world, id)), before);
+}
