@@ -2712,6 +2712,13 @@ definitions:
       Balance: {type: string, enum: [round-robin, source-hash, least-connections, nearest]}
       Policy: {$ref: "#/definitions/Policy"}
       MinAvailable: {type: integer}
+      Compose:
+        type: object
+        description: "Makes the tasks [behave as under Compose](from-compose.md#what-a-container-sees). A change restarts nothing."
+        properties:
+          Service: {type: string, description: The service's key in the file}
+          ContainerName: {type: string}
+          Role: {type: string, enum: [undeclared, server, one-shot]}
       KeepData: {type: boolean, description: "Keeps the image's volumes for each slot, and binds the task to a writable host directory"}
       Files:
         type: array

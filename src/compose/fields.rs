@@ -62,6 +62,8 @@ const SERVICE: &[(&str, &str)] = &[
     ("Swarm.Host.UsernsMode", "userns_mode"),
     ("Swarm.Liveness", "deploy.x-liveness."),
     ("Swarm.MinAvailable", "deploy.x-min-available"),
+    ("Swarm.Compose.ContainerName", "container_name"),
+    ("Swarm.Compose.Role", "deploy.x-role"),
     ("Swarm.NetworkOf", "network_mode"),
     ("Swarm.Policy", "x-policy"),
     ("Swarm.PostStart", "post_start"),

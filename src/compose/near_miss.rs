@@ -5,7 +5,7 @@ use super::report::closest;
 use super::schema::{Key, Standing};
 
 /// Our extensions, and where they belong.
-pub(crate) const HOMES: [(&str, &str); 23] = [
+pub(crate) const HOMES: [(&str, &str); 24] = [
     ("x-at-most-one", "under deploy"),
     ("x-autonomous", "under deploy"),
     ("x-autoscale", "under deploy"),
@@ -25,6 +25,7 @@ pub(crate) const HOMES: [(&str, &str); 23] = [
     ("x-proxy-protocol", "on a port"),
     ("x-readiness", "under deploy"),
     ("x-replace-after", "under deploy"),
+    ("x-role", "under deploy"),
     ("x-routes", "on a service"),
     ("x-scheduler", "under deploy"),
     ("x-scratch", "on a top-level volume"),

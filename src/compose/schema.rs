@@ -349,6 +349,7 @@ static DEPLOY: &[Key] = &[
     key("x-at-most-one", Anything),
     key("x-autonomous", Bool),
     key("x-scheduler", Text),
+    key("x-role", Text),
     key("x-readiness", Object(PROBE)),
     key("x-liveness", Object(PROBE)),
     key("x-autoscale", Object(AUTOSCALE)),

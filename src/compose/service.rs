@@ -14,9 +14,10 @@ use swarm_core::constraint::Constraint;
 use swarm_core::lease::LEASE_DEFAULT;
 use swarm_core::model::LABEL_IMAGE;
 use swarm_core::model::{
-    AUTOSCALE_DELAY_DEFAULT, AUTOSCALE_WINDOW_DEFAULT, Autoscale, Balance, EndpointMode, EndpointSpec, FailureAction,
-    FileTarget, LogDriver, Placement, Platform, PortConfig, Protocol, PublishMode, ResourceRequirements, Resources,
-    RestartCondition, RestartPolicy, ServiceMode, ServiceSpec, TaskSpec, UpdateConfig, UpdateOrder,
+    AUTOSCALE_DELAY_DEFAULT, AUTOSCALE_WINDOW_DEFAULT, Autoscale, Balance, ComposeService, EndpointMode, EndpointSpec,
+    FailureAction, FileTarget, LogDriver, Placement, Platform, PortConfig, Protocol, PublishMode, ResourceRequirements,
+    Resources, RestartCondition, RestartPolicy, ServiceMode, ServiceRole, ServiceSpec, TaskSpec, UpdateConfig,
+    UpdateOrder,
 };
 use swarm_core::spec::unheeded_log_options;
 
@@ -100,6 +101,7 @@ pub(crate) fn service(context: &mut Context<'_>, entry: &Entry) -> StackService 
         schedule: super::schedule::schedule(context, deploy, &at),
         backups: Vec::new(),
         min_available: count(deploy, "x-min-available").filter(|count| *count > 0),
+        compose: compose_service(context, entry, &at).map(Into::into),
     };
     for key in ["update_config", "rollback_config"] {
         if let Some(node) = deploy.and_then(|deploy| deploy.get(key)).filter(|_| is_job) {
@@ -131,6 +133,19 @@ pub(crate) fn service(context: &mut Context<'_>, entry: &Entry) -> StackService 
         configs,
         build: None,
     }
+}
+
+fn compose_service(context: &mut Context<'_>, entry: &Entry, deploy_path: &str) -> Option<ComposeService> {
+    let (role, path) = (entry.node.get("deploy").and_then(|deploy| deploy.get("x-role")), join(deploy_path, "x-role"));
+    if !context.report.is_compose() {
+        context.report.warn(role?.pos, &path, "ignored; only \"swarm deploy\" uses it");
+        return None;
+    }
+    Some(ComposeService {
+        name: entry.key.clone(),
+        container_name: text(&entry.node, "container_name"),
+        role: word(context, role, &path, &ServiceRole::NAMES[1..]),
+    })
 }
 
 /// `true`, or for how long a task may go on without word of the managers.

@@ -123,6 +123,8 @@ message!(ContainerSpec => pb::ContainerSpec {
 });
 message!(FilesMount => pb::FilesMount { source, target, image, file });
 message!(OneOff => pb::OneOff { service, beside });
+enumeration!(ServiceRole => pb::ServiceRole { Undeclared, Server, OneShot });
+message!(ComposeService => pb::ComposeService { name, container_name, role });
 
 impl Wire for Probe {
     type Pb = pb::Probe;
@@ -233,7 +235,8 @@ message!(Autoscale => pb::Autoscale {
     min, max, cpu_percent, memory_percent, requests_per_second, window, scale_down_delay, idle
 });
 message!(ServiceSpec => pb::ServiceSpec {
-    name, labels, update, rollback, depends_on, autoscale, schedule, backups, min_available; task, mode, endpoint
+    name, labels, update, rollback, depends_on, autoscale, schedule, backups, min_available, compose;
+    task, mode, endpoint
 });
 message!(VirtualIp => pb::VirtualIp { network, addr, addr6 });
 message!(EndpointProbe => pb::EndpointProbe { name; probe });
@@ -307,7 +310,7 @@ message!(Task => pb::Task {
     id, service, slot, node, spec_version, service_name, service_labels, desired, attachments, host_ports,
     start_after, job_iteration, origin, up_since, ended, ended_index, assigned_resources, preempted_by, on_host_network,
     network_of, paused, revivable, pull, restricted_image, preferred_node, wake_port, volumes, reserved, proposal,
-    slot_hostname;
+    slot_hostname, compose;
     meta, spec, status, restarts
 });
 message!(Attachment => pb::Attachment { id, node, name, networks, addresses, pending_reason; meta });

@@ -150,6 +150,11 @@ impl Wish {
             pins.pin(&mut spec);
             specs.push(spec);
         }
+        // Projects must stay deployable while hosts are upgraded one at a time.
+        if specs.iter().any(|spec| spec.compose.is_some()) && swarm_core::feature::level(&view) < 4 {
+            specs.iter_mut().for_each(|spec| spec.compose = None);
+            warnings.push(swarm_core::model::ComposeService::UNSUPPORTED.to_owned());
+        }
         deployment.services(specs, id)?;
         Ok((deployment.finish(&self.author, StackId(id()))?, warnings))
     }

@@ -64,10 +64,12 @@ pub async fn version(call: Call) -> Outcome {
         .set("KernelVersion", info.kernel_version.as_str())
         .set("MinAPIVersion", oldest.as_str())
         .set("Os", "linux");
+    let level = swarm_core::feature::LEVEL.to_string();
+    let own = json!({ "Name": "swarm", "Version": info.version, "Details": { "FeatureLevel": level } });
     let engine = Fields::new().set("Name", "Engine").set("Version", ENGINE_VERSION).set("Details", details);
     let answer = Fields::new()
         .set("Platform", json!({ "Name": "swarm" }))
-        .set("Components", json!([Value::from(engine), { "Name": "swarm", "Version": info.version }]))
+        .set("Components", json!([Value::from(engine), own]))
         .set("Version", ENGINE_VERSION)
         .set("ApiVersion", newest)
         .set("MinAPIVersion", oldest)

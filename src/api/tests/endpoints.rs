@@ -84,7 +84,10 @@ async fn the_engine_version_is_docker_s_and_ours_is_a_component() {
         assert_eq!(reported, "28.5.2");
     }
     let ours = crate::backend::Host::info(&*world.local).await.unwrap().version;
-    assert_eq!(version["Components"][1], json!({ "Name": "swarm", "Version": ours }));
+    assert_eq!(
+        version["Components"][1],
+        json!({ "Name": "swarm", "Version": ours, "Details": { "FeatureLevel": "4" } })
+    );
     assert_eq!(info["Swarm"]["Version"], ours);
 }
 

@@ -10,7 +10,7 @@
 //! channels, quotas, project files, one-off jobs, stacks that expire, the options of routes and of the proxy, DNS-01, the
 //! canary analysis, paths through NAT, autonomous services, the balance `nearest`, routed, ipvlan and CNI networks,
 //! volume plugins, other runtimes, pods and external schedulers. Level 4 adds the rule that an automatic rollback keeps
-//! the stronger value of every guard, and a volume record's note that its copy is empty.
+//! the stronger value of every guard, a volume record's note that its copy is empty, and Compose's meaning for tasks.
 
 use crate::model::{Node, NodeDescription};
 use crate::spec::Refusal;

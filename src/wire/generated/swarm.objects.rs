@@ -813,6 +813,15 @@ pub struct OneOff {
     #[prost(bytes = "vec", optional, tag = "2")]
     pub beside: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ComposeService {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub container_name: ::prost::alloc::string::String,
+    #[prost(enumeration = "ServiceRole", tag = "3")]
+    pub role: i32,
+}
 /// --- service ---
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Replicated {
@@ -1189,6 +1198,9 @@ pub struct ServiceSpec {
     /// Feature level 3.
     #[prost(uint64, optional, tag = "141")]
     pub min_available: ::core::option::Option<u64>,
+    /// Feature level 4.
+    #[prost(message, optional, tag = "160")]
+    pub compose: ::core::option::Option<ComposeService>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct VirtualIp {
@@ -1652,6 +1664,9 @@ pub struct Task {
     /// Feature level 4.
     #[prost(string, tag = "160")]
     pub slot_hostname: ::prost::alloc::string::String,
+    /// Feature level 4.
+    #[prost(message, optional, tag = "161")]
+    pub compose: ::core::option::Option<ComposeService>,
 }
 /// --- container without a service ---
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -2757,6 +2772,38 @@ impl PullPolicy {
             "PULL_POLICY_MISSING" => Some(Self::Missing),
             "PULL_POLICY_ALWAYS" => Some(Self::Always),
             "PULL_POLICY_NEVER" => Some(Self::Never),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum ServiceRole {
+    Unspecified = 0,
+    Undeclared = 1,
+    Server = 2,
+    OneShot = 3,
+}
+impl ServiceRole {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "SERVICE_ROLE_UNSPECIFIED",
+            Self::Undeclared => "SERVICE_ROLE_UNDECLARED",
+            Self::Server => "SERVICE_ROLE_SERVER",
+            Self::OneShot => "SERVICE_ROLE_ONE_SHOT",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "SERVICE_ROLE_UNSPECIFIED" => Some(Self::Unspecified),
+            "SERVICE_ROLE_UNDECLARED" => Some(Self::Undeclared),
+            "SERVICE_ROLE_SERVER" => Some(Self::Server),
+            "SERVICE_ROLE_ONE_SHOT" => Some(Self::OneShot),
             _ => None,
         }
     }

@@ -248,6 +248,11 @@ fn service(text: &str, number: u64) -> Service {
         }),
         backups: vec![BackupPolicy { mode: BackupMode::Live, ..BackupPolicy::new(text, "s3") }],
         min_available: Some(number),
+        compose: Some(Arc::new(ComposeService {
+            name: text.into(),
+            container_name: "db".into(),
+            role: ServiceRole::OneShot,
+        })),
     });
     let run = |state| Run {
         iteration: number,

@@ -197,6 +197,8 @@ fn upgrade(site: &mut Site, projects: &mut [Project]) {
         site.cluster.dev(&["start", &host.to_string()]);
         site.cluster.wait_all_ready(host);
     }
+    // The first deploy records fields that the release did not have.
+    each(projects, |project| succeeds(site, &project.developer, &project.deploy_line(&project.developer)));
     projects.iter().zip(before).for_each(|(project, before)| keeps_tasks(site, project, &before, "the upgrade"));
 }
 

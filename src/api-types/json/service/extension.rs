@@ -44,6 +44,7 @@ pub(super) fn read_extension(mut object: Object, view: &View, spec: &mut Service
     spec.task.container.files = object.objects("Files")?.into_iter().map(read_files).collect::<Read<_>>()?;
     spec.task.container.keep_data = object.bool("KeepData")?;
     spec.min_available = object.opt_u64("MinAvailable")?.filter(|count| *count > 0);
+    spec.compose = object.object("Compose")?.map(read_compose).transpose()?.map(Into::into);
     spec.backups = object.objects("Backups")?.into_iter().map(backup::read_policy).collect::<Read<_>>()?;
     if let Some(canary) = object.object("Canary")? {
         read_canary(canary, spec.update.get_or_insert_default())?;
@@ -58,6 +59,20 @@ pub(super) fn read_extension(mut object: Object, view: &View, spec: &mut Service
     spec.endpoint.default_route_ports(&[]);
     read_host(&mut object, &mut spec.task)?;
     object.finish()
+}
+
+fn read_compose(mut object: Object) -> Read<ComposeService> {
+    let compose = ComposeService {
+        name: object.string("Service")?,
+        container_name: object.string("ContainerName")?,
+        role: object.word("Role", &ServiceRole::NAMES)?,
+    };
+    object.finish().map(|()| compose)
+}
+
+fn write_compose(ComposeService { name, container_name, role }: &ComposeService) -> Value {
+    let fields = Fields::new().set("Service", name).filled("ContainerName", container_name);
+    fields.set("Role", word_of(&ServiceRole::NAMES, role)).into()
 }
 
 fn read_files(mut object: Object) -> Read<FilesMount> {
@@ -174,6 +189,7 @@ pub(super) fn write_extension(spec: &ServiceSpec) -> Option<Value> {
         .filled("Files", container.files.iter().map(write_files).collect::<Vec<_>>())
         .filled("KeepData", container.keep_data)
         .opt("MinAvailable", spec.min_available)
+        .opt("Compose", spec.compose.as_deref().map(write_compose))
         .filled("Backups", spec.backups.iter().map(backup::write_policy).collect::<Vec<_>>())
         .opt("Canary", canary.map(write_canary))
         .filled("DependsOn", spec.depends_on.iter().map(write_dependency).collect::<Vec<_>>())
@@ -261,6 +277,7 @@ pub fn keep_extension(old: &ServiceSpec, new: &mut ServiceSpec) {
     new.task.container.files.clone_from(&old.task.container.files);
     new.task.container.keep_data = old.task.container.keep_data;
     new.min_available = old.min_available;
+    new.compose.clone_from(&old.compose);
     new.backups.clone_from(&old.backups);
     // Such a client could not otherwise remove a mount.
     new.backups.retain(|policy| swarm_core::spec::is_opted_out(&new.task.container, &policy.volume).is_some());

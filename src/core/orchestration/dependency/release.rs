@@ -19,7 +19,7 @@ pub struct Awaited<'a> {
 
 /// Whether the service's tasks are meant to exit and stay stopped.
 pub fn runs_once(service: &Service) -> bool {
-    service.spec.mode.is_job() || service.spec.task.restart.condition != RestartCondition::Any
+    service.spec.can_complete()
 }
 
 /// Whether some service waits for this one to complete. O(services).

@@ -120,7 +120,7 @@ pub(super) fn bytes(change: &Change) -> usize {
 
 /// A new task carries its whole spec, and what else of its service it needs.
 fn task_bytes(task: &Task) -> usize {
-    let spec = serde_json::to_vec(&task.spec).map_or(TXN_BYTES_MAX, |spec| spec.len());
+    let spec = serde_json::to_vec(&(&task.spec, &task.compose)).map_or(TXN_BYTES_MAX, |spec| spec.len());
     let labels = task.service_labels.iter().map(|(key, value)| key.len() + value.len() + ENTRY_BYTES).sum::<usize>();
     let entries = task.host_ports.len() + task.restarts.attempts.len();
     let attachments = task.attachments.iter().map(attachment_bytes).sum::<usize>();

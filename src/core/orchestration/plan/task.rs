@@ -36,6 +36,7 @@ pub(super) fn fresh<R: RngCore>(
         origin,
         restricted_image: service.token_images.contains(&service.spec.task.container.image),
         wake_port: service.spec.wake_port(),
+        compose: service.spec.compose.clone(),
         job_iteration: job::iteration(service),
         ..Task::new(TaskId::random(rng), service.id, number, Arc::new(service.task_spec()))
     }

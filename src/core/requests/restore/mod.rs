@@ -295,6 +295,7 @@ fn as_in_backup<'a>(
         on_host_network: reported.on_host_network,
         network_of: reported.network_of,
         restricted_image: reported.restricted_image,
+        compose: service.spec.compose.clone(),
         paused: service.paused.is_some(),
         host_ports: reported.host_ports.clone(),
         assigned_resources: reported.assigned_resources.clone(),

@@ -325,6 +325,9 @@ pub struct ServiceSpec {
     /// Updates, drains and moves leave this many replicas up. Feature level 3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub min_available: Option<u64>,
+    /// Feature level 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub compose: Option<Arc<super::ComposeService>>,
 }
 
 /// API `UpdateStatus.State`.
@@ -525,6 +528,7 @@ impl ServiceSpec {
             schedule: None,
             backups: Vec::new(),
             min_available: None,
+            compose: None,
         }
     }
 

@@ -9,6 +9,7 @@ mod acme;
 mod autoscale;
 mod backup;
 mod cluster;
+mod compose;
 mod container;
 mod content;
 mod dependencies;

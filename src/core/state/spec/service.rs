@@ -33,6 +33,7 @@ pub fn service(spec: &ServiceSpec) -> Result<(), Refusal> {
     dependencies(spec)?;
     at_most_one(spec)?;
     super::plug::check(spec)?;
+    super::compose::check(spec)?;
     network_of(spec)?;
     if let Some(update) = &spec.update {
         update_config("UpdateConfig", update)?;

@@ -148,6 +148,9 @@ pub fn service(view: &View, spec: &ServiceSpec, id: ServiceId) -> Result<(), Ref
     if spec.task.autonomous || spec.endpoint.balance == crate::model::Balance::Nearest {
         feature::require_level(view, 3, "Swarm.Autonomous or the balance \"nearest\"")?;
     }
+    if spec.compose.is_some() {
+        feature::require_level(view, 4, "Swarm.Compose")?;
+    }
     if spec.min_available.is_some() {
         feature::require_level(view, 3, "Swarm.MinAvailable")?;
     }

@@ -3,16 +3,22 @@
 use crate::error::{CliError, Result};
 use compose::{Stack, StackService, VolumeBackup};
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use swarm_core::model::*;
 use swarm_core::spec::writes_host_directory;
 
 /// Called when the mounts from the project are settled.
 pub fn apply(stack: &mut Stack) {
-    let dependencies = stack.services.iter().flat_map(|service| &service.spec.depends_on);
-    let awaited = dependencies.filter(|dependency| dependency.condition == DependencyCondition::Completed);
-    let awaited: BTreeSet<String> = awaited.map(|dependency| dependency.service.clone()).collect();
+    let [awaited, checked] = [DependencyCondition::Completed, DependencyCondition::Healthy].map(|condition| {
+        let dependencies = stack.services.iter().flat_map(|service| &service.spec.depends_on);
+        dependencies.filter(|it| it.condition == condition).map(|it| it.service.clone()).collect::<BTreeSet<_>>()
+    });
     for service in &mut stack.services {
         let spec = &mut service.spec;
+        let implied = implied_role(spec, &awaited, &checked);
+        if let Some(compose) = spec.compose.as_mut().filter(|it| it.role == ServiceRole::Undeclared) {
+            Arc::make_mut(compose).role = implied;
+        }
         // A migration that uses the database's image must not be bound to a node by that image's `VOLUME`.
         spec.task.container.keep_data = !spec.mode.is_job() && !awaited.contains(&spec.name);
         for mount in &mut spec.task.container.mounts {
@@ -34,6 +40,19 @@ pub fn apply(stack: &mut Stack) {
                 rollback.order = UpdateOrder::StartFirst;
             }
         }
+    }
+}
+
+/// Other services wait for `awaited` to complete, and for `checked` to be healthy. A health check of its own does not
+/// make a server, because scripts often inherit one from the application through an anchor or the image.
+fn implied_role(spec: &ServiceSpec, awaited: &BTreeSet<String>, checked: &BTreeSet<String>) -> ServiceRole {
+    let is_public = !spec.endpoint.ports.is_empty() || !spec.endpoint.routes.is_empty();
+    if spec.can_complete() && (spec.mode.is_job() || awaited.contains(&spec.name)) {
+        ServiceRole::OneShot
+    } else if !spec.can_complete() || is_public || checked.contains(&spec.name) {
+        ServiceRole::Server
+    } else {
+        ServiceRole::Undeclared
     }
 }
 

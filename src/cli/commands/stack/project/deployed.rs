@@ -16,6 +16,8 @@ pub struct Deployed {
     /// Also those that no service mounts any more. True if one has data, which nodes report with a delay.
     pub volumes: BTreeMap<String, bool>,
     pub is_preview: bool,
+    /// The manager would reject `Swarm.Compose`.
+    pub is_older_release: bool,
 }
 
 const MOUNTS: &str = "/Spec/TaskTemplate/ContainerSpec/Mounts";
@@ -34,10 +36,13 @@ impl Deployed {
         };
         // It serves only a warning, and a new stack has no record.
         let record = async { Ok(client.get(&path(stack, "?brief=1")).await.unwrap_or_default()) };
-        let (mut services, volumes, record) = tokio::try_join!(images::services(client, stack), volumes, record)?;
+        let (mut services, volumes, record, version) =
+            tokio::try_join!(images::services(client, stack), volumes, record, client.get("/version"))?;
+        // Releases before feature level 4 do not report their level.
+        let is_older_release = list(&version, "/Components").iter().all(|it| it["Details"]["FeatureLevel"].is_null());
         services.retain(|service| service["Spec"]["Labels"][LABEL_ONE_OFF].is_null());
         let volumes = volumes.iter().map(|volume| (text(volume, "/Name").to_owned(), flag(volume, "/HasData")));
-        Ok(Self { services, volumes: volumes.collect(), is_preview: record["ExpiresAt"].is_string() })
+        Ok(Self { services, volumes: volumes.collect(), is_preview: record["ExpiresAt"].is_string(), is_older_release })
     }
 
     pub fn warn_of_orphans(&self, stack: &Stack) {

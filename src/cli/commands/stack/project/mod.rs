@@ -101,6 +101,10 @@ pub async fn run(context: &Context, args: ProjectArgs) -> Result<()> {
         let plan = mounts::plan(&mut stack, &checkout, &deployed)?;
         defaults::apply(&mut stack);
         defaults::attach_backups(&mut stack)?;
+        if deployed.is_older_release {
+            stack.services.iter_mut().for_each(|service| service.spec.compose = None);
+            eprintln!("{}", swarm_core::model::ComposeService::UNSUPPORTED);
+        }
         plan.warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
         if !options.prune {
             deployed.warn_of_orphans(&stack);

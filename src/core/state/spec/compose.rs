@@ -1,0 +1,21 @@
+//! Validates a service's identity in its Compose project.
+
+use super::{Refusal, invalid};
+use crate::model::{ServiceRole, ServiceSpec};
+
+/// Of a DNS name.
+const NAME_BYTES_MAX: usize = 253;
+
+pub(super) fn check(spec: &ServiceSpec) -> Result<(), Refusal> {
+    let Some(compose) = &spec.compose else { return Ok(()) };
+    for (field, name) in [("Service", &compose.name), ("ContainerName", &compose.container_name)] {
+        // They are written to /etc/hosts.
+        if name.len() > NAME_BYTES_MAX || name.contains(|c: char| c.is_whitespace() || c.is_control()) {
+            return invalid(format!("Swarm.Compose.{field}: must be at most {NAME_BYTES_MAX} bytes, without spaces"));
+        }
+    }
+    if compose.role == ServiceRole::Server && spec.mode.is_job() {
+        return invalid("Swarm.Compose.Role: a job cannot be a server; remove the role or the mode");
+    }
+    Ok(())
+}
