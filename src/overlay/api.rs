@@ -62,6 +62,9 @@ pub struct AttachSpec {
     pub dns: DnsConfig,
     /// Lines for /etc/hosts, `IP host [alias...]`. `host-gateway` in place of an address is this node's.
     pub extra_hosts: Vec<String>,
+    /// Further names of its own addresses in /etc/hosts.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub own_names: Vec<String>,
     /// What it is found by on its networks beside what the node's state says: for containers that no manager knows of.
     #[serde(default)]
     pub names: BTreeMap<NetworkId, Vec<String>>,

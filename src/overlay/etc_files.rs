@@ -81,6 +81,9 @@ pub(crate) fn hosts(spec: &AttachSpec) -> String {
             domain => format!("{}.{domain}", spec.hostname),
         };
         let names = full.split_once('.').map_or_else(|| full.clone(), |(short, _)| format!("{full} {short}"));
+        let is_free =
+            |name: &&String| !spec.extra_hosts.iter().flat_map(|it| it.split_whitespace()).any(|it| it == *name);
+        let names = spec.own_names.iter().filter(is_free).fold(names, |names, name| format!("{names} {name}"));
         // Programs advertise the address of their hostname, and peers cannot use one on the ingress network.
         let is_ingress = |at: &TaskAttachment| spec.networks.get(&at.network).is_some_and(|network| network.ingress);
         let has_others = !spec.attachments.iter().all(is_ingress);
@@ -120,6 +123,13 @@ mod tests {
         assert_eq!(resolv_conf(&own, host), "nameserver 127.0.0.11\nsearch c.example\noptions ndots:2\n");
         own.dns.search = vec![".".into()];
         assert!(!resolv_conf(&own, host).contains("search"));
+    }
+
+    #[test]
+    fn own_names_follow_the_hostname_unless_an_extra_host_has_them() {
+        let (own_names, extra_hosts) = (vec!["web".into(), "front".into()], vec!["192.0.2.1 front".into()]);
+        let text = hosts(&AttachSpec { own_names, extra_hosts, ..spec() });
+        assert!(text.ends_with("192.0.2.1\tfront\n10.0.1.5\tweb1 web\n"), "{text}");
     }
 
     #[test]

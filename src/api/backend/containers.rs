@@ -28,6 +28,7 @@ pub struct ContainerRecord {
     pub id: String,
     /// Without the slash in front.
     pub name: String,
+    pub aliases: model::ContainerAliases,
     pub image: String,
     pub image_id: String,
     pub task: Option<TaskId>,

@@ -154,10 +154,11 @@ pub async fn locate(call: &Call, text: &str) -> Result<Option<Elsewhere>, ApiErr
     if here.iter().any(|container| container.id == text || container.name == text.trim_start_matches('/')) {
         return Ok(None);
     }
+    let is_alias_here = here.iter().any(|container| container.aliases.contains(text));
     let here = here.iter().filter(|container| container.id.starts_with(text)).count();
     let view = match call.ports.cluster.read().await {
         Ok(view) => view,
-        Err(_) if here > 0 => return Ok(None),
+        Err(_) if here > 0 || is_alias_here => return Ok(None),
         Err(unavailable) => return Err(unavailable.into()),
     };
     if let Some(task) = exactly(&view, text) {
@@ -166,6 +167,7 @@ pub async fn locate(call: &Call, text: &str) -> Result<Option<Elsewhere>, ApiErr
     let started: Vec<_> =
         view.tasks().filter(|task| task.node != Some(own) && container_id(task).starts_with(text)).collect();
     match (here, started.as_slice()) {
+        (0, []) => Ok(crate::server::alias::in_cluster(&view, text)?.and_then(|task| there(&view, task))),
         (_, []) => Ok(None),
         (0, [task]) => Ok(there(&view, task)),
         (here, many) => {

@@ -1,5 +1,6 @@
 //! The HTTP server: connections, routing, authorization, and the helpers that handlers share.
 
+pub(crate) mod alias;
 pub mod auth;
 pub mod body;
 pub mod compat;

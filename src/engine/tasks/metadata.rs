@@ -26,6 +26,7 @@ const ANNOTATION: &str = "swarm.engine";
 pub struct Notes {
     /// What people call it; empty for a task's, whose label has its name.
     pub name: String,
+    pub aliases: swarm_core::model::ContainerAliases,
     /// As the task names it.
     pub image: String,
     /// `sha256:...` of the image's configuration.
@@ -126,6 +127,7 @@ impl Notes {
         let own = own.map(|path| (PathBuf::from(&path), super::spec::volume_name(task, "", &path)));
         Self {
             name: String::new(),
+            aliases: task.container_aliases(),
             image: task.spec.container.image.clone(),
             image_id: image.id.as_str().to_owned(),
             health: image.config.healthcheck.clone(),

@@ -217,6 +217,7 @@ fn attachment(task: &Task, given: &Contents) -> AttachSpec {
         host_ports: host_ports(task),
         dns: task.spec.container.dns.clone(),
         extra_hosts: task.spec.container.hosts.clone(),
+        own_names: task.own_names(),
         // Its names are in the node's state.
         ..AttachSpec::default()
     }

@@ -132,6 +132,7 @@ fn labels(task: &Task, image: &Image) -> BTreeMap<String, String> {
     let mut labels = image.config.labels.clone();
     // Events and logs go to a stack by this label, so an image does not decide it, nor a container of a stack's service.
     labels.remove(LABEL_NAMESPACE);
+    labels.extend(task.compose_labels());
     labels.extend(task.spec.container.labels.clone());
     labels.extend(stack_of(&task.service_labels).map(|stack| (LABEL_NAMESPACE.to_owned(), stack.to_owned())));
     let node = task.node.map(|node| node.to_string()).unwrap_or_default();

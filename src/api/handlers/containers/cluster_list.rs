@@ -215,7 +215,8 @@ fn record(view: &View, node: NodeId, task: &Task) -> ContainerRecord {
     let spec = &task.spec.container;
     let status = task.status.container.clone().unwrap_or_default();
     let ns = |wall: WallTime| wall.0.saturating_mul(1_000_000);
-    let mut labels = spec.labels.clone();
+    let mut labels = task.compose_labels();
+    labels.extend(spec.labels.clone());
     labels.extend([
         ("com.docker.swarm.task".to_owned(), String::new()),
         ("com.docker.swarm.task.id".to_owned(), task.id.to_string()),
@@ -242,6 +243,7 @@ fn record(view: &View, node: NodeId, task: &Task) -> ContainerRecord {
     ContainerRecord {
         id: status.container_id.clone(),
         name: task.name(),
+        aliases: task.container_aliases(),
         image: spec.image.clone(),
         task: Some(task.id),
         labels,

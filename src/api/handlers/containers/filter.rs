@@ -136,10 +136,10 @@ impl Wanted {
         let one_of = |patterns: &[Regex], texts: &[&str]| {
             patterns.is_empty() || patterns.iter().any(|pattern| texts.iter().any(|text| pattern.is_match(text)))
         };
-        let with_slash = format!("/{}", container.name);
+        let is_wanted_name = |name: &String| one_of(&self.names, &[name, &format!("/{name}")]);
         (self.all || matches!(container.state, ContainerState::Running | ContainerState::Paused))
             && one_of(&self.ids, &[&container.id])
-            && one_of(&self.names, &[&container.name, &with_slash])
+            && std::iter::once(&container.name).chain(&container.aliases.compose_name).any(is_wanted_name)
             && self.is_task.is_none_or(|wanted| container.task.is_some() == wanted)
             && self.before_ns.is_none_or(|at| container.created_ns < at)
             && self.since_ns.is_none_or(|at| container.created_ns > at)

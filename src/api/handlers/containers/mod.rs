@@ -20,6 +20,7 @@ pub use list::write_summary;
 
 use crate::backend::{ContainerMount, ContainerNetwork, ContainerRecord, ContainerState};
 use crate::json::{Fields, write_asked, write_endpoint_id, write_mac};
+use crate::server::alias;
 use crate::server::error::ApiError;
 use crate::server::request::Call;
 use axum::http::StatusCode;
@@ -129,7 +130,7 @@ fn write_networks(container: &ContainerRecord) -> Value {
     Value::Object(written)
 }
 
-/// Full id, name, or unique start of the id.
+/// By full ID, name, unique start of the ID, or alias.
 pub async fn find(call: &Call, text: &str) -> Result<ContainerRecord, ApiError> {
     let containers = call.containers().await?;
     let name = text.trim_start_matches('/');
@@ -138,7 +139,10 @@ pub async fn find(call: &Call, text: &str) -> Result<ContainerRecord, ApiError> 
         call.audit.container(text, container);
         return Ok(container.clone());
     }
-    let started: Vec<_> = containers.iter().filter(|container| container.id.starts_with(text)).collect();
+    let mut started: Vec<_> = containers.iter().filter(|container| container.id.starts_with(text)).collect();
+    if started.is_empty() {
+        started.extend(alias::on_node(&containers, text)?);
+    }
     match started.as_slice() {
         [one] if !text.is_empty() => {
             call.audit.container(text, one);

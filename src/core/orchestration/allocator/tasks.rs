@@ -76,7 +76,8 @@ fn serve(view: &View, service: &Service, task: &Task, pools: &mut Draw) -> Resul
     let mut wanted: Vec<NetworkTarget> = Vec::new();
     for target in task.spec.networks.iter().filter(|target| has_addresses(view, target.target)) {
         if !wanted.iter().any(|other| other.target == target.target) {
-            wanted.push(target.clone());
+            let aliases = target.aliases.iter().cloned().chain(task.numbered_name()).collect();
+            wanted.push(NetworkTarget { aliases, ..target.clone() });
         }
     }
     if service.spec.endpoint.uses_ingress() {

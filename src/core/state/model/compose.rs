@@ -1,5 +1,6 @@
 //! A service's identity in its Compose project. A task that has one runs with Compose's meaning. Feature level 4.
 
+use super::{Labels, Task, stack_of};
 use serde::{Deserialize, Serialize};
 
 /// Whether a service is meant to exit.
@@ -42,5 +43,56 @@ impl super::ServiceSpec {
     /// `None` unless `swarm deploy` has deployed it. What is always restarted is a server, whatever was recorded.
     pub fn role(&self) -> Option<ServiceRole> {
         self.compose.as_ref().map(|compose| if self.can_complete() { compose.role } else { ServiceRole::Server })
+    }
+}
+
+/// Further names by which the API finds a task's container. Earlier containers of its slot have them too.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ContainerAliases {
+    pub compose_name: Option<String>,
+    /// Programs take the default hostname for their container's ID.
+    pub hostname: Option<String>,
+}
+
+impl ContainerAliases {
+    pub fn contains(&self, name: &str) -> bool {
+        self.compose_name.iter().chain(&self.hostname).any(|alias| alias == name.trim_start_matches('/'))
+    }
+}
+
+impl Task {
+    /// `PROJECT-SERVICE-SLOT`, which Compose calls a container that has no `container_name`.
+    pub fn numbered_name(&self) -> Option<String> {
+        let compose = self.compose.as_ref().filter(|it| it.container_name.is_empty() && self.slot > 0)?;
+        Some(format!("{}-{}-{}", stack_of(&self.service_labels)?, compose.name, self.slot))
+    }
+
+    /// What Compose would call its container.
+    pub fn compose_name(&self) -> Option<String> {
+        self.numbered_name().or_else(|| Some(self.compose.as_ref()?.container_name.clone()).filter(|it| !it.is_empty()))
+    }
+
+    pub fn container_aliases(&self) -> ContainerAliases {
+        ContainerAliases {
+            compose_name: self.compose_name(),
+            hostname: Some(self.slot_hostname.clone()).filter(|it| !it.is_empty()),
+        }
+    }
+
+    /// The names that resolve to the task itself inside it. Network aliases are not among them, because several
+    /// services may share one.
+    pub fn own_names(&self) -> Vec<String> {
+        self.compose.iter().map(|it| it.name.clone()).filter(|it| !it.is_empty()).chain(self.compose_name()).collect()
+    }
+
+    /// Without `config-hash`, by which Compose would take the container for its own and replace it.
+    pub fn compose_labels(&self) -> Labels {
+        let Some((compose, project)) = self.compose.as_ref().zip(stack_of(&self.service_labels)) else {
+            return Labels::new();
+        };
+        let number = self.slot.max(1).to_string();
+        [("project", project), ("service", &compose.name), ("container-number", &number), ("oneoff", "False")]
+            .map(|(key, value)| (format!("com.docker.compose.{key}"), value.to_owned()))
+            .into()
     }
 }

@@ -137,6 +137,7 @@ fn described(id: String, spec: ContainerSpec) -> ContainerRecord {
     let host = host(&spec, &notes);
     ContainerRecord {
         name: name_of(&spec),
+        aliases: notes.aliases,
         networks: networks.collect(),
         image: notes.image,
         image_id: notes.image_id,
