@@ -171,8 +171,8 @@ fn status(status: &TaskStatus, err: &str, fields: Fields) -> Fields {
                 .set("PID", container.pid)
                 .set("ExitCode", container.exit_code.unwrap_or_default())
                 .filled("OOMKilled", container.oom_killed)
-                // Beyond the API: whether it takes traffic; absent without a readiness probe.
-                .opt("Ready", container.ready)
+                // Beyond the API. Clients that wait for a service count every running task unless this is false.
+                .opt("Ready", if status.is_overdue() { Some(false) } else { container.ready })
                 .filled("Endpoints", container.endpoints.clone())
         }),
         None => fields,

@@ -293,7 +293,9 @@ impl<'a> Watch<'a> {
         self.is_permanent = failure.is_some() || progress.failed.is_some();
         if let Some(failure) = failure {
             let hint = format!("see \"swarm service ps --no-trunc {}\"", text(&service, "/Spec/Name"));
-            return Err(CliError::hinted(format!("the service cannot run: {failure}"), hint));
+            let runs_on = progress.places.values().any(|(state, error)| state == "running" && !error.is_empty());
+            let verdict = if runs_on { "is not ready" } else { "cannot run" };
+            return Err(CliError::hinted(format!("the service {verdict}: {failure}"), hint));
         }
         if let Some(error) = &progress.failed {
             return Err(CliError::hinted(

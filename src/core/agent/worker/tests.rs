@@ -656,3 +656,41 @@ fn an_image_is_pulled_once_per_request_and_only_the_newest_result_is_reported() 
     let (_, status) = bench.see(1, Observation::Pulled(result(9))).statuses.remove(0);
     assert_eq!((status.state, status.pulled), (TaskState::Running, Some(result(9))));
 }
+
+/// Task 1 of a Compose project has started, and has a health check.
+fn checked_in_a_project(role: ServiceRole) -> Bench {
+    let (mut bench, compose) = (Bench::new(), Some(Arc::new(ComposeService { role, ..ComposeService::default() })));
+    bench.assign(&Arc::new(Task { compose, ..Task::clone(&task(1, TaskState::Running)) }));
+    bench.see(1, Observation::Prepared { container_id: "c".to_owned(), health_checked: true });
+    bench.see(1, Observation::Started { pid: 7, host_ports: vec![] });
+    bench
+}
+
+#[test]
+fn a_health_check_stops_a_project_s_task_only_once_it_has_passed() {
+    let mut bench = checked_in_a_project(ServiceRole::Server);
+    let failure = || Observation::Health(Health::Unhealthy, "refused".to_owned());
+    assert!(bench.see(1, failure()).commands.is_empty() && bench.worker.draining().is_empty());
+    let status = bench.see(1, Observation::Readiness { ready: true, words: String::new() }).statuses.remove(0).1;
+    assert!(status.is_overdue());
+    assert_eq!(status.err, "it runs, but has never passed its health check: refused");
+
+    let (mut restarted, mut out) = (Worker::new(), Effects::default());
+    let found = Observation::FoundRunning { container_id: "c".to_owned(), pid: 7, health_checked: true };
+    let recorded = Task { status: status.clone(), ..Task::clone(&bench.worker.tasks[&TaskId(1)].task) };
+    restarted.adopt(bench.now, WallTime(6), Arc::new(recorded), Some(found), &mut out);
+    assert!(out.commands.is_empty() && restarted.statuses() == [(TaskId(1), status)]);
+
+    let status = bench.see(1, Observation::Health(Health::Healthy, String::new())).statuses.remove(0).1;
+    assert!(!status.is_overdue() && status.err.is_empty());
+    bench.see(1, failure());
+    assert_eq!(bench.worker.draining(), [TaskId(1)].into());
+}
+
+#[test]
+fn a_health_check_has_no_effect_on_a_one_shot() {
+    let mut bench = checked_in_a_project(ServiceRole::OneShot);
+    let out = bench.see(1, Observation::Health(Health::Unhealthy, String::new()));
+    assert!(out.commands.is_empty() && out.statuses.is_empty());
+    assert!(Task { status: bench.worker.statuses().remove(0).1, ..Task::clone(&task(1, TaskState::Running)) }.is_up());
+}

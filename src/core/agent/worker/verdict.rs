@@ -57,7 +57,11 @@ impl Worker {
     fn up(&mut self, wall: WallTime, id: TaskId, out: &mut Effects) {
         let Some(managed) = self.tasks.get_mut(&id) else { return };
         let container = managed.status.container.get_or_insert_default();
-        if managed.health_checked && container.health != Health::Healthy {
+        if managed.task.is_one_shot() {
+            // A migration often has the application's image, and so its health check.
+            container.health = Health::None;
+            self.running(wall, id, out);
+        } else if managed.health_checked && container.health != Health::Healthy {
             container.health = Health::Starting;
             self.report(wall, id, TaskState::Starting, "waiting for the health check to pass", String::new(), out);
         } else {
@@ -68,7 +72,7 @@ impl Worker {
     /// It runs, and takes traffic unless its readiness probe says otherwise.
     fn running(&mut self, wall: WallTime, id: TaskId, out: &mut Effects) {
         let Some(managed) = self.tasks.get(&id) else { return };
-        let err = not_ready(managed);
+        let err = if managed.status.is_overdue() { managed.status.err.clone() } else { not_ready(managed) };
         self.report(wall, id, TaskState::Running, "started", err, out);
     }
 
@@ -82,7 +86,14 @@ impl Worker {
         out: &mut Effects,
     ) {
         let Some(managed) = self.tasks.get_mut(&id).filter(|managed| managed.phase == Phase::Running) else { return };
+        let has_never_passed = managed.status.container.as_ref().is_some_and(|it| it.health == Health::Starting);
         match health {
+            _ if managed.task.is_one_shot() => {}
+            // It may be halfway through a first migration, which a replacement would only begin again.
+            Health::Unhealthy if has_never_passed && managed.task.compose.is_some() => {
+                let reason = format!("it runs, but has never passed its health check: {words}");
+                self.report(wall, id, TaskState::Running, "started", reason, out);
+            }
             Health::Healthy => {
                 managed.status.container.get_or_insert_default().health = health;
                 self.running(wall, id, out);

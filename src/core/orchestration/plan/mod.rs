@@ -46,6 +46,7 @@ pub(crate) use rebalance::follower;
 pub use rebalance::{BUDGET_TIME, Budget, ROUND_MOVES_MAX, Shift, even_out, rebalance, rebalance_round};
 pub use slots::Memo;
 pub use stacks::{bereft_stacks, reap_stacks};
+pub(crate) use update::roll_back_overdue;
 pub use version::is_current;
 pub use volumes::{follow_disks, reap_volumes, touched_volumes};
 pub use waits::{service_reason, waiting_reason};

@@ -286,6 +286,9 @@ pub(super) fn update<R: RngCore>(view: &View, service: &Service, now: WallTime, 
     if status.as_ref().is_some_and(|status| is_paused(status.state)) {
         return;
     }
+    if let Some(rollback) = roll_back_overdue(view, service) {
+        return plan.add(vec![rollback]);
+    }
     // Of a global service: on nodes that are away.
     let away = slots.iter().filter(|(key, _)| !can_be_updated(view, **key));
     let away: Vec<Progress> = away.map(|(key, slot)| Progress::of(view, service, *key, slot)).collect();
@@ -311,6 +314,16 @@ pub(super) fn update<R: RngCore>(view: &View, service: &Service, now: WallTime, 
         let behind = left_behind(view, service, &slots);
         complete(service, status, &progress, behind, now, plan);
     }
+}
+
+/// Rolls back an update whose tasks have never passed their health check, if that is its failure action. Otherwise the
+/// update waits for them, and goes on by itself should they pass.
+pub fn roll_back_overdue(view: &View, service: &Service) -> Option<Change> {
+    let status = status(service).filter(|status| status.state == UpdateState::Updating)?;
+    service.spec.update.as_ref().filter(|config| config.failure_action == FailureAction::Rollback)?;
+    let mut tasks = view.tasks_of_service(service.id);
+    let task = tasks.find(|task| task.is_wanted() && task.status.is_overdue() && is_brought_in(service, task))?;
+    Some(halt(view, service, status.clone(), &format!("task {}: {}", task.id, task.status.err)))
 }
 
 /// Nobody can tell how the tasks of a global service are there.
@@ -370,7 +383,7 @@ fn begin(status: Option<&UpdateStatus>, service: &Service, dirty: u64, now: Wall
     }
 }
 
-/// Ends an update whose image cannot be pulled. Going on would only stop tasks that work, so `continue` pauses too.
+/// Ends an update that cannot succeed. Going on would only stop tasks that work, so `continue` pauses too.
 fn halt(view: &View, service: &Service, status: UpdateStatus, error: &str) -> Change {
     let can_go_back = service.previous_spec.as_ref().is_some_and(|previous| view.missing(&previous.task).is_none());
     let (state, what) = match is_rollback(service) {

@@ -109,6 +109,8 @@ pub(super) fn examine(view: &View, service: &Service, now: WallTime, found: &mut
     } else if let Some(message) = failed_job(view, service).filter(|_| !is_short) {
         let remedy = "deploy a fix, or run \"swarm stack rollback\"".to_owned();
         found.problems.push(Problem { remedy, ..new("update", now, message) });
+    } else if let Some((since, message)) = stalled_update(view, service, now).filter(|_| is_complete) {
+        found.problems.push(new("update", since, message));
     }
     let running = || view.tasks_of_service(service.id).filter(|task| task.is_wanted());
     if let Some((since, message)) = running().find_map(|task| Some((task.meta.created.wall, conflict_warning(task)?))) {
@@ -119,6 +121,15 @@ pub(super) fn examine(view: &View, service: &Service, now: WallTime, found: &mut
         ..new("plugin", now, message)
     }));
     is_complete
+}
+
+/// A new task does not come up beside the old one that it is to replace.
+fn stalled_update(view: &View, service: &Service, now: WallTime) -> Option<(WallTime, String)> {
+    service.update_status.as_ref().filter(|status| status.completed.is_none())?;
+    let is_late = |task: &Task| task.status.is_overdue() || now.since(task.meta.created.wall) >= START_TIME;
+    let task = view.tasks_of_service(service.id).find(|it| it.is_wanted() && it.up_since.is_none() && is_late(it))?;
+    let reason = waiting_reason(view, task, now)?;
+    Some((task.meta.created.wall, format!("the older version still serves, because a new task is not up: {reason}")))
 }
 
 /// A task runs on a volume whose plugin no longer answers.
@@ -163,6 +174,9 @@ fn overdue(view: &View, service: &Service, up: u64, now: WallTime) -> Option<Wal
         let created = task.meta.created;
         if let Some(node) = down_node(view, task) {
             return Some(node.status.since);
+        }
+        if task.status.is_overdue() {
+            return Some(task.status.timestamp);
         }
         if task.up_since.is_some() || task.status.state.is_terminal() {
             return Some(task.meta.updated.wall);
@@ -251,6 +265,10 @@ fn stopped_update(view: &View, service: &Service) -> Option<String> {
 pub fn permanent_failure(view: &View, service: &Service) -> Option<String> {
     if let Some(failure) = failed_job(view, service) {
         return Some(failure);
+    }
+    let is_overdue = |task: &Task| task.is_wanted() && task.status.is_overdue() && is_current(view, service, task);
+    if let Some(task) = view.tasks_of_service(service.id).find(|task| is_overdue(task)) {
+        return crate::plan::roll_back_overdue(view, service).is_none().then(|| task.status.err.clone());
     }
     let is_updating = service.update_status.as_ref().is_some_and(|status| status.completed.is_none());
     let failed =

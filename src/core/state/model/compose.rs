@@ -1,6 +1,6 @@
 //! A service's identity in its Compose project. A task that has one runs with Compose's meaning. Feature level 4.
 
-use super::{Labels, Task, stack_of};
+use super::{Health, Labels, Task, TaskState, TaskStatus, stack_of};
 use serde::{Deserialize, Serialize};
 
 /// Whether a service is meant to exit.
@@ -60,7 +60,19 @@ impl ContainerAliases {
     }
 }
 
+impl TaskStatus {
+    /// The health check has used up its retries without ever passing, and the container was left running. Its health
+    /// stays `Starting`, because `Unhealthy` means that it is being stopped.
+    pub fn is_overdue(&self) -> bool {
+        self.state == TaskState::Running && self.container.as_ref().is_some_and(|it| it.health == Health::Starting)
+    }
+}
+
 impl Task {
+    pub fn is_one_shot(&self) -> bool {
+        self.compose.as_ref().is_some_and(|compose| compose.role == ServiceRole::OneShot)
+    }
+
     /// `PROJECT-SERVICE-SLOT`, which Compose calls a container that has no `container_name`.
     pub fn numbered_name(&self) -> Option<String> {
         let compose = self.compose.as_ref().filter(|it| it.container_name.is_empty() && self.slot > 0)?;

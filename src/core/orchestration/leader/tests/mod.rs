@@ -3,6 +3,7 @@ mod addresses;
 mod availability;
 mod canary;
 mod clocks;
+mod compose;
 mod contents;
 mod depends;
 mod driver;

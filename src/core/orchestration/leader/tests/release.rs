@@ -13,7 +13,7 @@ const MINUTE: Duration = Duration::from_secs(60);
 const MODES: [ServiceMode; 2] =
     [ServiceMode::Replicated { replicas: 1 }, ServiceMode::ReplicatedJob { max_concurrent: 1, total_completions: 1 }];
 
-fn after(service: &str, condition: DependencyCondition, spec: ServiceSpec) -> ServiceSpec {
+pub(super) fn after(service: &str, condition: DependencyCondition, spec: ServiceSpec) -> ServiceSpec {
     ServiceSpec { depends_on: vec![Dependency { service: service.to_owned(), condition, optional: false }], ..spec }
 }
 
@@ -50,11 +50,11 @@ fn released(mode: &ServiceMode) -> (World, [ServiceId; 4]) {
     (world, ids)
 }
 
-fn images(world: &World, service: ServiceId) -> Vec<String> {
+pub(super) fn images(world: &World, service: ServiceId) -> Vec<String> {
     world.running(service).iter().map(|task| task.spec.container.image.clone()).collect()
 }
 
-fn problems(world: &World) -> Vec<String> {
+pub(super) fn problems(world: &World) -> Vec<String> {
     let found = health::find(&world.view(), true, &Default::default(), world.now).problems;
     found.into_iter().filter(|problem| problem.kind == health::Kind::Service).map(|problem| problem.message).collect()
 }

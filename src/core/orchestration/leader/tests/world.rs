@@ -26,6 +26,8 @@ pub enum Fate {
     FailsAfter(Duration),
     /// Comes up and exits with code 0 after this long.
     CompletesAfter(Duration),
+    /// Runs, and never passes its health check.
+    NeverHealthy,
     /// Its image is missing.
     Rejected,
     /// Its command is not in its image.
@@ -315,12 +317,15 @@ impl World {
             } else if let Some((state, err)) = self.next(task) {
                 let ready = self.is_ready(task, state);
                 let err = if ready == Some(false) { "not ready: no answer".into() } else { err };
+                let is_overdue = state == TaskState::Running && self.fate_of(task) == Fate::NeverHealthy;
+                let (health, err) =
+                    if is_overdue { (Health::Starting, "never healthy".into()) } else { (Health::None, err) };
                 let status = TaskStatus {
                     state,
                     err,
                     timestamp: self.now,
                     message: state.as_str().into(),
-                    container: Some(ContainerStatus { ready, ..ContainerStatus::default() }),
+                    container: Some(ContainerStatus { ready, health, ..ContainerStatus::default() }),
                     ..TaskStatus::default()
                 };
                 changes.push(Change::TaskStatus { task: task.id, status });
@@ -354,7 +359,12 @@ impl World {
     fn is_ready(&self, task: &Task, state: TaskState) -> Option<bool> {
         match self.fate_of(task) {
             Fate::ReadyAfter(_) => Some(task.status.state == TaskState::Running && state == TaskState::Running),
-            Fate::Runs | Fate::FailsAfter(_) | Fate::CompletesAfter(_) | Fate::Rejected | Fate::CannotStart => None,
+            Fate::Runs
+            | Fate::FailsAfter(_)
+            | Fate::CompletesAfter(_)
+            | Fate::NeverHealthy
+            | Fate::Rejected
+            | Fate::CannotStart => None,
         }
     }
 
@@ -388,6 +398,7 @@ impl World {
                 Fate::CompletesAfter(after) if up_for >= after => fine(TaskState::Complete),
                 Fate::Runs
                 | Fate::ReadyAfter(_)
+                | Fate::NeverHealthy
                 | Fate::Rejected
                 | Fate::CannotStart
                 | Fate::FailsAfter(_)
@@ -422,7 +433,7 @@ impl World {
             match self.fate_of(task) {
                 Fate::FailsAfter(after) | Fate::CompletesAfter(after) => task.up_since.map(|up| up + after),
                 Fate::ReadyAfter(after) => (!task.is_up()).then_some(task.status.timestamp + after),
-                Fate::Runs | Fate::Rejected | Fate::CannotStart => None,
+                Fate::Runs | Fate::NeverHealthy | Fate::Rejected | Fate::CannotStart => None,
             }
         };
         view.tasks().filter_map(of_task).chain(self.wake_at).filter(|at| *at > self.now).min()
