@@ -317,7 +317,12 @@ impl Shell {
     }
 
     fn tell_down(&self) {
-        let down = self.tasks.iter().filter(|(_, local)| !local.task.is_up()).map(|(id, _)| *id).collect();
+        let down = self
+            .tasks
+            .iter()
+            .filter(|(_, local)| !local.task.is_up() && !local.task.can_serve_unchecked())
+            .map(|(id, _)| *id)
+            .collect();
         if *self.down.borrow() != down {
             self.down.send_replace(down);
         }

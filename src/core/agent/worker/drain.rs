@@ -19,7 +19,8 @@ impl Managed {
     pub(super) fn begin_drain(&mut self, now: Mono) {
         // Connections to a task in another's network namespace go to that one.
         let is_reachable = !self.task.attachments.is_empty() || !self.task.host_ports.is_empty();
-        self.phase = if !is_reachable || self.status.state < TaskState::Running {
+        let may_have_traffic = self.status.state >= TaskState::Running || self.task.compose.is_some();
+        self.phase = if !is_reachable || !may_have_traffic {
             Phase::Draining { until: now, awaited_since: None }
         } else if self.dropped {
             Phase::Draining { until: now + DRAIN, awaited_since: None }

@@ -117,6 +117,9 @@ impl Worker {
         // One that waits to be healthy says that first.
         if managed.status.state == TaskState::Running {
             self.running(wall, id, out);
+        } else if managed.task.compose.is_some() && managed.hooked {
+            // It may get traffic before it is healthy.
+            self.up(wall, id, out);
         }
     }
 

@@ -333,7 +333,14 @@ fn affected_tasks(view: &View, delta: &Delta) -> BTreeSet<TaskId> {
     let services = delta.services.iter().filter(|one| reach(one.old.as_deref()) != reach(one.new.as_deref()));
     let of_services = services.filter_map(|one| one.both().next()).flat_map(|one| view.tasks_of_service(one.id));
     let of_nodes = ids(&delta.nodes, |node| node.id).flat_map(|node| view.tasks_of_node(node));
-    of_services.chain(of_nodes).map(|task| task.id).chain(ids(&delta.tasks, |task| task.id)).collect()
+    let changed: BTreeSet<TaskId> = ids(&delta.tasks, |task| task.id).collect();
+    // A task that has not changed may have been, or have become, the only one of its service.
+    let is_wanted = |task: Option<&Task>| task.is_some_and(Task::is_wanted);
+    let flipped = delta.tasks.iter().filter(|one| is_wanted(one.old.as_deref()) != is_wanted(one.new.as_deref()));
+    let flipped: BTreeSet<ServiceId> = flipped.flat_map(Changed::both).map(|task| task.service).collect();
+    let stays = |service| view.tasks_of_service(service).find(|task| task.is_wanted() && !changed.contains(&task.id));
+    let siblings = flipped.into_iter().filter_map(stays).filter(|task| task.can_serve_unchecked());
+    of_services.chain(of_nodes).chain(siblings).map(|task| task.id).chain(changed.iter().copied()).collect()
 }
 
 fn task_audience(view: &View, task: &Task) -> impl Iterator<Item = Audience> {

@@ -69,6 +69,16 @@ impl TaskStatus {
 }
 
 impl Task {
+    /// It runs, and only a health check that it has not passed yet keeps it from being up. Requests that wake a service
+    /// are held, so they may as well wait for the verdict.
+    pub fn can_serve_unchecked(&self) -> bool {
+        let Some(container) = self.status.container.as_ref().filter(|_| self.compose.is_some()) else { return false };
+        let is_starting = self.status.state == TaskState::Starting && container.pid != 0 && self.wake_port.is_none();
+        container.health == Health::Starting
+            && container.ready != Some(false)
+            && (is_starting || self.status.is_overdue())
+    }
+
     pub fn is_one_shot(&self) -> bool {
         self.compose.as_ref().is_some_and(|compose| compose.role == ServiceRole::OneShot)
     }

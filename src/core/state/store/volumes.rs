@@ -51,7 +51,7 @@ pub(super) fn expected(view: &View, task: &Task, node: NodeId) -> BTreeMap<Strin
 pub(super) fn new_host_node(view: &View, task: TaskId) -> Option<(ServiceId, NodeId)> {
     let task = view.task(task).filter(|task| spec::writes_host_directory(&task.spec.container))?;
     let service = view.service(task.service).filter(|service| service.host_node != task.node)?;
-    let has_run = matches!(task.status.state, TaskState::Running | TaskState::Complete);
+    let has_run = matches!(task.status.state, TaskState::Running | TaskState::Complete) || task.can_serve_unchecked();
     (has_run && task.is_wanted() && spec::is_singleton(&service.spec) && feature::level(view) >= 3)
         .then_some((service.id, task.node?))
 }

@@ -52,3 +52,16 @@ fn a_release_that_has_never_been_healthy_is_rolled_back_if_the_service_asks_for_
     assert_eq!(images(&world, web), ["web:1"]);
     assert_eq!(world.update_state(web).unwrap().0, UpdateState::RollbackCompleted);
 }
+
+#[test]
+fn a_task_that_has_never_been_healthy_gets_traffic_only_while_it_is_alone() {
+    let (mut world, web) = unhealthy_release(FailureAction::Pause);
+    let receiving = |world: &World| {
+        Vec::from_iter(world.running(web).iter().map(|task| crate::fabric::receives(&world.view(), task)))
+    };
+    assert_eq!(receiving(&world), [true, false]);
+    world.update(web, |spec| (spec.update, spec.task.force_update) = (None, 1));
+    world.pass(MINUTE);
+    assert_eq!(receiving(&world), [true]);
+    assert_eq!(problems(&world), ["0/1 replicas: never healthy"]);
+}
