@@ -615,7 +615,8 @@ impl Shell {
         for subject in [health, readiness, liveness].into_iter().flatten().chain(endpoints) {
             let (engine, clock, turns) = (self.engine.clone(), self.clock.clone(), self.turns.clone());
             let early = local.task.wake_port.is_some() && age.is_zero() && !matches!(subject, Subject::Liveness(_));
-            let watch = probing::Watch { engine, clock, turns, task: id, subject, early };
+            let is_of_project = local.task.compose.is_some();
+            let watch = probing::Watch { engine, clock, turns, task: id, subject, early, is_of_project };
             let status = local.task.status.clone();
             let probe = tokio::spawn(watch.run(status, age, self.observations.clone()));
             local.probing.push(probe.abort_handle());

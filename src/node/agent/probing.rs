@@ -73,7 +73,8 @@ pub async fn watch_health(
     age: Duration,
 ) {
     let (told, mut news) = mpsc::channel(1);
-    let watch = Watch { engine, clock, turns, task, subject: Subject::Health(config), early: false };
+    let watch =
+        Watch { engine, clock, turns, task, subject: Subject::Health(config), early: false, is_of_project: false };
     // Whoever inspects the container is told by the engine; there is nobody else to be told.
     let unheard = async { while news.recv().await.is_some() {} };
     tokio::join!(watch.run(TaskStatus::default(), age, told), unheard);
@@ -133,12 +134,17 @@ pub(super) struct Watch {
     pub subject: Subject,
     /// Requests may be waiting for the container.
     pub early: bool,
+    /// The task runs with Compose's meaning.
+    pub is_of_project: bool,
 }
 
 impl Watch {
     /// Probes until it is dropped. `status` is the task's, of a container that started `age` ago.
     pub async fn run(self, status: TaskStatus, age: Duration, told: mpsc::Sender<Seen>) {
-        let schedule = self.subject.schedule();
+        let mut schedule = self.subject.schedule();
+        if self.is_of_project && matches!(self.subject, Subject::Health(_)) {
+            schedule = schedule.with_early_start();
+        }
         let (timeout, found) = (schedule.timeout, self.subject.found(&status));
         self.judged(&Judged { verdict: found, failures: 0, news: None });
         let mut prober = Prober::new(self.clock.mono(), schedule, age, found);

@@ -13,6 +13,9 @@ const HEALTH_INTERVAL: Duration = Duration::from_secs(30);
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(30);
 const HEALTH_START_INTERVAL: Duration = Duration::from_secs(5);
 const HEALTH_RETRIES: u32 = 3;
+/// Up to this interval, the first check is not brought forward. A database's entrypoint runs a temporary server in its
+/// first seconds, which would pass it.
+const SHORT_INTERVAL: Duration = Duration::from_secs(10);
 
 /// A task that starts is asked this often whether it is ready: traffic waits for the answer.
 const EAGER_INTERVAL: Duration = Duration::from_secs(1);
@@ -71,6 +74,21 @@ impl Schedule {
             start_interval: given(config.start_interval).unwrap_or(HEALTH_START_INTERVAL.min(interval)),
             start_interval_for: start_period,
             at_once: false,
+        }
+    }
+
+    /// For the health check of a project's task: uses the start interval until the first success, and takes as long as
+    /// before to give up.
+    pub fn with_early_start(self) -> Self {
+        if self.interval <= SHORT_INTERVAL || self.start_interval >= self.interval {
+            return self;
+        }
+        let verdict = self.start_period.saturating_add(self.interval.saturating_mul(self.failures));
+        let counted = self.start_interval.saturating_mul(self.failures - 1);
+        Self {
+            start_period: verdict.saturating_sub(counted),
+            start_interval_for: verdict.saturating_add(self.interval),
+            ..self
         }
     }
 

@@ -270,3 +270,12 @@ fn early_runs_find_a_started_container_quickly_and_their_failures_do_not_count()
         assert!(now.0 <= ready_at + ready_at / 5 + 10, "{now:?} for {ready_at}");
     }
 }
+
+#[test]
+fn an_early_start_finds_a_healthy_task_soon_and_an_unhealthy_one_no_sooner() {
+    let early = |config| Prober::new(START, Schedule::of_health(&config).with_early_start(), Duration::ZERO, Open);
+    assert_eq!(times(&mut early(every(300, 3)), &[false, true, true]), [5, 10, 310]);
+    assert_eq!(times(&mut early(every(10, 3)), &[false, true]), [10, 20]);
+    assert_eq!(verdicts(&mut early(every(30, 3)), &[false; 18])[16..], [Open, Bad], "at 90 s");
+    assert_eq!(verdicts(&mut early(every(u64::MAX / 2, u32::MAX)), &[false, true]), [Open, Good]);
+}
