@@ -143,7 +143,7 @@ fn asked_for(service: &Service) -> Option<u64> {
     }
 }
 
-fn has_started(task: &Task) -> bool {
+pub(crate) fn has_started(task: &Task) -> bool {
     let pid = task.status.container.as_ref().map_or(0, |container| container.pid);
     pid != 0 || task.up_since.is_some() || matches!(task.status.state, TaskState::Running | TaskState::Complete)
 }

@@ -1,4 +1,5 @@
-//! The release gate: a new version of a service waits for the jobs that it depends on, such as a migration.
+//! The release gate: a new version of a service waits for the jobs that it depends on, such as a migration. In a
+//! Compose project it also waits for the new versions of its other dependencies.
 //!
 //! It looks through other dependencies, so a proxy in front of the application waits as well. It holds back only tasks of
 //! the new version, never a rollback, and opens for good once one of them has got through.
@@ -9,7 +10,7 @@ use crate::plan::{ended_slots, is_current};
 use crate::store::View;
 use std::collections::BTreeSet;
 
-/// A job that a new version waits for.
+/// A job or another service that a new version waits for.
 #[derive(Clone, Debug)]
 pub struct Awaited<'a> {
     pub job: &'a Service,
@@ -34,7 +35,16 @@ pub fn has_failed(view: &View, job: &Service) -> bool {
     job.spec.schedule.is_none() && ended_slots(view, job).iter().any(|task| is_failure(task))
 }
 
-/// The job that keeps the service's present version from starting.
+/// Whether `other` was written with the present version of `service`, or later. A dependency that is merely down holds
+/// nothing back, since the update may be the fix.
+fn is_released_with(other: &Service, service: &Service) -> bool {
+    service.spec.compose.is_some()
+        && other.spec.compose.is_some()
+        && other.spec_written.index >= service.spec_written.index
+        && other.wanted_replicas() != Some(0)
+}
+
+/// The dependency that keeps the service's present version from starting.
 pub fn awaited<'a>(view: &'a View, service: &'a Service) -> Option<Awaited<'a>> {
     let is_rollback = service.update_status.as_ref().is_some_and(|status| {
         status.spec_version == service.spec_version
@@ -52,6 +62,8 @@ pub fn awaited<'a>(view: &'a View, service: &'a Service) -> Option<Awaited<'a>> 
             let Some(other) = view.service_by_name(&dependency.service).filter(|it| !it.removing) else { continue };
             if dependency.condition == DependencyCondition::Completed && runs_once(other) {
                 found.extend(unmet(view, dependency, false).err().map(|reason| Awaited { job: other, reason }));
+            } else if dependency.condition != DependencyCondition::Completed && is_released_with(other, service) {
+                found.extend(unmet(view, dependency, true).err().map(|reason| Awaited { job: other, reason }));
             }
             left.extend(seen.insert(other.id).then_some(&**other));
         }

@@ -3,7 +3,7 @@
 //! Whoever lets `plan` read something of another object adds the rule here. The tests of the leader compare
 //! each step with one that looks at every service, and say so when a rule is missing.
 
-use crate::dependency::{network, release};
+use crate::dependency::{has_started, network, release};
 use crate::model::{Disk, Network, Node, Service, Stack, Task, TaskState, stack_of};
 use crate::store::{Changed, Delta, ObjectRef, View};
 use crate::{NodeId, ServiceId, TaskId, VolumeId, plan};
@@ -20,7 +20,7 @@ pub(super) fn affected(delta: &Delta, view: &View) -> BTreeSet<ServiceId> {
     services.extend(delta.services.iter().flat_map(Changed::both).map(|service| service.id));
     services.extend(delta.tasks.iter().flat_map(Changed::both).map(|task| task.service));
     services.extend(bereft(delta, view));
-    if may_open_a_release_gate(delta) {
+    if may_open_a_release_gate(delta, view) {
         services.extend(view.services().filter(|it| !it.spec.depends_on.is_empty()).map(|service| service.id));
     }
     let expires = |stack: &Option<Arc<Stack>>| stack.as_ref().and_then(|stack| stack.expires);
@@ -84,11 +84,20 @@ pub(super) fn affected_records(delta: &Delta, view: &View) -> BTreeSet<VolumeId>
     }
 }
 
-/// A task has completed, or a job or a dependency has changed.
-fn may_open_a_release_gate(delta: &Delta) -> bool {
+/// A task has completed, a project's task has started or come up, or a job or a dependency has changed.
+fn may_open_a_release_gate(delta: &Delta, view: &View) -> bool {
+    let progress = |task: &Option<Arc<Task>>| {
+        let task = task.as_ref().filter(|it| view.service(it.service).is_some_and(|it| it.spec.compose.is_some()));
+        task.map_or((false, false), |it| (has_started(it), it.is_wanted() && it.is_up()))
+    };
     let is_complete = |task: &Option<Arc<Task>>| task.as_ref().is_some_and(|it| it.status.state == TaskState::Complete);
-    let takes_part = |service: &Arc<Service>| release::runs_once(service) || !service.spec.depends_on.is_empty();
-    delta.tasks.iter().any(|task| is_complete(&task.new) && !is_complete(&task.old))
+    let takes_part = |service: &Arc<Service>| {
+        release::runs_once(service) || !service.spec.depends_on.is_empty() || service.spec.compose.is_some()
+    };
+    delta
+        .tasks
+        .iter()
+        .any(|task| is_complete(&task.new) && !is_complete(&task.old) || progress(&task.new) > progress(&task.old))
         || delta.services.iter().any(|service| service.old.is_some() && service.both().any(takes_part))
 }
 

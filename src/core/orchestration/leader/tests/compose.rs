@@ -1,10 +1,11 @@
 //! Services that run with Compose's meaning.
 
-use super::release::{images, problems};
+use super::release::{after, images, problems};
 use super::world::*;
-use crate::ServiceId;
+use crate::control::Deployment;
 use crate::health::permanent_failure;
 use crate::model::*;
+use crate::{ServiceId, StackId};
 use std::time::Duration;
 
 const MINUTE: Duration = Duration::from_secs(60);
@@ -64,4 +65,35 @@ fn a_task_that_has_never_been_healthy_gets_traffic_only_while_it_is_alone() {
     world.pass(MINUTE);
     assert_eq!(receiving(&world), [true]);
     assert_eq!(problems(&world), ["0/1 replicas: never healthy"]);
+}
+
+/// Deploys the stack in one transaction.
+fn deploy<const N: usize>(world: &mut World, specs: [ServiceSpec; N]) -> [ServiceId; N] {
+    let mut deployment = Deployment::begin(&world.view(), "shop", None, world.now).unwrap();
+    deployment.services(specs.to_vec(), &mut || ServiceId::random(&mut world.rng).0).unwrap();
+    deployment.finish("", StackId(1)).unwrap().txns.iter().for_each(|txn| world.apply(txn));
+    specs.map(|spec| world.view().service_by_name(&spec.name).unwrap().id)
+}
+
+#[test]
+fn a_new_version_waits_for_a_dependency_only_if_the_same_deploy_changes_that() {
+    let mut world = World::upgraded(2);
+    let release = |world: &mut World, images: [&str; 2]| {
+        let [db, web] = images.map(|image| service(image, ServiceRole::Server));
+        let [_, web] = deploy(world, [db, after("db", DependencyCondition::Healthy, web)]);
+        world.pass(MINUTE);
+        web
+    };
+    let web = release(&mut world, ["db:1", "web:1"]);
+    world.fate("db:2", Fate::ReadyAfter(2 * MINUTE));
+    release(&mut world, ["db:2", "web:2"]);
+    assert_eq!(images(&world, web), ["web:1"]);
+    world.pass(2 * MINUTE);
+    assert_eq!(images(&world, web), ["web:2"]);
+
+    world.fate("db:2", Fate::FailsAfter(Duration::ZERO));
+    world.pass(MINUTE);
+    world.fate("db:2", Fate::CannotStart);
+    release(&mut world, ["db:2", "web:3"]);
+    assert_eq!(images(&world, web), ["web:3"]);
 }
