@@ -123,9 +123,11 @@ pub(crate) fn service(context: &mut Context<'_>, entry: &Entry) -> StackService 
     if let (Some(update), Some(rollback), false) = (&spec.update, &mut spec.rollback, has_rollback_order) {
         rollback.order = update.order;
     }
+    let condition = deploy.and_then(|deploy| deploy.get("restart_policy")?.get("condition"));
     StackService {
         spec,
         has_replicas: count(deploy, "replicas").is_some(),
+        has_restart_condition: is_job || condition.or(node.get("restart")).is_some_and(|written| !written.is_zero()),
         has_update_order,
         has_rollback_order,
         networks,

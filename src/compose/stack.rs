@@ -52,6 +52,8 @@ pub struct StackService {
     pub spec: ServiceSpec,
     /// The files give a replica count. Without one, a service that exists keeps the count that it has.
     pub has_replicas: bool,
+    /// The files say when to restart it, or make it a job.
+    pub has_restart_condition: bool,
     /// The files give `deploy.update_config.order`.
     pub has_update_order: bool,
     /// Whether the file sets `deploy.rollback_config.order`. If not, a rollback has the order of an update.

@@ -32,6 +32,7 @@ const FAILURE_MEMORY: Duration = Duration::from_secs(60);
 const EXPLAINED_MAX: usize = 5;
 /// How a service's `Waiting` begins while a node pulls the image of an update.
 const PULLING: &str = "pulling ";
+const ROLE: &str = "/Spec/Swarm/Compose/Role";
 /// States of a task on its way to running, in order (API `TaskState`).
 const STATES: [&str; 9] =
     ["new", "pending", "assigned", "accepted", "preparing", "ready", "starting", "running", "complete"];
@@ -171,7 +172,7 @@ struct Watch<'a> {
     is_permanent: bool,
     /// Of its tasks; printed when the wait is over.
     warnings: BTreeSet<String>,
-    /// Another service waits for it to complete, so it is not done while it runs.
+    /// It is a one-shot, or another service waits for it to complete, so it is not done while it runs.
     is_awaited: bool,
     /// A job that it may wait for is being watched beside it.
     awaits_watched: bool,
@@ -250,6 +251,7 @@ impl<'a> Watch<'a> {
             None => (self.client.get(&format!("/services/{}", segment(self.id))).await?, None),
         };
         self.suspect.0.get_or_insert(int(&service, "/Version/Index"));
+        self.is_awaited |= text(&service, ROLE) == "one-shot";
         if super::pause::is_paused(&service) {
             let progress = self.look(&service).await?;
             if progress.running < progress.wanted && !mode(&service).ends_with("job") {
@@ -472,6 +474,7 @@ impl<'a> Watch<'a> {
 /// Whether a task of the service that exits with 0 has done its work.
 fn stays_stopped(service: &Value) -> bool {
     matches!(text(service, "/Spec/TaskTemplate/RestartPolicy/Condition"), "none" | "on-failure")
+        && text(service, ROLE) != "server"
 }
 
 /// Counts the newest task of each place: a slot, or a node for global services.

@@ -7,7 +7,7 @@ use super::restart::{is_finished, may_restart, policy};
 use super::slots::{Slot, SlotKey, slots};
 use super::update::is_under_way;
 use super::version::is_current;
-use crate::model::{RestartCondition, RestartPolicy, Service, ServiceMode, Task, TaskState};
+use crate::model::{RestartCondition, RestartPolicy, Service, ServiceMode, ServiceRole, Task, TaskState};
 use crate::store::View;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -43,6 +43,12 @@ pub fn ended_slots(view: &View, service: &Service) -> Vec<Arc<Task>> {
     last_tasks(view, service, &slots(view, service)).into_iter().cloned().collect()
 }
 
+/// Whether the service is a server, and its present version has ended for good in some slot.
+pub fn is_stopped_server(view: &View, service: &Service) -> bool {
+    service.spec.role() == Some(ServiceRole::Server)
+        && ended_slots(view, service).iter().any(|task| is_current(view, service, task))
+}
+
 fn last_tasks<'a>(view: &View, service: &Service, slots: &'a BTreeMap<SlotKey, Slot>) -> Vec<&'a Arc<Task>> {
     let belongs = |key: SlotKey| match key {
         SlotKey::Number(_) => true,
@@ -68,7 +74,8 @@ pub(super) fn given_up(view: &View, service: &Service) -> Option<String> {
         return None;
     }
     let what = if is_job(service) { "runs" } else { "slots" };
-    let how = match ended.iter().all(|task| task.status.state == TaskState::Complete) {
+    let is_server = service.spec.role() == Some(ServiceRole::Server);
+    let how = match !is_server && ended.iter().all(|task| task.status.state == TaskState::Complete) {
         true if ended.len() == 1 => "has finished",
         true => "have finished",
         false => "will not be restarted",

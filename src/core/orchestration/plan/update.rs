@@ -99,7 +99,7 @@ impl Failures {
         let ended = task.ended.unwrap_or(now);
         let monitored =
             self.canaries.is_some() || task.up_since.is_none_or(|up| is_within(up, ended, self.config.monitor));
-        let has_succeeded = task.status.state == TaskState::Complete && release::runs_once(service);
+        let has_succeeded = service.spec.has_succeeded(task);
         if task.origin != TaskOrigin::Update || has_succeeded || !monitored || !is_current(view, service, task) {
             return;
         }

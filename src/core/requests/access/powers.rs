@@ -11,7 +11,9 @@ use std::collections::BTreeSet;
 
 /// Refuses what reaches beyond the stack. What runs `before` may go on as it is: scaled, restarted, or with other labels.
 pub(super) fn check(view: &View, scope: &Scope, task: &TaskSpec, before: Option<&TaskSpec>) -> Result<(), Denied> {
-    let unchanged = |before: &TaskSpec| TaskSpec { force_update: before.force_update, ..task.clone() } == *before;
+    let unchanged = |before: &TaskSpec| {
+        TaskSpec { force_update: before.force_update, restart: before.restart.clone(), ..task.clone() } == *before
+    };
     if before.is_some_and(unchanged) {
         return Ok(());
     }

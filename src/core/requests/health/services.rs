@@ -17,6 +17,8 @@ const REASONS_MAX: usize = 3;
 const START_TIME: Duration = Duration::from_secs(300);
 /// The same for a replacement while no other task serves.
 const REPLACE_TIME: Duration = Duration::from_secs(20);
+/// A task that runs longer than this may not have been meant to exit.
+const SCRIPT_TIME: Duration = Duration::from_secs(600);
 /// How long one OOM kill is reported.
 pub const OOM_SHOWN: Duration = Duration::from_secs(600);
 
@@ -79,7 +81,10 @@ pub(super) fn examine(view: &View, service: &Service, now: WallTime, found: &mut
     let (up, wanted) = replicas(view, service);
     let ended = if up < wanted { ended_slots(view, service) } else { Vec::new() };
     // A command that is not to be restarted and has completed has done its work.
-    let is_short = up + (ended.iter().filter(|task| task.status.state == TaskState::Complete).count() as u64) < wanted;
+    let is_done =
+        |task: &Task| task.status.state == TaskState::Complete && service.spec.role() != Some(ServiceRole::Server);
+    let is_short = up + (ended.iter().filter(|task| is_done(task)).count() as u64) < wanted;
+    found.problems.extend(ended.iter().find_map(|task| doubtful_exit(view, service, task)).filter(|_| !is_short));
     let counts = format!("{up}/{wanted} replicas");
     let is_complete = !is_short && looping.is_none();
     if let Some(looping) = looping {
@@ -88,7 +93,7 @@ pub(super) fn examine(view: &View, service: &Service, now: WallTime, found: &mut
             .problems
             .push(new("tasks", looping.since, format!("{counts}: {}", describe(&looping))).critical_if(is_out));
     } else if is_short {
-        let failed = ended.iter().filter(|task| task.status.state != TaskState::Complete);
+        let failed = ended.iter().filter(|task| !is_done(task));
         let since = failed.map(|task| task.ended.unwrap_or(now)).chain(overdue(view, service, up, now)).min();
         let problem = new("tasks", since.unwrap_or(now), format!("{counts}: {}", reasons(view, service, now)));
         let is_stuck = since.is_some() || !service.endpoint.pending_reason.is_empty() && is_old(service, now);
@@ -121,6 +126,16 @@ pub(super) fn examine(view: &View, service: &Service, now: WallTime, found: &mut
         ..new("plugin", now, message)
     }));
     is_complete
+}
+
+/// The task has exited with 0. Its file does not say whether it should, and it behaved like a server.
+fn doubtful_exit(view: &View, service: &Service, task: &Task) -> Option<Problem> {
+    service.spec.role().filter(|role| *role == ServiceRole::Undeclared && service.spec.has_succeeded(task))?;
+    let (ended, was_healthy) = (task.ended?, task.status.container.as_ref()?.health == Health::Healthy);
+    let time = Some(ended.since(task.up_since?)).filter(|time| was_healthy || *time >= SCRIPT_TIME)?;
+    let message = format!("it exited with 0 after {} and is not restarted", rough_duration(time));
+    let remedy = "set \"restart: always\" and deploy; if it is meant to end, set \"deploy.x-role: one-shot\"";
+    Some(problem_of(view, service, "tasks", ended, message, remedy.to_owned()))
 }
 
 /// A new task does not come up beside the old one that it is to replace.
@@ -271,6 +286,9 @@ pub fn permanent_failure(view: &View, service: &Service) -> Option<String> {
         return crate::plan::roll_back_overdue(view, service).is_none().then(|| task.status.err.clone());
     }
     let is_updating = service.update_status.as_ref().is_some_and(|status| status.completed.is_none());
+    if !is_updating && crate::plan::is_stopped_server(view, service) {
+        return service_reason(view, service);
+    }
     let failed =
         || view.tasks_of_service(service.id).filter(|task| has_failed(task) && is_current(view, service, task));
     if service.spec.mode.is_job() || is_updating || failed().next().is_none() {

@@ -40,6 +40,11 @@ impl super::ServiceSpec {
         self.mode.is_job() || self.task.restart.condition != super::RestartCondition::Any
     }
 
+    /// Whether the task has exited with 0, and that is what it was meant to do.
+    pub fn has_succeeded(&self, task: &Task) -> bool {
+        task.status.state == TaskState::Complete && self.can_complete() && self.role() != Some(ServiceRole::Server)
+    }
+
     /// `None` unless `swarm deploy` has deployed it. What is always restarted is a server, whatever was recorded.
     pub fn role(&self) -> Option<ServiceRole> {
         self.compose.as_ref().map(|compose| if self.can_complete() { compose.role } else { ServiceRole::Server })

@@ -19,6 +19,11 @@ pub fn apply(stack: &mut Stack) {
         if let Some(compose) = spec.compose.as_mut().filter(|it| it.role == ServiceRole::Undeclared) {
             Arc::make_mut(compose).role = implied;
         }
+        match spec.role().filter(|_| !service.has_restart_condition) {
+            Some(ServiceRole::Server) => spec.task.restart.condition = RestartCondition::Any,
+            Some(ServiceRole::OneShot) => spec.task.restart.condition = RestartCondition::None,
+            Some(ServiceRole::Undeclared) | None => {}
+        }
         // A migration that uses the database's image must not be bound to a node by that image's `VOLUME`.
         spec.task.container.keep_data = !spec.mode.is_job() && !awaited.contains(&spec.name);
         for mount in &mut spec.task.container.mounts {

@@ -290,3 +290,25 @@ fn a_submodule_that_is_not_checked_out_is_named_and_becomes_no_volume() {
     project.write("www/theme/main.css", "x");
     assert!(plan("./www").unwrap().1.warnings.is_empty());
 }
+
+#[test]
+fn a_service_s_role_follows_from_the_file_and_decides_its_default_restart_condition() {
+    use {RestartCondition as Restart, ServiceRole as Role};
+    for (settings, condition, role, restart) in [
+        ("", "started", Role::Undeclared, Restart::OnFailure),
+        ("healthcheck: {test: x}", "started", Role::Undeclared, Restart::OnFailure),
+        ("ports: [80]", "started", Role::Server, Restart::Any),
+        ("ports: [80], restart: 'no'", "started", Role::Server, Restart::None),
+        ("restart: always", "started", Role::Server, Restart::Any),
+        ("", "healthy", Role::Server, Restart::Any),
+        ("ports: [80]", "completed_successfully", Role::OneShot, Restart::None),
+        ("deploy: {mode: replicated-job}", "started", Role::OneShot, Restart::OnFailure),
+        ("ports: [80], deploy: {x-role: one-shot}", "started", Role::OneShot, Restart::None),
+        ("deploy: {x-role: server}", "started", Role::Server, Restart::Any),
+    ] {
+        let other = format!("b: {{image: x, depends_on: {{a: {{condition: service_{condition}}}}}}}");
+        let yaml = format!("services: {{a: {{image: x, {settings}}}, {other}}}");
+        let spec = Project::with(&[]).plan(&yaml, &Deployed::default()).unwrap().0.services.remove(0).spec;
+        assert_eq!((spec.role(), spec.task.restart.condition), (Some(role), restart), "{yaml}");
+    }
+}

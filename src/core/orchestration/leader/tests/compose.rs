@@ -97,3 +97,24 @@ fn a_new_version_waits_for_a_dependency_only_if_the_same_deploy_changes_that() {
     release(&mut world, ["db:2", "web:3"]);
     assert_eq!(images(&world, web), ["web:3"]);
 }
+
+#[test]
+fn an_exit_with_0_is_a_problem_for_a_server_and_for_what_ran_like_one() {
+    for (role, minutes, problem) in [
+        (ServiceRole::Server, 1, "0/1 replicas: 1 of 1 slots will not be restarted: completed"),
+        (ServiceRole::Undeclared, 1, ""),
+        (ServiceRole::Undeclared, 11, "it exited with 0 after"),
+        (ServiceRole::OneShot, 11, ""),
+    ] {
+        let mut world = World::upgraded(1);
+        world.fate("app:1", Fate::CompletesAfter(minutes * MINUTE));
+        let [app] = deploy(&mut world, [service("app:1", role)]);
+        world.pass(20 * MINUTE);
+        let found = problems(&world).concat();
+        assert!(found.starts_with(problem) && found.is_empty() == problem.is_empty(), "{role:?}: {found}");
+        assert_eq!(failure(&world, app).is_some(), role == ServiceRole::Server);
+        deploy(&mut world, [service("app:1", role)]);
+        world.settle();
+        assert_eq!(world.running(app).len(), usize::from(role == ServiceRole::Server), "{role:?}");
+    }
+}

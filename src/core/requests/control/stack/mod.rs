@@ -390,7 +390,11 @@ impl Deployment {
         self.check_own("service", &name, &old.spec.labels)?;
         keep(old, &mut spec);
         // The deploy could not succeed without another attempt.
-        if self.awaited.contains(&name) && crate::dependency::release::has_failed(&view, old) {
+        let must_complete =
+            self.awaited.contains(&name) || spec.role() == Some(ServiceRole::OneShot) && !spec.mode.is_job();
+        if must_complete && crate::dependency::release::has_failed(&view, old)
+            || crate::plan::is_stopped_server(&view, old)
+        {
             spec.task.force_update = old.spec.task.force_update + 1;
         }
         let done = Done { object: ObjectRef::Service(old.id), name: name.clone(), deed: Deed::Update };
