@@ -124,6 +124,7 @@ message!(ContainerSpec => pb::ContainerSpec {
 message!(FilesMount => pb::FilesMount { source, target, image, file });
 message!(OneOff => pb::OneOff { service, beside });
 enumeration!(ServiceRole => pb::ServiceRole { Undeclared, Server, OneShot });
+message!(OneShotRecord => pb::OneShotRecord { skipped, unfinished });
 message!(ComposeService => pb::ComposeService { name, container_name, role });
 
 impl Wire for Probe {
@@ -281,7 +282,7 @@ message!(Service => pb::Service {
     id, previous_spec, spec_version, previous_spec_version, update_status, job, history, scaled, removing,
     revision, paused, host_node, token_images, held, image_volumes, awaits_client, repeated_revision,
     hostnames;
-    meta, spec, spec_written, endpoint; runs
+    meta, spec, spec_written, endpoint; runs, one_shot
 });
 
 message!(StackNetwork => pb::StackNetwork { id, name, own });

@@ -177,7 +177,12 @@ pub async fn rollback(mut call: Call, name: &str) -> Outcome {
     let (author, expected) = (body.string("Author")?, body.opt_u64("Version")?);
     body.finish()?;
     let to = crate::handlers::service_history::revision(&call)?;
-    write(&call, name, expected, &|deployment, _, id| Ok((deployment.restore(to, &author, id)?, Vec::new()))).await
+    write(&call, name, expected, &|deployment, _, id| {
+        let deployed = deployment.restore(to, &author, id)?;
+        let notices = deployed.skipped_one_shots();
+        Ok((deployed, notices))
+    })
+    .await
 }
 
 /// What is to be written, and what to tell the user about it.

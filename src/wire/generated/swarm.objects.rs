@@ -814,6 +814,13 @@ pub struct OneOff {
     pub beside: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OneShotRecord {
+    #[prost(uint64, optional, tag = "1")]
+    pub skipped: ::core::option::Option<u64>,
+    #[prost(uint64, repeated, tag = "2")]
+    pub unfinished: ::prost::alloc::vec::Vec<u64>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ComposeService {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
@@ -1415,6 +1422,9 @@ pub struct Service {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
+    /// Feature level 4.
+    #[prost(message, optional, tag = "161")]
+    pub one_shot: ::core::option::Option<OneShotRecord>,
 }
 /// --- stack ---
 /// `own` is there when the network is the stack's.

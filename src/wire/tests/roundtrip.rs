@@ -313,6 +313,7 @@ fn service(text: &str, number: u64) -> Service {
         held: vec![ContentVersion { content: ContentId::Config(ConfigId(3)), version: number }],
         removing: true,
         awaits_client: true,
+        one_shot: OneShotRecord { skipped: Some(5), unfinished: vec![6] },
         hostnames: [("1".into(), text.into())].into(),
         image_volumes: vec!["/data".into()],
         repeated_revision: None,

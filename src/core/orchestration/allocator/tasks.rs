@@ -5,7 +5,7 @@ use super::pool::{Draw, has_addresses};
 use super::services::obstacle;
 use crate::dependency::Gates;
 use crate::dependency::network::Lenders;
-use crate::model::{Attachment, NetworkTarget, Service, Task, TaskAttachment};
+use crate::model::{Attachment, NetworkTarget, Service, Task, TaskAttachment, TaskState, TaskStatus};
 use crate::store::{Change, View};
 
 /// Moves new tasks to pending with their addresses, at most `limit` changes; what has to wait gets the
@@ -20,6 +20,13 @@ pub fn allocate_tasks(view: &View, books: &Books, limit: usize) -> Vec<Change> {
         }
         // A task whose service is gone is about to be removed.
         let Some(service) = view.service(task.service) else { continue };
+        if service.one_shot.skipped == Some(task.spec_version) {
+            // A completed task is what dependent services and clients wait for.
+            let (state, message) = (TaskState::Complete, "skipped by a rollback".to_owned());
+            let status = TaskStatus { state, message, timestamp: service.spec_written.wall, ..TaskStatus::default() };
+            changes.push(Change::TaskStatus { task: task.id, status });
+            continue;
+        }
         let served = gates.pass(view, service, task).and_then(|()| match task.spec.network_of.is_empty() {
             true => Ok((serve(view, service, task, &mut pools)?, None)),
             false => Ok((Vec::new(), Some(lenders.take(view, service, task)?))),

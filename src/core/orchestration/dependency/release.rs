@@ -29,6 +29,16 @@ pub fn is_awaited(view: &View, service: &Service) -> bool {
     runs_once(service) && view.services().any(|other| other.spec.depends_on.iter().any(awaits))
 }
 
+/// [`Service::one_shot`] for the version that replaces the present one.
+pub(crate) fn next_record(view: &View, service: &Service) -> OneShotRecord {
+    let completion =
+        Dependency { service: service.spec.name.clone(), condition: DependencyCondition::Completed, optional: false };
+    let is_done = !service.spec.runs_with_release()
+        || service.one_shot.skipped == Some(service.spec_version)
+        || unmet(view, &completion, false).is_ok();
+    service.one_shot.after(service.spec_version, is_done)
+}
+
 /// Whether the present version of a job has failed and is not tried again.
 pub fn has_failed(view: &View, job: &Service) -> bool {
     let is_failure = |task: &Task| task.status.state != TaskState::Complete && is_current(view, job, task);

@@ -65,6 +65,7 @@ fn service(id: u128, priority: i32, once: bool) -> Service {
         revision: 1,
         removing: false,
         awaits_client: false,
+        one_shot: Default::default(),
         hostnames: Default::default(),
         image_volumes: Vec::new(),
         repeated_revision: None,

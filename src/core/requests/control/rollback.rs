@@ -65,6 +65,7 @@ pub(super) fn go_back(
         previous_spec_version: old.spec_version,
         // A job runs again as a whole: there is nothing to roll.
         update_status: job.is_none().then(|| UpdateStatus::rolling_back(spec_version, now, message)),
+        one_shot: crate::dependency::release::next_record(view, old),
         job,
         runs,
         ..(**old).clone()

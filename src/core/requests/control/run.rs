@@ -2,7 +2,7 @@
 
 use super::service::replace;
 use super::{Refusal, txn};
-use crate::model::{JobStatus, Service};
+use crate::model::{JobStatus, OneShotRecord, Service};
 use crate::schedule::Edit;
 use crate::spec::invalid;
 use crate::store::{ObjectRef, Precondition, Txn, View};
@@ -35,7 +35,8 @@ pub fn run_job(view: &View, id: ServiceId, now: WallTime) -> Result<(Txn, u64), 
             )));
         }
         let job = JobStatus { iteration: job.iteration + 1, last_execution: now };
-        return Ok((replace(service, Service { job: Some(job), ..(**service).clone() }, now), job.iteration));
+        let one_shot = OneShotRecord { skipped: None, ..service.one_shot.clone() };
+        return Ok((replace(service, Service { job: Some(job), one_shot, ..(**service).clone() }, now), job.iteration));
     };
     let mut edit = Edit::of(service);
     let iteration = edit.start(schedule.overlap, None, now).map_err(|busy| {

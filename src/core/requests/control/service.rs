@@ -139,6 +139,9 @@ pub fn update_service(
         new.put_spec(Arc::new(spec), view.spec_history_limit());
     }
     new.spec_version = spec_version;
+    if task_changed {
+        new.one_shot = crate::dependency::release::next_record(view, old);
+    }
     new.repeated_revision = (new.spec == old.spec && crate::feature::level(view) >= 3).then_some(new.revision);
     bound_history(&mut new);
     Ok(replace(old, new, now))

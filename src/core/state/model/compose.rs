@@ -40,6 +40,11 @@ impl super::ServiceSpec {
         self.mode.is_job() || self.task.restart.condition != super::RestartCondition::Any
     }
 
+    /// Whether it is a one-shot that runs with each of its versions, and not on a schedule.
+    pub fn runs_with_release(&self) -> bool {
+        self.role() == Some(ServiceRole::OneShot) && self.schedule.is_none()
+    }
+
     /// Whether the task has exited with 0, and that is what it was meant to do.
     pub fn has_succeeded(&self, task: &Task) -> bool {
         task.status.state == TaskState::Complete && self.can_complete() && self.role() != Some(ServiceRole::Server)
@@ -48,6 +53,31 @@ impl super::ServiceSpec {
     /// `None` unless `swarm deploy` has deployed it. What is always restarted is a server, whatever was recorded.
     pub fn role(&self) -> Option<ServiceRole> {
         self.compose.as_ref().map(|compose| if self.can_complete() { compose.role } else { ServiceRole::Server })
+    }
+}
+
+/// Entries of [`OneShotRecord::unfinished`].
+const UNFINISHED_MAX: usize = 100;
+
+/// What a rollback must know of a one-shot's versions, by [`super::Service::spec_version`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OneShotRecord {
+    /// The version that a rollback has gone back to. Its tasks complete without running.
+    pub skipped: Option<u64>,
+    /// The versions that were replaced before they had completed, newest first.
+    pub unfinished: Vec<u64>,
+}
+
+impl OneShotRecord {
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// The record once `version` is no longer the present one.
+    pub fn after(&self, version: u64, has_completed: bool) -> Self {
+        let others = self.unfinished.iter().copied().filter(|other| *other != version);
+        let all = (!has_completed).then_some(version).into_iter().chain(others);
+        Self { skipped: None, unfinished: all.take(UNFINISHED_MAX).collect() }
     }
 }
 
@@ -62,6 +92,19 @@ pub struct ContainerAliases {
 impl ContainerAliases {
     pub fn contains(&self, name: &str) -> bool {
         self.compose_name.iter().chain(&self.hostname).any(|alias| alias == name.trim_start_matches('/'))
+    }
+}
+
+impl super::Service {
+    /// Whether going back to `spec`, which was `version`, would repeat work that is done. An old migration rejects a
+    /// newer schema, or even reverts it.
+    pub fn has_run_before(&self, spec: &super::ServiceSpec, version: Option<u64>) -> bool {
+        // A spec from before feature level 4 has no role.
+        let was_one_shot =
+            spec.runs_with_release() || spec.compose.is_none() && spec.can_complete() && spec.schedule.is_none();
+        self.spec.runs_with_release()
+            && was_one_shot
+            && version.is_none_or(|it| !self.one_shot.unfinished.contains(&it))
     }
 }
 

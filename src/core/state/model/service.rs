@@ -475,6 +475,9 @@ pub struct Service {
     /// With `keep_data`: the hostnames that its slots had before they were kept. Set by the store, from feature level 4.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub hostnames: BTreeMap<String, String>,
+    /// Feature level 4.
+    #[serde(default, skip_serializing_if = "super::OneShotRecord::is_empty")]
+    pub one_shot: super::OneShotRecord,
     /// A one-off job whose task must not start yet, because its client has not attached.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub awaits_client: bool,
@@ -588,6 +591,7 @@ impl Service {
             host_node: None,
             image_volumes: Vec::new(),
             hostnames: BTreeMap::new(),
+            one_shot: super::OneShotRecord::default(),
             awaits_client: false,
             removing: false,
             repeated_revision: None,

@@ -347,6 +347,11 @@ fn roll_back(view: &View, service: &mut Service, stamp: Stamp, history_limit: u3
             Arc::make_mut(&mut previous).endpoint.routes = routes;
         }
     }
+    if left.runs_with_release() {
+        service.one_shot = service.one_shot.after(service.spec_version, false);
+        let version = Some(service.previous_spec_version);
+        service.one_shot.skipped = version.filter(|_| service.has_run_before(&previous, version));
+    }
     service.put_spec(previous, history_limit);
     service.hold_contents(view, &left);
     std::mem::swap(&mut service.spec_version, &mut service.previous_spec_version);

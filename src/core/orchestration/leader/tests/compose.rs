@@ -118,3 +118,51 @@ fn an_exit_with_0_is_a_problem_for_a_server_and_for_what_ran_like_one() {
         assert_eq!(world.running(app).len(), usize::from(role == ServiceRole::Server), "{role:?}");
     }
 }
+
+const ONE_SHOT_MODES: [ServiceMode; 2] =
+    [ServiceMode::Replicated { replicas: 1 }, ServiceMode::ReplicatedJob { max_concurrent: 1, total_completions: 1 }];
+
+/// `migrate`, and `web`, which waits for it.
+fn migrating(mode: &ServiceMode, version: u32) -> [ServiceSpec; 2] {
+    let mut migrate =
+        ServiceSpec { mode: mode.clone(), ..service(&format!("migrate:{version}"), ServiceRole::OneShot) };
+    migrate.task.restart.condition = RestartCondition::None;
+    [migrate, after("migrate", DependencyCondition::Completed, service(&format!("web:{version}"), ServiceRole::Server))]
+}
+
+/// Returns the number of skipped one-shots.
+fn roll_back(world: &mut World) -> usize {
+    let deployment = Deployment::begin(&world.view(), "shop", None, world.now).unwrap();
+    let deployed = deployment.restore(None, "", &mut || 77).unwrap();
+    deployed.txns.iter().for_each(|txn| world.apply(txn));
+    world.pass(MINUTE);
+    deployed.skipped_one_shots().len()
+}
+
+#[test]
+fn a_rollback_runs_only_a_migration_that_has_never_completed() {
+    let (succeeds, fails) = (Fate::CompletesAfter(MINUTE / 6), Fate::FailsAfter(MINUTE / 6));
+    for (mode, second) in ONE_SHOT_MODES.iter().flat_map(|mode| [succeeds, fails, Fate::Runs].map(|fate| (mode, fate)))
+    {
+        let mut world = World::upgraded(2);
+        let [_, [migrate, web]] = [(1, succeeds), (2, second)].map(|(version, fate)| {
+            world.fate(&format!("migrate:{version}"), fate);
+            let ids = deploy(&mut world, migrating(mode, version));
+            world.pass(MINUTE);
+            ids
+        });
+        world.fate("migrate:1", fails);
+        assert_eq!(roll_back(&mut world), 1);
+        deploy(&mut world, migrating(mode, 1));
+        world.pass(MINUTE);
+        assert_eq!((images(&world, web), problems(&world)), (vec!["web:1".to_owned()], vec![]), "{mode:?} {second:?}");
+        assert!(world.running(migrate).is_empty());
+
+        world.fate("migrate:2", Fate::Runs);
+        assert_eq!(roll_back(&mut world), usize::from(second == succeeds));
+        assert_eq!(world.running(migrate).is_empty(), second == succeeds);
+        world.update(migrate, |spec| spec.task.force_update += 1);
+        world.pass(MINUTE);
+        assert_eq!(images(&world, migrate), ["migrate:2"]);
+    }
+}

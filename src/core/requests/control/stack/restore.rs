@@ -3,8 +3,9 @@
 use super::{Deed, Deployed, Deployment, Done, Refused, history, of};
 use crate::control::rollback::go_back;
 use crate::control::{Refusal, credentials};
+use crate::dependency::release;
 use crate::model::*;
-use crate::store::{ObjectRef, View};
+use crate::store::{Change, Object, ObjectRef, View};
 use crate::{ConfigId, NetworkId, SecretId, ServiceId, StackId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -57,7 +58,7 @@ impl Deployment {
             self.inherit_backups(specs.iter_mut().map(Arc::make_mut).collect());
         }
         self.release_ports(&specs.iter().map(|spec| &**spec).collect::<Vec<_>>());
-        self.in_any_order(specs, &mut |deployment, spec| deployment.service_again(spec, number, ServiceId(id())))?;
+        self.in_any_order(specs, &mut |deployment, spec| deployment.service_again(spec, &revision, ServiceId(id())))?;
         self.end(author, Some(number), StackId(id()))
     }
 
@@ -128,7 +129,12 @@ impl Deployment {
         Ok(self.view().newest_content(content.content.content).unwrap_or(version))
     }
 
-    fn service_again(&mut self, mut spec: Arc<ServiceSpec>, revision: u64, id: ServiceId) -> Result<(), Refused> {
+    fn service_again(
+        &mut self,
+        mut spec: Arc<ServiceSpec>,
+        revision: &StackRevision,
+        id: ServiceId,
+    ) -> Result<(), Refused> {
         let view = self.view_for(&spec.name);
         let name = spec.name.clone();
         let Some(old) = view.service_by_name(&name) else {
@@ -147,21 +153,45 @@ impl Deployment {
             self.keep(ObjectRef::Service(old.id), &name);
             return Ok(());
         }
-        let message = format!("rollback of the stack to revision {revision}");
+        let message = format!("rollback of the stack to revision {}", revision.number);
         let done = Done { object: ObjectRef::Service(old.id), name: name.clone(), deed: Deed::Update };
-        let version = spec_version(&view, old, &spec);
-        let made = go_back(&view, old, &spec, version, message, self.now).map(|txn| self.handover.allocate(txn));
-        made.and_then(|txn| self.take(txn, done)).map_err(|refusal| of("update", "service", &name, refusal))
+        let version = known_version(old, &spec).unwrap_or_else(|| view.fresh_spec_version(old));
+        let failed = |refusal| of("update", "service", &name, refusal);
+        let mut txn = go_back(&view, old, &spec, version, message, self.now).map_err(failed)?;
+        // As it was stored: a secret that goes back makes a new version of the same work.
+        let earlier = revision.service(&name).and_then(|stored| known_version(old, stored));
+        let recorded = Service { one_shot: release::next_record(&view, old), ..Service::clone(old) };
+        if let ([Change::Replace(Object::Service(new))], true) =
+            (&mut txn.changes[..], recorded.has_run_before(&spec, earlier))
+        {
+            Arc::make_mut(new).one_shot.skipped = Some(version);
+        }
+        let txn = self.handover.allocate(txn);
+        self.take(txn, done).map_err(failed)
     }
 }
 
 /// Tasks that were made from the same are not replaced.
-fn spec_version(view: &View, service: &Service, spec: &ServiceSpec) -> u64 {
+fn known_version(service: &Service, spec: &ServiceSpec) -> Option<u64> {
     if service.spec.task == spec.task {
-        return service.spec_version;
+        return Some(service.spec_version);
     }
-    let known = service.history.iter().find(|record| record.spec.task == spec.task);
-    known.map_or_else(|| view.fresh_spec_version(service), |record| record.spec_version)
+    service.history.iter().find(|record| record.spec.task == spec.task).map(|record| record.spec_version)
+}
+
+impl Deployed {
+    /// After a rollback: a notice for each one-shot that does not run again.
+    pub fn skipped_one_shots(&self) -> Vec<String> {
+        let notice = |change: &Change| {
+            let Change::Replace(Object::Service(new)) = change else { return None };
+            let name = new.one_shot.skipped.filter(|_| !new.removing).map(|_| &new.spec.name)?;
+            Some(format!(
+                "service {name}: its earlier version is not run again, and what the newer one did stays; to run it, use \
+                 \"swarm service update --force {name}\""
+            ))
+        };
+        self.txns.iter().flat_map(|txn| &txn.changes).filter_map(notice).collect()
+    }
 }
 
 impl Renamed {
