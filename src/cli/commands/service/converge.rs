@@ -485,7 +485,22 @@ fn progress(service: &Value, all: &[Value], nodes: &BTreeSet<String>) -> Progres
     let mut newest: BTreeMap<(i64, String), &Value> = BTreeMap::new();
     // Places of a job that ended otherwise than by completing; those that go on are taken out again.
     let mut given_up: BTreeMap<(i64, String), &str> = BTreeMap::new();
-    let has_completed = |task: &Value| !job && stays_stopped(service) && text(task, "/Status/State") == "complete";
+    // A rollback runs the service again, and its task from before is up to date too.
+    let is_rollback = text(service, "/UpdateStatus/State").starts_with("rollback");
+    let created = |task: &Value| parse_time(text(task, "/CreatedAt"));
+    let is_superseded = |task: &Value| {
+        let is_later = |other: &Value| {
+            tasks::slot(other) == tasks::slot(task)
+                && (!global || other["NodeID"] == task["NodeID"])
+                && created(other) > created(task)
+        };
+        let is_due = text(service, "/UpdateStatus/State") == "rollback_started"
+            && created(task) < parse_time(text(service, "/UpdateStatus/StartedAt"));
+        is_rollback && (is_due || all.iter().any(is_later))
+    };
+    let has_completed = |task: &Value| {
+        !job && stays_stopped(service) && text(task, "/Status/State") == "complete" && !is_superseded(task)
+    };
     for task in all {
         let desired = text(task, "/DesiredState");
         let wanted =
@@ -591,6 +606,20 @@ mod tests {
         let found = progress(&service, &tasks, &["a".to_owned()].into());
         assert_eq!((found.running, found.wanted), (1, 3));
         assert_eq!(found.places["1/3"].0, "preparing");
+    }
+
+    #[test]
+    fn a_run_from_before_a_rollback_is_not_its_result() {
+        let at = |second: u8| format!("2026-01-01T00:00:0{second}Z");
+        let ended = |second, state| json!({"Slot": 1, "CreatedAt": at(second), "DesiredState": "shutdown", "Status": {"State": state}});
+        let completed = |state: &str, tasks: &[Value]| {
+            let spec = json!({"Mode": {"Replicated": {"Replicas": 1}}, "TaskTemplate": {"RestartPolicy": {"Condition": "none"}}});
+            let service = json!({"Spec": spec, "UpdateStatus": {"State": state, "StartedAt": at(2)}});
+            progress(&service, tasks, &BTreeSet::new()).completed
+        };
+        assert_eq!(completed("rollback_started", &[ended(1, "complete")]), 0);
+        assert_eq!(completed("rollback_completed", &[ended(1, "complete"), ended(3, "failed")]), 0);
+        assert_eq!(completed("rollback_started", &[ended(1, "complete"), ended(3, "complete")]), 1);
     }
 
     #[test]
