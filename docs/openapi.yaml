@@ -673,6 +673,15 @@ paths:
       responses:
         "200": {description: Promoted}
         default: {$ref: "#/responses/error"}
+  /services/{id}/cancel:
+    post:
+      operationId: ServiceCancel
+      summary: "[Cancels](deploy.md#a-migration-that-hangs) the run of a job or a one-shot."
+      x-access: stack write
+      parameters: [{$ref: "#/parameters/id"}, {$ref: "#/parameters/dryRun"}]
+      responses:
+        "200": {description: Its tasks are being stopped}
+        default: {$ref: "#/responses/error"}
   /services/{id}/pause:
     post:
       operationId: ServicePause

@@ -311,7 +311,7 @@ message!(Task => pb::Task {
     id, service, slot, node, spec_version, service_name, service_labels, desired, attachments, host_ports,
     start_after, job_iteration, origin, up_since, ended, ended_index, assigned_resources, preempted_by, on_host_network,
     network_of, paused, revivable, pull, restricted_image, preferred_node, wake_port, volumes, reserved, proposal,
-    slot_hostname, compose;
+    slot_hostname, compose, cancelled;
     meta, spec, status, restarts
 });
 message!(Attachment => pb::Attachment { id, node, name, networks, addresses, pending_reason; meta });

@@ -198,6 +198,9 @@ impl Wire for Change {
                 name: name.clone(),
                 lineage: *lineage,
             }),
+            Change::TaskCancelled { task, reason } => {
+                Kind::TaskCancelled(pb::TaskCancelledChange { task: task.to_wire(), reason: reason.clone() })
+            }
             Change::TaskPull { task, pull } => {
                 Kind::TaskPull(pb::TaskPullChange { task: task.to_wire(), pull: Some(pull.to_wire()) })
             }
@@ -312,6 +315,7 @@ impl Wire for Change {
             Kind::CopyDisowned(c) => {
                 Change::CopyDisowned { node: Wire::from_wire(c.node)?, name: c.name, lineage: c.lineage }
             }
+            Kind::TaskCancelled(c) => Change::TaskCancelled { task: Wire::from_wire(c.task)?, reason: c.reason },
             Kind::TaskPull(c) => {
                 Change::TaskPull { task: Wire::from_wire(c.task)?, pull: required(c.pull, "TaskPullChange.pull")? }
             }

@@ -77,6 +77,16 @@ pub async fn list(call: Call) -> Outcome {
     })
 }
 
+pub async fn cancel(call: Call, name: &str) -> Outcome {
+    let decide = |view: &View, now| Ok::<_, ApiError>(control::cancel_run(view, lookup::service(view, name)?, now)?);
+    if dry_run::is_wanted(&call) {
+        let view = call.view().await?;
+        return dry_run::answer(&call, &view, &decide(&view, call.ports.cluster.now())?).await;
+    }
+    decide_and_submit(&call, decide).await?;
+    empty(StatusCode::OK)
+}
+
 /// API `ServiceStatus`: how many tasks run, should run, and have completed.
 fn service_status(service: &Service, view: &View) -> Fields {
     let (mut running, mut wanted) = (0u64, 0u64);

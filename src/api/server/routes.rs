@@ -155,6 +155,7 @@ pub static ROUTES: &[Route] = routes! { |call, server, name|
     POST   "services/*/update"         Write(Stacks),  Never     => services::update(call, name);
     POST   "services/*/promote"        Write(Stacks),  Never     => service_history::promote(call, name);
     POST   "services/*/run"            Write(Stacks),  Never     => services::run(call, name);
+    POST   "services/*/cancel"         Write(Stacks),  Never     => services::cancel(call, name);
     POST   "services/*/one-off"        Write(Stacks),  Never     => one_off::create(call, name);
     POST   "services/*/pause"          Write(Stacks),  Never     => services::pause(call, name, true);
     POST   "services/*/unpause"        Write(Stacks),  Never     => services::pause(call, name, false);

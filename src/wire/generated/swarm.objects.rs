@@ -1677,6 +1677,9 @@ pub struct Task {
     /// Feature level 4.
     #[prost(message, optional, tag = "161")]
     pub compose: ::core::option::Option<ComposeService>,
+    /// Feature level 4.
+    #[prost(string, optional, tag = "162")]
+    pub cancelled: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// --- container without a service ---
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -265,6 +265,13 @@ pub struct CopyDisownedChange {
     pub lineage: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TaskCancelledChange {
+    #[prost(bytes = "vec", tag = "1")]
+    pub task: ::prost::alloc::vec::Vec<u8>,
+    #[prost(string, tag = "2")]
+    pub reason: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TaskPullChange {
     #[prost(bytes = "vec", tag = "1")]
     pub task: ::prost::alloc::vec::Vec<u8>,
@@ -333,7 +340,7 @@ pub struct AuditRecords {
 pub struct Change {
     #[prost(
         oneof = "change::Change",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 30, 31, 32, 33, 40, 60, 61, 62, 63, 64, 80, 90, 135, 140, 141"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 30, 31, 32, 33, 40, 60, 61, 62, 63, 64, 80, 90, 135, 140, 141, 160"
     )]
     pub change: ::core::option::Option<change::Change>,
 }
@@ -405,6 +412,9 @@ pub mod change {
         NodeVolumes(super::NodeVolumesChange),
         #[prost(message, tag = "141")]
         CopyDisowned(super::CopyDisownedChange),
+        /// Feature level 4.
+        #[prost(message, tag = "160")]
+        TaskCancelled(super::TaskCancelledChange),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -576,6 +576,7 @@ fn changes(text: &str, number: u64) -> Vec<Change> {
             count: 3,
         }]),
         Change::ServicePaused { service: ServiceId(3), paused: true },
+        Change::TaskCancelled { task: TaskId(4), reason: "late".into() },
         Change::TaskPull {
             task: TaskId(4),
             pull: Arc::new(ImagePull {

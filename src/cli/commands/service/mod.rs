@@ -2,6 +2,7 @@
 
 mod autoscale;
 mod canary;
+mod cancel;
 pub mod converge;
 pub mod create;
 mod extensions;
@@ -65,6 +66,8 @@ pub enum ServiceCommand {
     Promote(canary::PromoteArgs),
     /// Run a job now, or a command in a one-off task with a service's settings, and wait for the result
     Run(run::RunArgs),
+    /// Stop a running job or one-shot, and count the run as failed
+    Cancel(cancel::CancelArgs),
     /// Freeze all tasks of services
     Pause(pause::PauseArgs),
     /// Resume the tasks of paused services
@@ -107,6 +110,7 @@ pub async fn run(context: &Context, command: ServiceCommand) -> Result<()> {
         ServiceCommand::History(args) => history::run(&client().await?, args).await,
         ServiceCommand::Promote(args) => canary::promote(&client().await?, args).await,
         ServiceCommand::Run(args) => run::run(&client().await?, args).await,
+        ServiceCommand::Cancel(args) => cancel::run(&client().await?, args).await,
         ServiceCommand::Pause(args) => pause::run(&client().await?, args, true).await,
         ServiceCommand::Unpause(args) => pause::run(&client().await?, args, false).await,
         ServiceCommand::Logs(args) => logs::run(&client().await?, args).await,

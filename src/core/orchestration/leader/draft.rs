@@ -78,6 +78,7 @@ pub(super) fn bytes(change: &Change) -> usize {
         Change::CopyDisowned { name, .. } => name.len(),
         Change::NodeVolumes { .. } => TXN_BYTES_MAX,
         Change::Audit(records) => records.iter().map(crate::audit_log::Record::bytes).sum(),
+        Change::TaskCancelled { reason, .. } => reason.len(),
         Change::TaskPull { pull, .. } => pull.image.len() + pull.auth.as_ref().map_or(0, |auth| auth.expose().len()),
         // The leader makes and replaces nothing else.
         Change::Create(_) | Change::Replace(_) | Change::SecretSpec { .. } | Change::ConfigSpec { .. } => TXN_BYTES_MAX,

@@ -58,6 +58,7 @@ impl Subject {
             | Change::Audit(_)
             | Change::NodeVolumes { .. }
             | Change::CopyDisowned { .. }
+            | Change::TaskCancelled { .. }
             | Change::TaskPull { .. } => Self::Small,
         }
     }

@@ -103,6 +103,7 @@ fn why(view: &View, service: &Service, ended: &[&Arc<Task>]) -> String {
 fn cause(policy: &RestartPolicy, task: &Task) -> String {
     let max = policy.max_attempts;
     match (policy.condition, task.status.state == TaskState::Complete) {
+        (_, false) if task.cancelled.is_some() => "stopped before it had completed".to_owned(),
         (RestartCondition::None, true) => "completed, with restart condition none".to_owned(),
         (RestartCondition::None, false) => "failed, with restart condition none".to_owned(),
         (RestartCondition::OnFailure, true) => "completed, with restart condition on-failure".to_owned(),

@@ -93,12 +93,16 @@ pub(super) fn scale_replicated<R: RngCore>(
     let missing = total_completions.saturating_sub(slots.len() as u64);
     let room = usize::try_from(missing.min(max_concurrent.saturating_sub(at_work))).unwrap_or(usize::MAX);
     let desired = first_state(view, service);
+    // The slots that a cancelled run has not reached fail without running.
+    let cancelled = slots.values().filter(|slot| !is_done(slot)).find_map(|slot| slot.newest()?.cancelled.clone());
     let free = (1..).map(SlotKey::Number).filter(|key| !slots.contains_key(key));
     for key in free.take(super::replicated::creatable(view, service, room)) {
         if plan.is_full() {
             return;
         }
-        plan.add(vec![create(fresh(service, key, TaskOrigin::Scale, desired, rng))]);
+        let task = fresh(service, key, TaskOrigin::Scale, desired, rng);
+        let cancel = cancelled.clone().map(|reason| Change::TaskCancelled { task: task.id, reason });
+        plan.add([create(task)].into_iter().chain(cancel).collect());
     }
     // Fewer completions are asked for than are on their way. Fewer at once stops nothing: what was begun ends.
     let excess = at_work.saturating_sub(total_completions.saturating_sub(done));

@@ -36,6 +36,7 @@ pub(super) fn policy(view: &View, service: &Service, task: &Task) -> RestartPoli
 /// answer does not change later.
 pub(super) fn may_restart(policy: &RestartPolicy, task: &Task) -> bool {
     let wanted = match policy.condition {
+        _ if task.cancelled.is_some() => false,
         RestartCondition::None => false,
         RestartCondition::OnFailure => task.status.state != TaskState::Complete,
         RestartCondition::Any => task.job_iteration.is_none() || task.status.state != TaskState::Complete,

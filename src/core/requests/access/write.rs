@@ -85,6 +85,9 @@ fn check_change(view: &View, scope: &Scope, change: &Change) -> Result<(), Denie
         // Added by the server, never taken from a request.
         Change::Audit(_) => Ok(()),
         Change::ServicePaused { service, .. } => own(view, scope, ObjectRef::Service(*service)),
+        Change::TaskCancelled { task, .. } => {
+            view.task(*task).map_or(Ok(()), |task| own(view, scope, ObjectRef::Service(task.service)))
+        }
         // A job is run now.
         Change::ServiceRuns { service, .. } => own(view, scope, ObjectRef::Service(*service)),
         // A canary is promoted.

@@ -46,7 +46,7 @@ pub use one_off::{OneOffRequest, create_one_off, one_off_spec};
 pub use pause::pause_service;
 pub use quota::set_quota;
 pub use rollback::{promote_service, rollback_service, rollback_service_to};
-pub use run::run_job;
+pub use run::{cancel_run, run_job};
 pub use service::{create_service, remove_service, update_service};
 pub use stack::{
     Deed, Deployed, Deployment, Done, Refused, StackPart, find_stack, forget_stack, remove_stack_parts, stack_parts,

@@ -1,12 +1,14 @@
-//! Runs a job now.
+//! Runs a job now, or cancels its run.
 
 use super::service::replace;
 use super::{Refusal, txn};
-use crate::model::{JobStatus, OneShotRecord, Service};
+use crate::model::{JobStatus, OneShotRecord, Service, ServiceRole};
 use crate::schedule::Edit;
 use crate::spec::invalid;
-use crate::store::{ObjectRef, Precondition, Txn, View};
+use crate::store::{Change, ObjectRef, Precondition, Txn, View};
 use crate::{ServiceId, WallTime};
+
+const CANCELLED: &str = "cancelled by a user";
 
 /// Starts a run of a job, and returns the run's iteration with the transaction. A schedule's overlap policy applies, and
 /// its due times stay as they are. A job without a schedule must have ended.
@@ -44,4 +46,20 @@ pub fn run_job(view: &View, id: ServiceId, now: WallTime) -> Result<(Txn, u64), 
     })?;
     let unchanged = Precondition::Version(ObjectRef::Service(id), service.meta.version);
     Ok((txn(now, vec![unchanged], edit.change().into_iter().collect()), iteration))
+}
+
+/// Stops the unfinished tasks of a job or a one-shot. They fail, so that nothing that depends on them starts.
+pub fn cancel_run(view: &View, service: &Service, now: WallTime) -> Result<Txn, Refusal> {
+    crate::feature::require_level(view, 4, "cancelling a run")?;
+    let name = &service.spec.name;
+    if !service.spec.can_complete() || service.spec.role() == Some(ServiceRole::Server) {
+        return invalid(format!("service {name} is not a job or a one-shot: to stop it, scale it to 0 or remove it"));
+    }
+    let unfinished = view.tasks_of_service(service.id).filter(|it| it.is_wanted() && !it.status.state.is_terminal());
+    let changes =
+        Vec::from_iter(unfinished.map(|task| Change::TaskCancelled { task: task.id, reason: CANCELLED.to_owned() }));
+    if changes.is_empty() {
+        return Err(Refusal::NotNow(format!("service {name} is not running, so there is nothing to cancel")));
+    }
+    Ok(txn(now, Vec::new(), changes))
 }

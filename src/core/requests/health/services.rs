@@ -114,6 +114,8 @@ pub(super) fn examine(view: &View, service: &Service, now: WallTime, found: &mut
     } else if let Some(message) = failed_job(view, service).filter(|_| !is_short) {
         let remedy = "deploy a fix, or run \"swarm stack rollback\"".to_owned();
         found.problems.push(Problem { remedy, ..new("update", now, message) });
+    } else if let Some(problem) = slow_job(view, service, now) {
+        found.problems.push(problem);
     } else if let Some((since, message)) = stalled_update(view, service, now).filter(|_| is_complete) {
         found.problems.push(new("update", since, message));
     }
@@ -136,6 +138,25 @@ fn doubtful_exit(view: &View, service: &Service, task: &Task) -> Option<Problem>
     let message = format!("it exited with 0 after {} and is not restarted", rough_duration(time));
     let remedy = "set \"restart: always\" and deploy; if it is meant to end, set \"deploy.x-role: one-shot\"";
     Some(problem_of(view, service, "tasks", ended, message, remedy.to_owned()))
+}
+
+/// The service's new version has been waiting for a running job, such as a migration that hangs on a lock.
+fn slow_job(view: &View, service: &Service, now: WallTime) -> Option<Problem> {
+    let job = release::awaited(view, service)?.job;
+    let running = view.tasks_of_service(job.id).filter(|task| task.is_wanted() && is_current(view, job, task));
+    let since = running.filter_map(|task| task.up_since).min();
+    let since = since.filter(|since| now.since(*since) >= START_TIME && release::is_awaited(view, job))?;
+    let name = &job.spec.name;
+    let remedy =
+        format!("see \"swarm service logs {name}\"; if it hangs, \"swarm service cancel {name}\" stops it halfway");
+    Some(problem_of(
+        view,
+        service,
+        "update",
+        since,
+        format!("its new version waits for {name}, which is still running"),
+        remedy,
+    ))
 }
 
 /// A new task does not come up beside the old one that it is to replace.

@@ -344,6 +344,9 @@ pub struct Task {
     /// See [`Self::default_hostname`]. Set by the store, from feature level 4.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub slot_hostname: String,
+    /// Why it was stopped before it had completed. It then fails and is not restarted. Feature level 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cancelled: Option<String>,
     /// That of its service when the task was created.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub compose: Option<Arc<super::ComposeService>>,
@@ -388,6 +391,7 @@ impl Task {
             reserved: None,
             slot_hostname: String::new(),
             compose: None,
+            cancelled: None,
         }
     }
 

@@ -49,6 +49,10 @@ pub(super) fn change(view: &mut View, stamp: Stamp, change: &Change, events: &mu
                 let ended_otherwise = task.status.state.is_terminal() && status.state != task.status.state;
                 if !regresses && !ended_otherwise {
                     task.status = status.clone();
+                    // Its node knows only that it was told to stop.
+                    if let Some(reason) = task.cancelled.clone().filter(|_| status.state == TaskState::Shutdown) {
+                        (task.status.state, task.status.err) = (TaskState::Failed, reason);
+                    }
                     note_times(task, stamp);
                     volumes::keep_image_volumes(task);
                 }
@@ -91,6 +95,14 @@ pub(super) fn change(view: &mut View, stamp: Stamp, change: &Change, events: &mu
             for task in tasks {
                 edit_task(view, stamp, task, events, |task| task.paused = *paused && !task.status.state.is_terminal());
             }
+            Ok(())
+        }
+        Change::TaskCancelled { task, reason } => {
+            edit_task(view, stamp, *task, events, |task| {
+                if task.is_wanted() && !task.status.state.is_terminal() {
+                    (task.desired, task.cancelled) = (TaskState::Shutdown, Some(reason.clone()));
+                }
+            });
             Ok(())
         }
         Change::TaskPull { task, pull } => {

@@ -68,6 +68,7 @@ pub fn writes_spec(change: &Change) -> bool {
         | Change::NodeVolumes { .. }
         | Change::CopyDisowned { .. }
         | Change::TaskPull { .. }
+        | Change::TaskCancelled { .. }
         | Change::Audit(_)
         | Change::NetworkAllocated { .. } => false,
     }

@@ -217,6 +217,8 @@ pub enum Change {
     ServicePaused { service: ServiceId, paused: bool },
     /// By the updater: sets [`Task::pull`].
     TaskPull { task: TaskId, pull: Arc<ImagePull> },
+    /// By users and the orchestrator: stops a task that has not ended, and sets [`Task::cancelled`]. Feature level 4.
+    TaskCancelled { task: TaskId, reason: String },
     /// By the node, through the leader: its [`Disk`] differs by these copies, and is up to date.
     NodeVolumes { node: NodeId, changed: Copies, gone: Vec<String> },
     /// Sets [`HeldCopy::disowned`] for as long as the node's copy has this lineage.

@@ -166,3 +166,32 @@ fn a_rollback_runs_only_a_migration_that_has_never_completed() {
         assert_eq!(images(&world, migrate), ["migrate:2"]);
     }
 }
+
+fn cancel(world: &mut World, id: ServiceId) -> Result<(), String> {
+    let txn = crate::control::cancel_run(&world.view(), &world.service(id), world.now);
+    world.apply(&txn.map_err(|refusal| refusal.to_string())?);
+    world.pass(MINUTE);
+    Ok(())
+}
+
+#[test]
+fn a_hung_migration_is_reported_and_fails_its_release_when_it_is_cancelled() {
+    for mode in ONE_SHOT_MODES.iter().chain([&ServiceMode::ReplicatedJob { max_concurrent: 1, total_completions: 3 }]) {
+        let mut world = World::upgraded(2);
+        world.fate("migrate:1", Fate::CompletesAfter(MINUTE / 6));
+        deploy(&mut world, migrating(mode, 1));
+        world.pass(MINUTE);
+        let mut specs = migrating(mode, 2);
+        specs[0].task.restart.condition = RestartCondition::OnFailure;
+        let [migrate, web] = deploy(&mut world, specs);
+        world.pass(6 * MINUTE);
+        assert_eq!(problems(&world), ["its new version waits for migrate, which is still running"]);
+
+        assert!(cancel(&mut world, web).unwrap_err().contains("is not a job or a one-shot"));
+        cancel(&mut world, migrate).unwrap();
+        assert_eq!([migrate, web].map(|id| images(&world, id)).concat(), ["web:1"]);
+        assert_eq!(failure(&world, web).unwrap(), "its new version was not started, because migrate failed");
+        assert!(problems(&world).concat().contains("last error: cancelled by a user"), "{:?}", problems(&world));
+        assert!(cancel(&mut world, migrate).unwrap_err().contains("nothing to cancel"));
+    }
+}
