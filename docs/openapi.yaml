@@ -2721,6 +2721,7 @@ definitions:
       Balance: {type: string, enum: [round-robin, source-hash, least-connections, nearest]}
       Policy: {$ref: "#/definitions/Policy"}
       MinAvailable: {type: integer}
+      Deadline: {type: integer, format: int64, description: Nanoseconds after which a running task is cancelled}
       Compose:
         type: object
         description: "Makes the tasks [behave as under Compose](from-compose.md#what-a-container-sees). A change restarts nothing."

@@ -62,6 +62,7 @@ const SERVICE: &[(&str, &str)] = &[
     ("Swarm.Host.UsernsMode", "userns_mode"),
     ("Swarm.Liveness", "deploy.x-liveness."),
     ("Swarm.MinAvailable", "deploy.x-min-available"),
+    ("Swarm.Deadline", "deploy.x-deadline"),
     ("Swarm.Compose.ContainerName", "container_name"),
     ("Swarm.Compose.Role", "deploy.x-role"),
     ("Swarm.NetworkOf", "network_mode"),

@@ -5,7 +5,7 @@ use super::report::closest;
 use super::schema::{Key, Standing};
 
 /// Our extensions, and where they belong.
-pub(crate) const HOMES: [(&str, &str); 24] = [
+pub(crate) const HOMES: [(&str, &str); 25] = [
     ("x-at-most-one", "under deploy"),
     ("x-autonomous", "under deploy"),
     ("x-autoscale", "under deploy"),
@@ -16,6 +16,7 @@ pub(crate) const HOMES: [(&str, &str); 24] = [
     ("x-canary-analysis", "under deploy.update_config"),
     ("x-canary-promote-after", "under deploy.update_config"),
     ("x-canary-weight", "under deploy.update_config"),
+    ("x-deadline", "under deploy"),
     ("x-endpoints", "under deploy"),
     ("x-liveness", "under deploy"),
     ("x-min-available", "under deploy"),

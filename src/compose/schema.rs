@@ -350,6 +350,7 @@ static DEPLOY: &[Key] = &[
     key("x-autonomous", Bool),
     key("x-scheduler", Text),
     key("x-role", Text),
+    key("x-deadline", Duration),
     key("x-readiness", Object(PROBE)),
     key("x-liveness", Object(PROBE)),
     key("x-autoscale", Object(AUTOSCALE)),

@@ -236,7 +236,7 @@ message!(Autoscale => pb::Autoscale {
     min, max, cpu_percent, memory_percent, requests_per_second, window, scale_down_delay, idle
 });
 message!(ServiceSpec => pb::ServiceSpec {
-    name, labels, update, rollback, depends_on, autoscale, schedule, backups, min_available, compose;
+    name, labels, update, rollback, depends_on, autoscale, schedule, backups, min_available, compose, deadline;
     task, mode, endpoint
 });
 message!(VirtualIp => pb::VirtualIp { network, addr, addr6 });

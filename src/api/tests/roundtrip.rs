@@ -467,6 +467,7 @@ fn spec() -> impl Strategy<Value = ServiceSpec> {
             schedule: None,
             backups: Vec::new(),
             min_available: None,
+            deadline: None,
             compose: None,
         },
     )

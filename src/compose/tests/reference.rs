@@ -30,6 +30,7 @@ const EXTENSIONS: &[(&str, &str)] = &[
         "`true`: a volume that the tasks of a [pod](services.md#pods) share, and that ends with it.",
     ),
     ("deploy.x-role", "`server` or `one-shot`: [whether it is meant to exit](from-compose.md#servers-and-one-shots)."),
+    ("deploy.x-deadline", "[Cancels a job or a one-shot](deploy.md#a-migration-that-hangs) that runs for longer."),
     ("deploy.x-autonomous", "`true`: [keeps running on a node that is cut off](nat.md#edge-nodes)."),
     ("deploy.x-at-most-one", "`true` or a lease duration: [never runs two copies](services.md#at-most-one-task)."),
     (

@@ -1208,6 +1208,9 @@ pub struct ServiceSpec {
     /// Feature level 4.
     #[prost(message, optional, tag = "160")]
     pub compose: ::core::option::Option<ComposeService>,
+    /// Feature level 4.
+    #[prost(uint64, optional, tag = "161")]
+    pub deadline: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct VirtualIp {

@@ -248,6 +248,7 @@ fn service(text: &str, number: u64) -> Service {
         }),
         backups: vec![BackupPolicy { mode: BackupMode::Live, ..BackupPolicy::new(text, "s3") }],
         min_available: Some(number),
+        deadline: Some(Duration::from_secs(9)),
         compose: Some(Arc::new(ComposeService {
             name: text.into(),
             container_name: "db".into(),

@@ -45,6 +45,7 @@ pub(super) fn read_extension(mut object: Object, view: &View, spec: &mut Service
     spec.task.container.keep_data = object.bool("KeepData")?;
     spec.min_available = object.opt_u64("MinAvailable")?.filter(|count| *count > 0);
     spec.compose = object.object("Compose")?.map(read_compose).transpose()?.map(Into::into);
+    spec.deadline = object.duration("Deadline")?.filter(|time| !time.is_zero());
     spec.backups = object.objects("Backups")?.into_iter().map(backup::read_policy).collect::<Read<_>>()?;
     if let Some(canary) = object.object("Canary")? {
         read_canary(canary, spec.update.get_or_insert_default())?;
@@ -189,6 +190,7 @@ pub(super) fn write_extension(spec: &ServiceSpec) -> Option<Value> {
         .filled("Files", container.files.iter().map(write_files).collect::<Vec<_>>())
         .filled("KeepData", container.keep_data)
         .opt("MinAvailable", spec.min_available)
+        .opt("Deadline", spec.deadline.map(nanos))
         .opt("Compose", spec.compose.as_deref().map(write_compose))
         .filled("Backups", spec.backups.iter().map(backup::write_policy).collect::<Vec<_>>())
         .opt("Canary", canary.map(write_canary))
@@ -277,6 +279,7 @@ pub fn keep_extension(old: &ServiceSpec, new: &mut ServiceSpec) {
     new.task.container.files.clone_from(&old.task.container.files);
     new.task.container.keep_data = old.task.container.keep_data;
     new.min_available = old.min_available;
+    new.deadline = old.deadline;
     new.compose.clone_from(&old.compose);
     new.backups.clone_from(&old.backups);
     // Such a client could not otherwise remove a mount.

@@ -52,6 +52,7 @@ pub fn read_service_spec(mut object: Object, view: &View) -> Read<ServiceReading
         schedule: None,
         backups: Vec::new(),
         min_available: None,
+        deadline: None,
         compose: None,
     };
     let extension = object.object("Swarm")?;

@@ -55,6 +55,7 @@ fn spec(name: &str, replicas: u64, memory_bytes: i64) -> ServiceSpec {
         schedule: None,
         backups: Vec::new(),
         min_available: None,
+        deadline: None,
         compose: None,
     }
 }

@@ -53,6 +53,7 @@ fn service(replicas: u64, autoscale: Autoscale) -> Service {
         schedule: None,
         backups: Vec::new(),
         min_available: None,
+        deadline: None,
         compose: None,
     };
     let txn = crate::control::create_service(&View::default(), spec, WEB, WallTime(0)).expect("valid");

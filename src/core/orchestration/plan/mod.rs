@@ -198,6 +198,7 @@ fn run_phase<R: RngCore>(view: &View, service: &Service, phase: Phase, now: Wall
         (Phase::Reap, is_wanted) => {
             reap::reap_service(view, service, now, plan);
             if is_wanted {
+                expiry::enforce_deadline(view, service, now, plan);
                 expiry::expire(view, service, now, plan);
             }
         }

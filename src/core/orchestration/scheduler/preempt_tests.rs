@@ -42,6 +42,7 @@ fn service(id: u128, priority: i32, once: bool) -> Service {
         schedule: None,
         backups: Vec::new(),
         min_available: None,
+        deadline: None,
         compose: None,
     };
     Service {

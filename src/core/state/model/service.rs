@@ -325,6 +325,9 @@ pub struct ServiceSpec {
     /// Updates, drains and moves leave this many replicas up. Feature level 3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub min_available: Option<u64>,
+    /// A task that runs for longer is cancelled. Feature level 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deadline: Option<Duration>,
     /// Feature level 4.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub compose: Option<Arc<super::ComposeService>>,
@@ -531,6 +534,7 @@ impl ServiceSpec {
             schedule: None,
             backups: Vec::new(),
             min_available: None,
+            deadline: None,
             compose: None,
         }
     }

@@ -29,6 +29,9 @@ pub fn service(spec: &ServiceSpec) -> Result<(), Refusal> {
     if spec.min_available.is_some() && spec.mode.is_job() {
         return invalid("Swarm.MinAvailable: a job has no replicas to keep available");
     }
+    if spec.deadline.is_some() && (!spec.can_complete() || spec.role() == Some(ServiceRole::Server)) {
+        return invalid("Swarm.Deadline: only a job or a one-shot can have one; remove it, or set restart to \"no\"");
+    }
     restart(&spec.task.restart)?;
     dependencies(spec)?;
     at_most_one(spec)?;

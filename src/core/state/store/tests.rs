@@ -30,6 +30,7 @@ fn service(id: u128, name: &str) -> Object {
             schedule: None,
             backups: Vec::new(),
             min_available: None,
+            deadline: None,
             compose: None,
         },
     )))

@@ -56,6 +56,8 @@ fn implied_role(spec: &ServiceSpec, awaited: &BTreeSet<String>, checked: &BTreeS
         ServiceRole::OneShot
     } else if !spec.can_complete() || is_public || checked.contains(&spec.name) {
         ServiceRole::Server
+    } else if spec.deadline.is_some() {
+        ServiceRole::OneShot
     } else {
         ServiceRole::Undeclared
     }

@@ -195,3 +195,16 @@ fn a_hung_migration_is_reported_and_fails_its_release_when_it_is_cancelled() {
         assert!(cancel(&mut world, migrate).unwrap_err().contains("nothing to cancel"));
     }
 }
+
+#[test]
+fn a_one_shot_fails_at_its_deadline_and_is_not_retried() {
+    for mode in ONE_SHOT_MODES {
+        let mut world = World::upgraded(1);
+        let id = world.create(ServiceSpec { mode, deadline: Some(MINUTE), ..service("seed:1", ServiceRole::OneShot) });
+        let start = world.now;
+        world.pass(10 * MINUTE);
+        let [task] = &world.tasks(id)[..] else { panic!("{:?}", world.tasks(id)) };
+        assert_eq!((task.status.state, task.ended), (TaskState::Failed, Some(start + MINUTE)));
+        assert_eq!(task.status.err, "exceeded its deadline of 60 s");
+    }
+}

@@ -318,6 +318,7 @@ impl Wild {
             name: self.text(&["web", "shop_web"]),
             backups: Vec::new(),
             min_available: None,
+            deadline: None,
             compose: None,
         }
     }
