@@ -302,7 +302,7 @@ message!(TaskStatus => pb::TaskStatus {
     state, timestamp, message, err, container, host_ports, pulled, image_volumes, conflicts, addresses; ; pause
 });
 enumeration!(PauseState => pb::PauseState { Unpaused, Changing, Paused });
-message!(ImagePull => pb::ImagePull { request, image, policy, auth, restricted });
+message!(ImagePull => pb::ImagePull { request, image, policy, auth, restricted, init_images });
 message!(PullResult => pb::PullResult { request, error });
 message!(TaskAttachment => pb::TaskAttachment { network, addr, addr6, aliases });
 enumeration!(TaskOrigin => pb::TaskOrigin { Scale, Restart, Update, Move });

@@ -1554,6 +1554,9 @@ pub struct ImagePull {
     pub auth: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(bool, tag = "5")]
     pub restricted: bool,
+    /// Feature level 4.
+    #[prost(string, repeated, tag = "160")]
+    pub init_images: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PullResult {

@@ -581,6 +581,7 @@ fn changes(text: &str, number: u64) -> Vec<Change> {
         Change::TaskPull {
             task: TaskId(4),
             pull: Arc::new(ImagePull {
+                init_images: vec!["init:2".into()],
                 request: number,
                 image: text.into(),
                 policy: PullPolicy::Always,

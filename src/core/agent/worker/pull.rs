@@ -1,7 +1,7 @@
 //! Image pulls ahead of an update: the leader asks through a running task, and gets the result in that task's status.
 
 use super::{Command, Effects, Worker};
-use crate::model::{PullResult, Task};
+use crate::model::{InitContainer, PullResult, Task};
 use crate::{TaskId, WallTime};
 use std::sync::Arc;
 
@@ -20,6 +20,8 @@ impl Worker {
         let container = &mut Arc::make_mut(&mut task.spec).container;
         (container.image, container.pull_policy, container.pull_auth) =
             (pull.image.clone(), pull.policy, pull.auth.clone());
+        let init = |image: &String| InitContainer { image: image.clone(), ..InitContainer::default() };
+        container.pre_start = pull.init_images.iter().map(init).collect();
         out.commands.push(Command::Pull { task: Arc::new(task), request: pull.request });
     }
 

@@ -637,6 +637,7 @@ fn a_task_starts_on_a_volume_only_after_the_stopping_one_has_exited() {
 fn an_image_is_pulled_once_per_request_and_only_the_newest_result_is_reported() {
     let asking = |request| {
         let pull = ImagePull {
+            init_images: Vec::new(),
             request,
             image: "web:2".to_owned(),
             policy: PullPolicy::Missing,

@@ -41,7 +41,8 @@ pub(super) struct Search<'a> {
 fn needs(task: &Task, need: &Need) -> bool {
     let own = Need::of(task);
     let ahead = task.pull.iter().map(|pull| (&pull.image, pull.restricted));
-    let files = task.spec.container.images().skip(1).map(|image| (image, false));
+    let init_ahead = task.pull.iter().flat_map(|pull| &pull.init_images);
+    let files = task.spec.container.images().skip(1).chain(init_ahead).map(|image| (image, false));
     let mut wanted = ahead.chain([(&own.image, own.restricted)]).chain(files);
     !task.status.state.is_terminal() && own.stack == need.stack && wanted.any(|it| it == (&need.image, need.restricted))
 }

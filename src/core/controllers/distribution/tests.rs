@@ -237,8 +237,14 @@ fn a_node_gets_only_what_its_tasks_need_and_only_from_the_named_source() {
     for need in [next.clone(), Need { stack: "blog".to_owned(), ..need.clone() }, Need { restricted: false, ..need }] {
         assert_eq!(world.send(NOW, 2, &Query { need, ..query.clone() }), "no task of this node needs the image");
     }
-    let pull =
-        ImagePull { request: 1, image: next.image.clone(), policy: PullPolicy::Missing, auth: None, restricted: true };
+    let pull = ImagePull {
+        request: 1,
+        image: next.image.clone(),
+        policy: PullPolicy::Missing,
+        auth: None,
+        restricted: true,
+        init_images: Vec::new(),
+    };
     world.set_task(Task { pull: Some(Arc::new(pull)), ..task(2, &world.need) });
     assert_eq!(world.send(NOW, 2, &Query { need: next, ..query }), "n1 i []");
     let granted =

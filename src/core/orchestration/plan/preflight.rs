@@ -66,8 +66,12 @@ fn misfit(view: &View, service: &Service, old: &Task, node: &Node) -> Option<&'s
 /// The state of the pull on the node of `old`; asks for it if nobody has yet.
 pub(super) fn pull(view: &View, service: &Service, old: &Task, plan: &mut Plan) -> Pull {
     let new = &service.spec.task;
-    let may_be_missing =
-        new.container.image != old.spec.container.image || new.container.pull_policy == PullPolicy::Always;
+    let is_new =
+        |image: &&String| feature::level(view) >= 4 && !old.spec.container.init_images().any(|it| it == *image);
+    let init_images: Vec<String> = new.container.init_images().filter(is_new).cloned().collect();
+    let may_be_missing = !init_images.is_empty()
+        || new.container.image != old.spec.container.image
+        || new.container.pull_policy == PullPolicy::Always;
     let node = old.node.and_then(|id| view.node(id)).filter(|node| {
         // A node that the replacement cannot run on may have no image for its platform.
         feature::active(view) && feature::supported_by(node) >= 2 && scheduler::fits(&new.placement, node)
@@ -79,7 +83,8 @@ pub(super) fn pull(view: &View, service: &Service, old: &Task, plan: &mut Plan) 
     match old.status.pulled.as_ref().filter(|result| result.request == request) {
         Some(result) if result.error.is_empty() => return Pull::Done,
         Some(result) => {
-            let (image, name) = (&new.container.image, node.display_name());
+            let image = init_images.iter().fold(new.container.image.clone(), |all, init| format!("{all} or {init}"));
+            let name = node.display_name();
             return Pull::Failed(format!("cannot pull {image} on node {name}: {}", result.error));
         }
         None => {}
@@ -88,7 +93,7 @@ pub(super) fn pull(view: &View, service: &Service, old: &Task, plan: &mut Plan) 
         let (image, policy, auth) =
             (new.container.image.clone(), new.container.pull_policy, new.container.pull_auth.clone());
         let restricted = service.token_images.contains(&image);
-        let pull = Arc::new(ImagePull { request, image, policy, auth, restricted });
+        let pull = Arc::new(ImagePull { request, image, policy, auth, restricted, init_images });
         plan.add(vec![Change::TaskPull { task: old.id, pull }]);
     }
     Pull::Pending

@@ -163,6 +163,9 @@ pub struct ImagePull {
     /// As [`Task::restricted_image`].
     #[serde(default)]
     pub restricted: bool,
+    /// Of the replacement's init containers. Feature level 4.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub init_images: Vec<String>,
 }
 
 /// The result of an [`ImagePull`].

@@ -69,3 +69,16 @@ fn tasks_run_on_during_the_pull_and_are_replaced_on_the_nodes_that_pulled() {
     assert_eq!(world.update_state(web).unwrap().0, UpdateState::Completed);
     assert_eq!(nodes(&world), placed);
 }
+
+#[test]
+fn an_init_image_that_cannot_be_pulled_stops_no_task() {
+    let (mut world, web) = web(FailureAction::Pause);
+    let before = ids(&world, web);
+    world.fate("init:typo", Fate::Rejected);
+    let init =
+        InitContainer { image: "init:typo".into(), process: Hook { command: vec!["true".into()], ..Hook::default() } };
+    world.update(web, |spec| spec.task.container.pre_start = vec![init]);
+    world.pass(Duration::from_secs(60));
+    assert_eq!(ids(&world, web), before);
+    assert!(world.update_state(web).unwrap().1.contains("cannot pull web:1 or init:typo"));
+}

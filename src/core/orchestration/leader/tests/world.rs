@@ -341,7 +341,8 @@ impl World {
     /// The answer to a pull that the task's node was asked for and has not answered.
     fn pull(&self, task: &Task) -> Option<PullResult> {
         let pull = task.pull.as_ref().filter(|_| task.is_wanted() && !self.registry_hangs)?;
-        let is_missing = self.fates.get(&pull.image) == Some(&Fate::Rejected);
+        let is_missing =
+            pull.init_images.iter().chain([&pull.image]).any(|it| self.fates.get(it) == Some(&Fate::Rejected));
         let result = PullResult { request: pull.request, error: if is_missing { "no such image" } else { "" }.into() };
         task.status.pulled.as_ref().is_none_or(|old| old.request != pull.request).then_some(result)
     }
