@@ -183,7 +183,8 @@ mod long {
                 cluster.node_name(host)
             )
         };
-        cluster.deploy(1, "s", &format!("services:\n  boxed: {{runtime: runsc, {}}}\n  plain: {{{}}}", on(1), on(2)));
+        let boxed = "runtime: runsc, volumes: ['/etc/os-release:/release:ro']";
+        cluster.deploy(1, "s", &format!("services:\n  boxed: {{{boxed}, {}}}\n  plain: {{{}}}", on(1), on(2)));
         let (boxed, plain) = (container(&cluster, "s_boxed"), container(&cluster, "s_plain"));
         assert!(sh(&cluster, &boxed, "dmesg").contains("gVisor"));
         for (from, to) in [(&plain, "http://boxed:8080/"), (&boxed, "http://plain:8080/")] {

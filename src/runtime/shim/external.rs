@@ -116,7 +116,10 @@ pub(super) fn complete_process(process: &mut Value, plan: &Plan) {
     process["capabilities"] = json!({ "bounding": caps, "effective": held, "permitted": held });
     process["noNewPrivileges"] = json!(plan.no_new_privileges);
     process["oomScoreAdj"] = json!(plan.oom_score_adj);
-    process["apparmorProfile"] = json!(plan.apparmor_profile.as_deref().unwrap_or_default());
+    // crun takes an empty value for the name of a profile.
+    if let Some(profile) = &plan.apparmor_profile {
+        process["apparmorProfile"] = json!(profile);
+    }
     if let Some((height, width)) = plan.tty_size.filter(|(rows, columns)| *rows > 0 && *columns > 0) {
         process["consoleSize"] = json!({ "height": height, "width": width });
     }

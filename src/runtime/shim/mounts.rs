@@ -11,6 +11,7 @@ use super::oci::SpecError;
 use super::targets::{Placed, placed};
 use crate::caps::CapSet;
 use crate::cgroup::Cgroup;
+use crate::image::layer::overlay::mounts_below;
 use crate::rootfs;
 use crate::spec::{ContainerSpec, MountKind, Propagation};
 
@@ -57,6 +58,10 @@ pub(super) fn mounts(spec: &ContainerSpec, cgroup: &Cgroup) -> Result<Mounts, Sp
         let mut one = own_mount(&place, &placed, is_older)?;
         // For the built-in runtime, the executor sets these.
         if let (Some(_), Some(options)) = (&spec.runtime, one["options"].as_array_mut()) {
+            // gVisor rejects "rro". Where it makes a difference, that is better than a writable mount.
+            options.retain(|option| {
+                option != "rro" || placed.mount.kind.source().is_none_or(|it| may_have_submounts(&it))
+            });
             options.extend(
                 propagation.map(Propagation::as_str).or(placed.mount.read_only.then_some("ro")).map(Value::from),
             );
@@ -82,6 +87,11 @@ pub(super) fn mounts(spec: &ContainerSpec, cgroup: &Cgroup) -> Result<Mounts, Sp
     let read_only = (has_v1 && !may_mount && !has_writable_cgroups(spec)).then(|| CGROUPS.to_owned());
     list.extend(own);
     Ok(Mounts { list, late, read_only })
+}
+
+fn may_have_submounts(source: &Path) -> bool {
+    let Ok(source) = source.canonicalize() else { return true };
+    !mounts_below(&source).is_ok_and(|points| points.iter().all(|point| *point == source))
 }
 
 fn has_writable_cgroups(spec: &ContainerSpec) -> bool {
