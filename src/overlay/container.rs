@@ -17,6 +17,8 @@ use swarm_core::model::{Family, Wiring};
 
 /// The routing table in a container for its first link, if that is on a routed network.
 const LINK_TABLES_FROM: u32 = 1000;
+/// Of a route that is only there to be read.
+const UNUSED_METRIC: u32 = 9000;
 
 /// Makes the namespace of `record` and links it to its networks, which must be built. On failure the
 /// caller removes what was made.
@@ -212,6 +214,12 @@ async fn route(leg: &Leg, net: &Net, link: &Link, netlink: &Netlink) -> Result<(
             netlink
                 .route(Route { via: is_ours.then_some(hop), source: Some(addr), ..Route::direct(subnet.net, link) })
                 .await?;
+            // VPN containers open their firewall only to the subnets that need no gateway. No packet takes this route.
+            if is_ours && family == Family::V4 {
+                netlink
+                    .route(Route { metric: Some(UNUSED_METRIC), source: Some(addr), ..Route::direct(subnet.net, link) })
+                    .await?;
+            }
         }
         // In L3 mode the host routes, and there is no gateway to ask for.
         let via = (net.wiring != Wiring::IpvlanL3).then_some(hop);

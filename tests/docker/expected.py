@@ -13,7 +13,8 @@ def both_dns(names: str) -> str:
 
 ROUTES = (
     "default via 192.168.22.9 dev eth0 src 192.168.22.50 onlink"
-    " 192.168.22.0/25 via 192.168.22.9 dev eth0 src 192.168.22.50 onlink 192.168.22.9 dev eth0 scope link"
+    " 192.168.22.0/25 via 192.168.22.9 dev eth0 src 192.168.22.50 onlink"
+    " 192.168.22.0/25 dev eth0 scope link src 192.168.22.50 metric 9000 192.168.22.9 dev eth0 scope link"
 )
 EXTENSIONS = {
     "DataPathCipher": "chacha20-poly1305",

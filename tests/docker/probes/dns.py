@@ -62,7 +62,7 @@ def interface(kind: str, engine: Engine) -> object:
     container = dns_run(engine) if kind == "run" else dns_task(engine)
     subnet = f"192.168.{SUBNETS[kind]}"
     prefix = f"ip -o -4 addr | grep -oE '/[0-9]+ brd {subnet}.255' || echo none"
-    return engine.exec(container, f"{prefix}; ip route | grep -c '^{subnet}.0/24' || true")
+    return engine.exec(container, f"{prefix}; ip route | grep -c '^{subnet}.0/24 dev' || true")
 
 
 for kind in SUBNETS:

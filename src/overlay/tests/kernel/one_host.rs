@@ -241,6 +241,8 @@ async fn a_container_finds_its_node_as_host_gateway_and_its_packets_are_no_large
     let gateway = inside(&a.netns, || run("ip -4 route show default"));
     let gateway = gateway.split_whitespace().nth(2).and_then(|addr| addr.parse::<Ipv4Addr>().ok());
     assert_eq!(greet(&a.netns, (gateway.expect("there is one"), 80)).expect("greeted").0, "node");
+    assert!(inside(&a.netns, || run("ip -4 route show scope link")).contains("10.0.1.0/24 dev eth0"));
+    assert!(inside(&a.netns, || run("ip -4 route get 10.0.1.77")).contains(" via "));
     let link = inside(&a.netns, || run("ip -o link show eth0"));
     assert!(link.contains(" mtu 1300 "), "{link}");
 }
