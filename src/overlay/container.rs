@@ -82,6 +82,7 @@ pub(crate) async fn rewire(
     let place = Netns::At(host.names.task_netns(&new.id));
     let netlink = Netlink::open(&place)?;
     let (old, legs) = (own_legs(old)?, own_legs(new)?);
+    let has_cni = legs.len() < new.spec.attachments.len();
     for gone in old.iter().filter(|old| !legs.iter().any(|leg| leg.is(old))) {
         // With its routes, and with its other end.
         netlink.remove(&gone.name()).await?;
@@ -90,7 +91,12 @@ pub(crate) async fn rewire(
         if !old.iter().any(|old| old.is(leg)) {
             link(host, &new.id, leg, networks, (&place, &netlink)).await?;
         } else {
-            route(leg, &leg.net, &netlink.link(&leg.name()).await?, &netlink).await?;
+            let link = netlink.link(&leg.name()).await?;
+            // A plugin may have put its default route before ours. The kernel replaces that only once ours is gone.
+            for family in leg.default.iter().filter(|_| has_cni) {
+                netlink.unroute_through(everywhere(*family), &link).await?;
+            }
+            route(leg, &leg.net, &link, &netlink).await?;
         }
     }
     route_replies(&legs, legs.iter().map(|leg| &leg.net), &netlink).await

@@ -355,6 +355,12 @@ impl Netlink {
         unless(removed, &[libc::ESRCH, libc::ENODEV], || format!("remove the route to {}", route.to))
     }
 
+    /// Removes the route through `link`, whatever its gateway and metric; none is fine.
+    pub async fn unroute_through(&self, to: IpNet, link: &Link) -> Result<()> {
+        let route = towards(to).output_interface(link.index).scope(RouteScope::NoWhere).build();
+        unless(self.handle.route().del(route).execute().await, &[libc::ESRCH], || format!("remove the route to {to}"))
+    }
+
     /// The routes to single addresses in `table` that have a metric, with that.
     pub async fn marked_routes(&self, family: Family, table: u32) -> Result<Vec<(IpAddr, u32)>> {
         let wrap = |source| FabricError::Netlink { what: format!("list the routes in {}", self.place), source };

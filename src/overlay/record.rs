@@ -20,7 +20,8 @@ const ID_CHARACTERS_MAX: usize = 64;
 const NAMED_LINKS_FROM: usize = 1000;
 /// That of a guest's links, which must not collide with the owner's.
 const GUEST_LINKS_FROM: usize = 100;
-const GUEST_METRIC: u32 = 2000;
+/// Of a default route that yields to that of the namespace's owner, or of a CNI plugin.
+const FALLBACK_METRIC: u32 = 2000;
 
 /// One attachment, as kept in a file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -135,6 +136,9 @@ impl Record {
     /// has ports of the host.
     pub fn legs(&self) -> Result<Vec<Leg>> {
         let mut legs = Vec::new();
+        let networks = || self.spec.attachments.iter().filter_map(|place| self.spec.networks.get(&place.network));
+        let is_published = !self.spec.host_ports.is_empty() || networks().any(|network| network.ingress);
+        let yields = self.spec.sharing.is_guest() || !is_published && networks().any(|it| it.wiring == Wiring::Cni);
         for (place, attachment) in self.spec.attachments.iter().enumerate() {
             let Some(network) = self.spec.networks.get(&attachment.network) else {
                 let network = attachment.network.to_string();
@@ -143,7 +147,7 @@ impl Record {
             let (net, number) =
                 (Net::new(attachment.network, network), self.links.get(place).copied().unwrap_or(place));
             let interface = self.spec.interfaces.get(&attachment.network).cloned().unwrap_or_default();
-            let metric = self.spec.sharing.is_guest().then_some(GUEST_METRIC);
+            let metric = yields.then_some(FALLBACK_METRIC);
             legs.push(Leg { net, number, addrs: attachment.addrs().collect(), default: Vec::new(), metric, interface });
         }
         for family in Family::BOTH {

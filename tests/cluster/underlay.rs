@@ -92,7 +92,8 @@ fn cni_plugins_attach_tasks_and_release_their_addresses_after_a_power_cut() {
     // Only this test's mount namespace sees it.
     shell(&cluster.switch(), "mkdir -p /etc/cni/net.d; mount --no-mtab -t tmpfs tmpfs /etc/cni/net.d");
     for (plugin, subnet) in [("bridge", "10.81.0.0/24"), ("ptp", "10.82.0.0/24")] {
-        let ipam = serde_json::json!({ "type": "host-local", "subnet": subnet, "dataDir": leases });
+        let routes = serde_json::json!([{ "dst": "0.0.0.0/0" }]);
+        let ipam = serde_json::json!({ "type": "host-local", "subnet": subnet, "routes": routes, "dataDir": leases });
         let plugins = serde_json::json!([{ "type": plugin, "isGateway": true, "ipam": ipam }]);
         let config = serde_json::json!({ "cniVersion": "1.0.0", "name": plugin, "plugins": plugins });
         std::fs::write(format!("/etc/cni/net.d/{plugin}.conflist"), config.to_string()).expect("it is writable");
@@ -112,6 +113,14 @@ fn cni_plugins_attach_tasks_and_release_their_addresses_after_a_power_cut() {
     cluster.halt(1);
     cluster.dev(&["start", "1"]);
     wait_until("only the new task has an address", SOON, || leased("bridge").len() == 1 && leased("bridge") != before);
+
+    swarm(&cluster, "network create back");
+    for (name, more, uses_cni) in [("both", "--network back", true), ("published", "-p 8080:8080", false)] {
+        let (container, _) = serve(&cluster, name, &format!("bridge-net {more}"), 1);
+        let route = swarm(&cluster, &format!("exec {container} ip route get 198.51.100.1"));
+        assert_eq!(route.contains("via 10.81.0.1 "), uses_cni, "{name}: {route}");
+    }
+    wait_until("the published port answers", SOON, || answers(&cluster.host(1).namespace, cluster.host(1).address));
 
     swarm(&cluster, "network create -d cni --opt config=absent none-net");
     swarm(&cluster, "service create -d --no-resolve-image --name lost --network none-net app:1");
