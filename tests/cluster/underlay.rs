@@ -56,20 +56,19 @@ fn a_routed_network_leaves_the_tunnel_only_where_the_wire_carries_it_and_bird_an
     let (host, switch) = (cluster.host(2), cluster.switch());
     let peer = Ipv4Addr::from(u32::from(host.address) & !0xff | 253);
     shell(&switch, &format!("ip address add {peer}/24 dev br0"));
-    let bird = |namespace: &str, own: Ipv4Addr, other: Ipv4Addr, kernel: &str| {
-        let (own_as, other_as) = (own.octets()[3], other.octets()[3]);
-        let config = format!(
-            "router id {own}; protocol device {{}} protocol kernel {{ {kernel} }}
-            protocol bgp {{ local {own} as {own_as}; neighbor {other} as {other_as}; connect delay time 1;
-                ipv4 {{ import all; export all; }}; }}"
-        );
+    let manual = include_str!("../../docs/networking.md").lines().filter(|line| line.starts_with("protocol "));
+    let of_host = manual.collect::<String>().replace("192.0.2.254", &peer.to_string());
+    let of_router = format!(
+        "protocol device {{}} protocol kernel {{ ipv4 {{ export all; }}; }}
+        protocol bgp {{ local {peer} as 65000; neighbor {} as 65001; connect delay time 1;
+            ipv4 {{ import all; export none; }}; }}",
+        host.address
+    );
+    let bird = |namespace: &str, own: Ipv4Addr, config: &str| {
         std::fs::write(cluster.dir.path().join(format!("{own}.conf")), config).expect("the directory is writable");
         Server::start(&cluster, namespace, &format!("bird -f -c {own}.conf -s {own}.ctl"))
     };
-    let _birds = [
-        bird(&host.namespace, host.address, peer, "kernel table 4789; learn; ipv4 { import all; };"),
-        bird(&switch, peer, host.address, "ipv4 { export all; };"),
-    ];
+    let _birds = [bird(&host.namespace, host.address, &of_host), bird(&switch, peer, &of_router)];
     wait_until("the peer reaches the task", SOON, || answers(&switch, address));
 
     // As a cloud does that checks source addresses.
