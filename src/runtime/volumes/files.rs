@@ -4,7 +4,7 @@
 //! is empty, or has the [`mark`] of a shipped file. Containers run meanwhile, so every path is resolved from an open directory and no link is followed.
 //! Everything but the async methods blocks.
 
-use super::{DATA, Result, Volumes, check, failed};
+use super::{DATA, Result, Volumes, check, failed, shipped};
 use fsutil::Fsync;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
@@ -64,6 +64,18 @@ struct Manifest {
     /// Of the files: the first user other than root, which needs no ownership, that has mounted them.
     owner: (u32, u32),
     entries: BTreeMap<String, Entry>,
+    /// See [`shipped::names_in`]. Empty if an earlier release wrote it.
+    #[serde(default)]
+    names: String,
+}
+
+/// Which missing entries a container has deleted.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Deleted {
+    None,
+    InManifest,
+    /// The volume has arrived without its manifest, and had exactly the source's names.
+    All,
 }
 
 fn stat(meta: &Metadata) -> (u64, i64, i64) {
@@ -133,6 +145,7 @@ struct Pass<'a> {
     is_durable: bool,
     /// Gives root's entries to the source's owner.
     changes_owner: bool,
+    deleted: Deleted,
 }
 
 impl Pass<'_> {
@@ -155,6 +168,11 @@ impl Pass<'_> {
         let mode = shipped.as_ref().map_or(0, |it| it.meta.mode() & 0o777);
         let (old, found) = (self.old.get(key), Found::at(to)?);
         let is_same = old.is_some_and(|old| Some(&old.content) == wanted.as_ref() && old.mode == mode);
+        let was_there = self.deleted == Deleted::All || self.deleted == Deleted::InManifest && old.is_some();
+        if let Some(from) = from.filter(|_| found.is_none() && wanted.is_some() && was_there) {
+            tracing::debug!(path = key, "leaving out a project file that a container has deleted");
+            return self.keep_deleted(from, key, depth);
+        }
         let mut is_present = false;
         if let Some(found) = &found {
             if self.changes_owner && old.is_some() && found.meta.uid() == 0 && !found.meta.is_symlink() {
@@ -168,7 +186,9 @@ impl Pass<'_> {
                 // What is left in it was written by a container.
                 let stays = match self.writes {
                     true => fs::remove_dir(to).is_err(),
-                    false => wanted.is_some() && !has_only(&found.path(), key, self.old, depth).unwrap_or(false),
+                    false => {
+                        wanted.is_some() && !has_only(&found.path(), key, self.old, depth, &mut 0).unwrap_or(false)
+                    }
                 };
                 if stays {
                     self.conflicts.extend(wanted.map(|_| key.to_owned()));
@@ -212,6 +232,21 @@ impl Pass<'_> {
             (_, found) => self.put(&shipped, &content, (to, key), found, mode)?,
         };
         self.new.insert(key.to_owned(), Entry { content, mode, stat: stat(&meta) });
+        Ok(())
+    }
+
+    /// Records an entry and all below it without writing them. What the project has changed since is a conflict.
+    fn keep_deleted(&mut self, from: &Path, key: &str, depth: usize) -> io::Result<()> {
+        let shipped = Found::at(from)?.filter(|_| depth <= FILES_DEPTH_MAX).ok_or(io::ErrorKind::InvalidData)?;
+        let entry =
+            Entry { content: shipped.content(from)?, mode: shipped.meta.mode() & 0o777, stat: Default::default() };
+        let known = if self.deleted == Deleted::All { Some(&entry) } else { self.old.get(key) };
+        self.conflicts.extend(known.is_none_or(|known| known.content != entry.content).then(|| key.to_owned()));
+        self.new.extend(known.map(|known| (key.to_owned(), known.clone())));
+        for child in shipped.meta.is_dir().then(|| fs::read_dir(from)).transpose()?.into_iter().flatten() {
+            let child = child?;
+            self.keep_deleted(&child.path(), &format!("{key}/{}", child.file_name().to_string_lossy()), depth + 1)?;
+        }
         Ok(())
     }
 
@@ -294,7 +329,17 @@ impl Pass<'_> {
 /// Makes `target`, which must not exist, a copy of the source. It does not outlast a power cut.
 pub fn copy(source: &Source, target: &Path) -> io::Result<()> {
     let (old, new, conflicts) = Default::default();
-    Pass { source, writes: true, old: &old, new, conflicts, is_durable: false, changes_owner: false }.run(target)
+    Pass {
+        source,
+        writes: true,
+        old: &old,
+        new,
+        conflicts,
+        is_durable: false,
+        changes_owner: false,
+        deleted: Deleted::None,
+    }
+    .run(target)
 }
 
 /// Creates `path` in a [`copy`] that no container has seen yet, unless something is there or a link is on the way.
@@ -319,23 +364,35 @@ fn manifest(volume: &Path) -> Result<Option<Manifest>> {
     fsutil::if_present(read).map_err(failed("read the list of uploaded files (renaming it is safe)", &path))
 }
 
-/// Whether the volume in this directory has project files and nothing that a container has written.
+/// Whether the volume in this directory has project files and no container has written or deleted anything.
 pub(super) fn is_unwritten(volume: &Path) -> bool {
-    matches!(manifest(volume), Ok(Some(it)) if has_only(&volume.join(DATA), "", &it.entries, 0).unwrap_or(false))
+    let Ok(Some(Manifest { entries, .. })) = manifest(volume) else { return false };
+    let is_walked = |key: &&String| !key.is_empty() && !key.split('/').any(|name| name == CACHE);
+    let mut present = 0;
+    has_only(&volume.join(DATA), "", &entries, 0, &mut present).unwrap_or(false)
+        && present >= entries.keys().filter(is_walked).count()
 }
 
-fn has_only(directory: &Path, key: &str, entries: &BTreeMap<String, Entry>, depth: usize) -> io::Result<bool> {
+/// Adds the number of `entries` that it finds to `present`.
+fn has_only(
+    directory: &Path,
+    key: &str,
+    entries: &BTreeMap<String, Entry>,
+    depth: usize,
+    present: &mut usize,
+) -> io::Result<bool> {
     for entry in fs::read_dir(directory)? {
         let entry = entry?;
         let (meta, key) = (entry.metadata()?, format!("{key}/{}", entry.file_name().to_string_lossy()));
         let is_unwritten = match meta.is_dir() {
-            true if entry.file_name() == OsStr::new(CACHE) => true,
-            true => depth < FILES_DEPTH_MAX && has_only(&entry.path(), &key, entries, depth + 1)?,
+            true if entry.file_name() == OsStr::new(CACHE) => continue,
+            true => depth < FILES_DEPTH_MAX && has_only(&entry.path(), &key, entries, depth + 1, present)?,
             false => meta.len() == 0 || entries.get(&key).is_some_and(|known| known.stat == stat(&meta)),
         };
         if !is_unwritten {
             return Ok(false);
         }
+        *present += usize::from(entries.contains_key(&key));
     }
     Ok(true)
 }
@@ -367,16 +424,38 @@ impl Volumes {
             let (new, conflicts) = Default::default();
             let source = if old.owner.0 == 0 { source } else { Source { owner: old.owner, ..source } };
             let changes_owner = writes && source.owner.0 != old.owner.0;
-            let mut pass =
-                Pass { source: &source, writes, old: &old.entries, new, conflicts, is_durable: true, changes_owner };
+            let names = shipped::names_in(&source.directory).map_err(failed("read", &source.directory))?;
+            let recorded = shipped::recorded(&data).map_err(failed("read the attributes of", &data))?;
+            let deleted = match &recorded {
+                // A container cannot delete the file that it mounts, and could not start without it.
+                _ if source.in_place => Deleted::None,
+                Some(recorded) if *recorded == old.names => Deleted::InManifest,
+                Some(recorded) if *recorded == names => Deleted::All,
+                Some(_) | None => Deleted::None,
+            };
+            if writes && recorded.is_some() {
+                shipped::forget(&data).map_err(failed("change the attributes of", &data))?;
+            }
+            let mut pass = Pass {
+                source: &source,
+                writes,
+                old: &old.entries,
+                new,
+                conflicts,
+                is_durable: true,
+                changes_owner,
+                deleted,
+            };
             pass.run(&data).map_err(failed("copy the project's files into", &data))?;
             if writes {
-                let (path, new) = (dir.join(MANIFEST), Manifest { holder, owner: source.owner, entries: pass.new });
+                let (path, new) =
+                    (dir.join(MANIFEST), Manifest { holder, owner: source.owner, entries: pass.new, names });
                 let write = |json: Vec<u8>| {
                     let temporary = fsutil::temporary_for(&path);
                     fsutil::replace(&path, &temporary, &json, fsutil::DEFAULT_MODE, Fsync::FileAndDirectory)
                 };
                 serde_json::to_vec(&new).map_err(io::Error::from).and_then(write).map_err(failed("write", &path))?;
+                shipped::record(&data, &new.names);
             }
             Ok(pass.conflicts)
         })

@@ -162,3 +162,44 @@ async fn the_files_belong_to_the_first_user_other_than_root() {
     }
     assert_eq!(["", "dir", "dir/a", "b"].map(|name| it.data.join(name).metadata().unwrap().uid()), [1000; 4]);
 }
+
+#[tokio::test]
+async fn what_a_container_deleted_stays_deleted_also_after_a_move() {
+    for is_moved in [false, true] {
+        let it = Fixture::new().await;
+        let first = it.version(&[("code", "1"), ("install.php", "1"), ("setup/step", "1")]);
+        it.start(&first).await;
+        fs::remove_file(it.data.join("install.php")).unwrap();
+        fs::remove_dir_all(it.data.join("setup")).unwrap();
+        if is_moved {
+            fs::remove_file(it.data.with_file_name(MANIFEST)).unwrap();
+        }
+        assert_eq!(it.start(&first).await, [""; 0]);
+        assert_eq!(it.content().await, CopyContent::Data);
+
+        let second = it.version(&[("new", "2"), ("install.php", "2"), ("setup/step", "1"), ("setup/more", "2")]);
+        for _ in 0..2 {
+            assert_eq!(it.start(&second).await, ["/install.php", "/setup/more"]);
+        }
+        assert_eq!(["new", "install.php", "setup"].map(|name| it.data.join(name).exists()), [true, false, false]);
+        fs::write(it.data.join("install.php"), "").unwrap();
+        it.start(&second).await;
+        assert_eq!(it.read("install.php").unwrap(), "2");
+    }
+}
+
+#[tokio::test]
+async fn a_file_that_a_restored_version_never_had_is_not_taken_for_deleted() {
+    let it = Fixture::new().await;
+    it.start(&it.version(&[("code", "1")])).await;
+    let backup = it.dir.path().join("backup");
+    fs::rename(&it.data, &backup).unwrap();
+    fs::create_dir(&it.data).unwrap();
+    let second = it.version(&[("code", "2"), ("new", "2")]);
+    it.start(&second).await;
+    assert_eq!(it.read("code").unwrap(), "2");
+    fs::remove_dir_all(&it.data).unwrap();
+    fs::rename(&backup, &it.data).unwrap();
+    it.start(&second).await;
+    assert_eq!(it.read("new").unwrap(), "2");
+}

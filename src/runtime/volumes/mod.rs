@@ -11,6 +11,7 @@ mod hold;
 mod owned;
 mod plugin;
 mod scan;
+mod shipped;
 mod stamps;
 pub mod transfer;
 mod watch;
