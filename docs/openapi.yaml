@@ -2729,6 +2729,18 @@ definitions:
           Service: {type: string, description: The service's key in the file}
           ContainerName: {type: string}
           Role: {type: string, enum: [undeclared, server, one-shot]}
+          Mounts:
+            type: array
+            description: "What each [path of the checkout](from-compose.md#mounts) has become"
+            items:
+              type: object
+              properties:
+                Source: {type: string}
+                Target: {type: string}
+                Choice: {type: string, enum: [files, volume, host]}
+                UID: {type: integer, description: The owner for a container that starts as root}
+                GID: {type: integer}
+                Mode: {type: integer, description: Of the directory of a new volume}
       KeepData: {type: boolean, description: "Keeps the image's volumes for each slot, and binds the task to a writable host directory"}
       Files:
         type: array

@@ -5,6 +5,7 @@ use super::context::Context;
 use super::parse::brief;
 use super::paths;
 use super::value::Node;
+pub use swarm_core::model::MountChoice;
 use swarm_core::model::{Mount, MountSource};
 
 pub(crate) const KEY: &str = "x-mounts";
@@ -23,14 +24,6 @@ pub struct LocalMount {
     pub choice: Option<MountChoice>,
     /// `FILE:LINE`.
     pub place: String,
-}
-
-/// A value of `x-mounts`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum MountChoice {
-    Files,
-    Volume,
-    Host,
 }
 
 /// How the source of a bind mount was written, if it was not absolute.

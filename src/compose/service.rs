@@ -146,6 +146,7 @@ fn compose_service(context: &mut Context<'_>, entry: &Entry, deploy_path: &str) 
     }
     Some(ComposeService {
         name: entry.key.clone(),
+        mounts: Vec::new(),
         container_name: text(&entry.node, "container_name"),
         role: word(context, role, &path, &ServiceRole::NAMES[1..]),
     })

@@ -42,8 +42,8 @@ pub use object::Object;
 pub use policy::write_policy;
 pub use route::{write_proxy, write_route};
 pub use service::{
-    ServiceReading, keep_extension, read_service_spec, update_state, write_service, write_service_spec,
-    write_spec_contents,
+    ServiceReading, keep_extension, read_project_mount, read_service_spec, update_state, write_service,
+    write_service_spec, write_spec_contents,
 };
 pub use stack::{Pinned, network_request, stack_request};
 pub use standalone::{

@@ -821,6 +821,21 @@ pub struct OneShotRecord {
     pub unfinished: ::prost::alloc::vec::Vec<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ProjectMount {
+    #[prost(string, tag = "1")]
+    pub source: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub target: ::prost::alloc::string::String,
+    #[prost(enumeration = "MountChoice", tag = "3")]
+    pub choice: i32,
+    #[prost(uint32, tag = "4")]
+    pub uid: u32,
+    #[prost(uint32, tag = "5")]
+    pub gid: u32,
+    #[prost(uint32, tag = "6")]
+    pub mode: u32,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ComposeService {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
@@ -828,6 +843,8 @@ pub struct ComposeService {
     pub container_name: ::prost::alloc::string::String,
     #[prost(enumeration = "ServiceRole", tag = "3")]
     pub role: i32,
+    #[prost(message, repeated, tag = "4")]
+    pub mounts: ::prost::alloc::vec::Vec<ProjectMount>,
 }
 /// --- service ---
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2823,6 +2840,38 @@ impl ServiceRole {
             "SERVICE_ROLE_UNDECLARED" => Some(Self::Undeclared),
             "SERVICE_ROLE_SERVER" => Some(Self::Server),
             "SERVICE_ROLE_ONE_SHOT" => Some(Self::OneShot),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum MountChoice {
+    Unspecified = 0,
+    Files = 1,
+    Volume = 2,
+    Host = 3,
+}
+impl MountChoice {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "MOUNT_CHOICE_UNSPECIFIED",
+            Self::Files => "MOUNT_CHOICE_FILES",
+            Self::Volume => "MOUNT_CHOICE_VOLUME",
+            Self::Host => "MOUNT_CHOICE_HOST",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "MOUNT_CHOICE_UNSPECIFIED" => Some(Self::Unspecified),
+            "MOUNT_CHOICE_FILES" => Some(Self::Files),
+            "MOUNT_CHOICE_VOLUME" => Some(Self::Volume),
+            "MOUNT_CHOICE_HOST" => Some(Self::Host),
             _ => None,
         }
     }

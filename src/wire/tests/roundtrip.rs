@@ -253,6 +253,12 @@ fn service(text: &str, number: u64) -> Service {
             name: text.into(),
             container_name: "db".into(),
             role: ServiceRole::OneShot,
+            mounts: vec![ProjectMount {
+                source: text.into(),
+                choice: MountChoice::Host,
+                uid: 33,
+                ..Default::default()
+            }],
         })),
     });
     let run = |state| Run {

@@ -67,13 +67,34 @@ fn read_compose(mut object: Object) -> Read<ComposeService> {
         name: object.string("Service")?,
         container_name: object.string("ContainerName")?,
         role: object.word("Role", &ServiceRole::NAMES)?,
+        mounts: object.objects("Mounts")?.into_iter().map(read_project_mount).collect::<Read<_>>()?,
     };
     object.finish().map(|()| compose)
 }
 
-fn write_compose(ComposeService { name, container_name, role }: &ComposeService) -> Value {
+/// An item of `Swarm.Compose.Mounts`.
+pub fn read_project_mount(mut object: Object) -> Read<ProjectMount> {
+    let mount = ProjectMount {
+        source: object.string("Source")?,
+        target: object.string("Target")?,
+        choice: object.word("Choice", &MountChoice::NAMES)?,
+        uid: object.number("UID", "a user ID")?,
+        gid: object.number("GID", "a group ID")?,
+        mode: object.number("Mode", "a file mode")?,
+    };
+    object.finish().map(|()| mount)
+}
+
+fn write_project_mount(ProjectMount { source, target, choice, uid, gid, mode }: &ProjectMount) -> Value {
+    let fields =
+        Fields::new().set("Source", source).set("Target", target).set("Choice", word_of(&MountChoice::NAMES, choice));
+    fields.filled("UID", *uid).filled("GID", *gid).filled("Mode", *mode).into()
+}
+
+fn write_compose(ComposeService { name, container_name, role, mounts }: &ComposeService) -> Value {
     let fields = Fields::new().set("Service", name).filled("ContainerName", container_name);
-    fields.set("Role", word_of(&ServiceRole::NAMES, role)).into()
+    let mounts: Vec<Value> = mounts.iter().map(write_project_mount).collect();
+    fields.set("Role", word_of(&ServiceRole::NAMES, role)).filled("Mounts", mounts).into()
 }
 
 fn read_files(mut object: Object) -> Read<FilesMount> {

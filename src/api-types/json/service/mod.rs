@@ -6,7 +6,7 @@ mod read;
 mod schedule;
 mod write;
 
-pub use extension::keep_extension;
+pub use extension::{keep_extension, read_project_mount};
 pub use read::{ServiceReading, read_service_spec};
 pub(super) use schedule::{write_schedule, write_schedule_status};
 pub(super) use write::write_update_status;

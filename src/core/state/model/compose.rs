@@ -18,6 +18,34 @@ impl ServiceRole {
         [("undeclared", Self::Undeclared), ("server", Self::Server), ("one-shot", Self::OneShot)];
 }
 
+/// What a path of the checkout becomes in the cluster: a value of `x-mounts`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum MountChoice {
+    #[default]
+    Files,
+    Volume,
+    Host,
+}
+
+impl MountChoice {
+    pub const NAMES: [(&'static str, Self); 3] =
+        [("files", Self::Files), ("volume", Self::Volume), ("host", Self::Host)];
+}
+
+/// A mount of a path in the checkout, as its first deploy found it. Later deploys keep it, whoever makes them.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ProjectMount {
+    /// Such as `./data`.
+    pub source: String,
+    pub target: String,
+    pub choice: MountChoice,
+    /// Who owns it for a container that starts as root, and may drop privileges.
+    pub uid: u32,
+    pub gid: u32,
+    /// Of the directory of a new volume; 0 is the default.
+    pub mode: u32,
+}
+
 /// It is no part of the task template, so a change restarts nothing and reaches each slot with its next task.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ComposeService {
@@ -26,6 +54,7 @@ pub struct ComposeService {
     /// Empty if the file has none.
     pub container_name: String,
     pub role: ServiceRole,
+    pub mounts: Vec<ProjectMount>,
 }
 
 impl ComposeService {

@@ -5,6 +5,8 @@ use crate::model::{ServiceRole, ServiceSpec};
 
 /// Of a DNS name.
 const NAME_BYTES_MAX: usize = 253;
+/// Every task carries them.
+const MOUNTS_BYTES_MAX: usize = 64 << 10;
 
 pub(super) fn check(spec: &ServiceSpec) -> Result<(), Refusal> {
     let Some(compose) = &spec.compose else { return Ok(()) };
@@ -13,6 +15,13 @@ pub(super) fn check(spec: &ServiceSpec) -> Result<(), Refusal> {
         if name.len() > NAME_BYTES_MAX || name.contains(|c: char| c.is_whitespace() || c.is_control()) {
             return invalid(format!("Swarm.Compose.{field}: must be at most {NAME_BYTES_MAX} bytes, without spaces"));
         }
+    }
+    let mounts = || compose.mounts.iter();
+    if mounts().map(|it| it.source.len() + it.target.len() + 1).sum::<usize>() > MOUNTS_BYTES_MAX {
+        return invalid(format!("Swarm.Compose.Mounts: the paths must have at most {MOUNTS_BYTES_MAX} bytes together"));
+    }
+    if mounts().any(|mount| mount.mode > 0o777) {
+        return invalid("Swarm.Compose.Mounts: a mode must be at most 0777");
     }
     if compose.role == ServiceRole::Server && spec.mode.is_job() {
         return invalid("Swarm.Compose.Role: a job cannot be a server; remove the role or the mode");

@@ -4,10 +4,11 @@ use super::super::{images, path};
 use crate::client::Client;
 use crate::error::{CliError, Result};
 use crate::json::{flag, list, text};
+use api_types::json::{Object, read_project_mount};
 use compose::Stack;
 use serde_json::Value;
 use std::collections::BTreeMap;
-use swarm_core::model::{LABEL_IGNORED_FILES, LABEL_ONE_OFF, clean_path};
+use swarm_core::model::{LABEL_IGNORED_FILES, LABEL_ONE_OFF, ProjectMount, clean_path};
 
 #[derive(Debug, Default)]
 pub struct Deployed {
@@ -59,6 +60,16 @@ impl Deployed {
 
     pub fn mounts(&self) -> impl Iterator<Item = &Value> {
         self.services.iter().flat_map(|service| list(service, MOUNTS))
+    }
+
+    /// The record of this path of the project. Releases before feature level 4 wrote none.
+    pub fn record(&self, name: &str) -> Result<Option<ProjectMount>> {
+        let mut all = self.services.iter().flat_map(|service| list(service, "/Spec/Swarm/Compose/Mounts"));
+        let read =
+            all.find(|it| text(it, "/Source") == name).map(|it| Object::root(it.clone()).and_then(read_project_mount));
+        read.transpose().map_err(|error| {
+            CliError::hinted(format!("cannot read how {name} is deployed: {}", error.message), "upgrade this client")
+        })
     }
 
     /// The files that were uploaded for this path of the project.

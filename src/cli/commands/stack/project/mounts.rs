@@ -14,6 +14,7 @@ use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use swarm_core::model::*;
 use swarm_core::spec::is_singleton;
 
@@ -34,6 +35,7 @@ struct Source<'a> {
     /// Where it is read from.
     path: PathBuf,
     found: Found,
+    record: Option<ProjectMount>,
     /// It would be taken for data, but git tracks files in it. Those are uploaded, as from a fresh clone.
     is_partly_tracked: bool,
     is_mounted_writable: bool,
@@ -67,7 +69,9 @@ impl Source<'_> {
     fn earlier(&self, deployed: &Deployed) -> Option<MountChoice> {
         // As `swarm stack deploy` leaves it. The node may have data there.
         let is_on_host = |mount: &Value| text(mount, "/Source") == self.first.path && !flag(mount, "/ReadOnly");
-        if deployed.files(&self.first.name).is_some() {
+        if let Some(record) = &self.record {
+            Some(record.choice)
+        } else if deployed.files(&self.first.name).is_some() {
             Some(MountChoice::Files)
         } else if deployed.mounts().any(|mount| text(mount, "/Source") == self.data_volume) {
             Some(MountChoice::Volume)
@@ -184,6 +188,14 @@ fn container<'a>(stack: &'a mut Stack, service: &str) -> Option<&'a mut Containe
     stack.services.iter_mut().find(|it| it.spec.name == service).map(|it| &mut it.spec.task.container)
 }
 
+fn add_record(stack: &mut Stack, local: &LocalMount, record: &ProjectMount) {
+    let service = stack.services.iter_mut().find(|it| it.spec.name == local.service);
+    if let Some(compose) = service.and_then(|it| it.spec.compose.as_mut()) {
+        let (source, target) = (local.name.clone(), local.target.clone());
+        Arc::make_mut(compose).mounts.push(ProjectMount { source, target, ..*record });
+    }
+}
+
 fn is_writable(stack: &Stack, local: &LocalMount) -> bool {
     let service = stack.services.iter().filter(|service| service.spec.name == local.service);
     service.flat_map(|it| &it.spec.task.container.mounts).any(|mount| mount.target == local.target && !mount.read_only)
@@ -285,6 +297,7 @@ pub fn plan(stack: &mut Stack, checkout: &Checkout, deployed: &Deployed) -> Resu
             first,
             path: PathBuf::from(&first.path),
             found: Found::Absent,
+            record: deployed.record(name)?,
             is_partly_tracked: false,
             is_mounted_writable,
             is_written: is_mounted_writable,
@@ -331,7 +344,10 @@ pub fn plan(stack: &mut Stack, checkout: &Checkout, deployed: &Deployed) -> Resu
                 described
             }
         };
+        let kept = source.record.clone().filter(|record| record.choice == *choice);
+        let record = kept.unwrap_or_else(|| ProjectMount { choice: *choice, ..ProjectMount::default() });
         for local in mounts.iter().chain(&added) {
+            add_record(stack, local, &record);
             let row = (local.name.clone(), format!("{outcome}{note}"));
             plan.outcomes.insert((local.service.clone(), local.target.clone()), row);
             if *choice != MountChoice::Host {

@@ -312,3 +312,11 @@ fn a_service_s_role_follows_from_the_file_and_decides_its_default_restart_condit
         assert_eq!((spec.role(), spec.task.restart.condition), (Some(role), restart), "{yaml}");
     }
 }
+
+#[test]
+fn a_recorded_choice_holds_where_the_mount_does_not_show_it() {
+    let project = Project::with(&[("media/a", "")]);
+    let yaml = "services: {web: {image: web, volumes: ['./media:/m:ro']}}\nx-mounts: {./media: host}";
+    let deployed = as_deployed(&project.plan(yaml, &Deployed::default()).unwrap().0);
+    assert!(project.outcome("./media:/m:ro", "", &deployed).ends_with("on the node (as deployed before)"));
+}
