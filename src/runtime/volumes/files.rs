@@ -28,7 +28,7 @@ const CACHE: &str = "__pycache__";
 pub struct Source {
     /// In an image's layer, which never changes.
     pub directory: PathBuf,
-    /// The user and group that new entries get.
+    /// The user and group that new entries get, unless they have their own in `directory`.
     pub owner: (u32, u32),
     /// A file is mounted by itself, so it must keep its inode.
     pub in_place: bool,
@@ -149,6 +149,13 @@ struct Pass<'a> {
 }
 
 impl Pass<'_> {
+    /// The owner that the entry at `from` is to have.
+    fn owner(&self, from: &Metadata) -> (u32, u32) {
+        let default = self.source.owner;
+        let or = |own: u32, default: u32| if own == 0 { default } else { own };
+        (or(from.uid(), default.0), or(from.gid(), default.1))
+    }
+
     fn run(&mut self, target: &Path) -> io::Result<()> {
         let source = &self.source.directory;
         if !fs::symlink_metadata(source)?.is_dir() {
@@ -175,8 +182,16 @@ impl Pass<'_> {
         }
         let mut is_present = false;
         if let Some(found) = &found {
-            if self.changes_owner && old.is_some() && found.meta.uid() == 0 && !found.meta.is_symlink() {
-                std::os::unix::fs::chown(found.path(), Some(self.source.owner.0), Some(self.source.owner.1))?;
+            // An owner that a container has chosen stays.
+            let is_default = [0, self.source.owner.0].contains(&found.meta.uid());
+            let applies = |it: &&Found| self.changes_owner || self.writes && (it.meta.uid(), it.meta.gid()) != (0, 0);
+            if let Some(shipped) = shipped.as_ref().filter(applies)
+                && old.is_some()
+                && is_default
+                && !found.meta.is_symlink()
+            {
+                let (uid, gid) = self.owner(&shipped.meta);
+                std::os::unix::fs::chown(found.path(), Some(uid), Some(gid))?;
             }
             if found.meta.is_dir() {
                 if wanted == Some(Content::Directory) {
@@ -262,8 +277,9 @@ impl Pass<'_> {
         let old = self.old.get(key).filter(|old| old.content == Content::Directory);
         if let Some(mode) = mode.filter(|_| self.writes) {
             fs::set_permissions(to.path(), Permissions::from_mode(mode))?;
-            if old.is_none() && to.meta.uid() == 0 {
-                std::os::unix::fs::chown(to.path(), Some(self.source.owner.0), Some(self.source.owner.1))?;
+            if let Some(from) = from.filter(|_| old.is_none() && to.meta.uid() == 0) {
+                let (uid, gid) = self.owner(&fs::symlink_metadata(from)?);
+                std::os::unix::fs::chown(to.path(), Some(uid), Some(gid))?;
             }
         }
         let mode = mode.or(old.map(|old| old.mode)).unwrap_or_default();
@@ -295,7 +311,11 @@ impl Pass<'_> {
         found: Option<Found>,
         mode: u32,
     ) -> io::Result<Metadata> {
-        let (uid, gid) = found.as_ref().map_or(self.source.owner, |found| (found.meta.uid(), found.meta.gid()));
+        let (uid, gid) = match &found {
+            // This pass may have changed it since it was found.
+            Some(found) => found.handle.metadata().map(|meta| (meta.uid(), meta.gid()))?,
+            None => self.owner(&shipped.meta),
+        };
         let temporary = to.with_file_name(TEMPORARY);
         let _ = fs::remove_file(&temporary);
         if let Content::Link(target) = content {

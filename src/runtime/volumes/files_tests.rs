@@ -203,3 +203,19 @@ async fn a_file_that_a_restored_version_never_had_is_not_taken_for_deleted() {
     it.start(&second).await;
     assert_eq!(it.read("new").unwrap(), "2");
 }
+
+#[tokio::test]
+async fn an_owner_from_the_project_goes_before_the_container_s_user() {
+    for is_update in [false, true] {
+        let it = Fixture::new().await;
+        let [first, second] = ["1", "2"].map(|text| it.version(&[("uploads/one", text), ("code", text)]));
+        if is_update {
+            it.start(&first).await;
+        }
+        lchown(second.directory.join("uploads"), None, Some(33)).unwrap();
+        lchown(second.directory.join("uploads/one"), Some(33), Some(33)).unwrap();
+        it.start(&second).await;
+        let owner = |name| it.data.join(name).metadata().map(|meta| (meta.uid(), meta.gid())).unwrap();
+        assert_eq!(["uploads", "uploads/one", "code"].map(owner), [(1000, 33), (33, 33), (1000, 1001)]);
+    }
+}

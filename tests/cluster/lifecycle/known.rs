@@ -17,14 +17,6 @@ pub struct Known {
 
 pub const KNOWN: &[Known] = &[
     Known {
-        traits: &["file", "read-only-file", "source-tree", "tracked-ignored-file"],
-        events: &["clone"],
-        other_events: &[],
-        checks: &[Check::Unchanged],
-        text: "",
-        cause: "the modes of uploaded files come from the clone's umask, and not from git",
-    },
-    Known {
         traits: &["migration"],
         events: &["restore"],
         other_events: &["lost-host", "lost-cluster"],

@@ -1,5 +1,6 @@
 //! Reads the paths that a project mounts: what git ignores, what holds data, and the image that carries the rest.
 
+use super::attributes::{Attributes, Baseline, Style};
 use super::ignored::Repository;
 use crate::client::Client;
 use crate::commands::build::process::scratch_file;
@@ -133,10 +134,18 @@ impl Checkout {
     }
 
     /// Packs the file or directory, without the paths in `apart`.
-    pub fn pack(&self, path: &Path, image_name: String, filter: Filter, apart: &[&Path]) -> Result<Bundle> {
+    pub fn pack(
+        &self,
+        path: &Path,
+        image_name: String,
+        filter: Filter,
+        apart: &[&Path],
+        style: Style,
+    ) -> Result<Bundle> {
         let tar = tar::Builder::new(BufWriter::new(scratch_file()?));
-        let mut packer = Packer { checkout: self, apart, tar, contents: Contents::default() };
         let failed = |error: io::Error| CliError::usage(error.to_string());
+        let baseline = Baseline::of(&self.repository).map_err(failed)?;
+        let mut packer = Packer { checkout: self, baseline, style, apart, tar, contents: Contents::default() };
         let file = packer.root(path, filter).map_err(failed)?;
         let layer = packer.tar.into_inner().and_then(|writer| Ok(writer.into_inner()?)).map_err(failed)?;
         let (contents, mut hasher) = (packer.contents, Sha256::new());
@@ -163,6 +172,8 @@ pub struct Contents {
     pub missed: Vec<String>,
     /// Env files that are packed although git ignores them, unless they are empty. Also relative.
     pub ignored: Vec<String>,
+    /// Some entry belongs to another user or group than the checkout.
+    pub has_owners: bool,
     entries: usize,
 }
 
@@ -191,6 +202,8 @@ impl Bundle {
 
 struct Packer<'a> {
     checkout: &'a Checkout,
+    baseline: Baseline<'a>,
+    style: Style,
     apart: &'a [&'a Path],
     tar: tar::Builder<BufWriter<File>>,
     contents: Contents,
@@ -203,7 +216,8 @@ impl Packer<'_> {
         if meta.is_dir() {
             return self.entry(path, &meta, top, filter).map(|()| String::new());
         }
-        self.tar.append_data(&mut header(tar::EntryType::Directory, 0o755, 0), top, io::empty())?;
+        let attributes = Attributes { mode: 0o755, ..Attributes::default() };
+        self.tar.append_data(&mut header(tar::EntryType::Directory, attributes, 0), top, io::empty())?;
         self.entry(path, &meta, &top.join(name_of(path)), filter).map(|()| name_of(path).to_owned())
     }
 
@@ -221,21 +235,23 @@ impl Packer<'_> {
                 path.display()
             )));
         }
-        let mut original = tar::Header::new_gnu();
-        original.set_metadata(meta);
-        // Windows has no modes. As under Docker Desktop, a script can then be run.
-        let mode = if cfg!(windows) { 0o755 } else { original.mode()? & 0o777 };
+        let attributes = self.baseline.attributes(path, meta, self.style).map_err(at)?;
+        self.contents.has_owners |= (attributes.uid, attributes.gid) != (0, 0);
         if meta.is_symlink() {
             let target = fs::read_link(path).map_err(at)?;
-            return self.tar.append_link(&mut header(tar::EntryType::Symlink, 0o777, 0), name, target);
+            return self.tar.append_link(
+                &mut header(tar::EntryType::Symlink, Attributes { mode: 0o777, ..attributes }, 0),
+                name,
+                target,
+            );
         }
         if meta.is_file() {
             let content = fs::read(path).map_err(at)?;
             self.contents.files += 1;
-            let mut header = header(tar::EntryType::Regular, mode, content.len() as u64);
+            let mut header = header(tar::EntryType::Regular, attributes, content.len() as u64);
             return self.tar.append_data(&mut header, name, content.as_slice());
         }
-        self.tar.append_data(&mut header(tar::EntryType::Directory, mode, 0), name, io::empty())?;
+        self.tar.append_data(&mut header(tar::EntryType::Directory, attributes, 0), name, io::empty())?;
         for (path, meta) in entries(path).map_err(at)? {
             let name = name.join(path.file_name().unwrap_or_default());
             let shown = name.strip_prefix(FILES_DIRECTORY).unwrap_or(&name).display().to_string().replace('\\', "/");
@@ -273,13 +289,13 @@ impl Packer<'_> {
     }
 }
 
-fn header(kind: tar::EntryType, mode: u32, size: u64) -> tar::Header {
+fn header(kind: tar::EntryType, Attributes { mode, uid, gid }: Attributes, size: u64) -> tar::Header {
     let mut header = tar::Header::new_gnu();
     header.set_entry_type(kind);
     header.set_mode(mode);
     header.set_size(size);
-    header.set_uid(0);
-    header.set_gid(0);
+    header.set_uid(uid.into());
+    header.set_gid(gid.into());
     header.set_mtime(0);
     header
 }

@@ -57,14 +57,21 @@ pub fn commit_of(file: &Path) -> Option<String> {
     pushed().map(|pushed| pushed.commit).or_else(describe)
 }
 
-/// The files that git tracks in the checkout at `top`, relative to it. There are none outside a repository.
-pub(super) fn tracked_files(top: &Path) -> Result<Vec<PathBuf>> {
+/// The files that git tracks in the checkout at `top`, relative to it, and whether each is executable. There are none
+/// outside a repository.
+pub(super) fn tracked_files(top: &Path) -> Result<Vec<(PathBuf, bool)>> {
     let listed = match pushed() {
-        Some(Pushed { commit, work_tree }) => git(&work_tree, &["ls-tree", "-rz", "--name-only", &commit])?,
-        None if top.join(".git").exists() => git(top, &["ls-files", "-z", "--recurse-submodules"])?,
+        Some(Pushed { commit, work_tree }) => git(&work_tree, &["ls-tree", "-rz", &commit])?,
+        None if top.join(".git").exists() => git(top, &["ls-files", "-z", "--stage", "--recurse-submodules"])?,
         None => String::new(),
     };
-    Ok(listed.split_terminator('\0').map(PathBuf::from).collect())
+    let entries = listed.split_terminator('\0').filter_map(|line| line.split_once('\t'));
+    Ok(entries.map(|(facts, name)| (PathBuf::from(name), facts.starts_with("100755"))).collect())
+}
+
+/// Whether git has found that the file system does not keep modes, as a Windows drive under WSL does not.
+pub(super) fn distrusts_modes(top: &Path) -> bool {
+    top.join(".git").exists() && git(top, &["config", "--bool", "core.fileMode"]).is_ok_and(|value| value == "false")
 }
 
 fn git(directory: &Path, args: &[&str]) -> Result<String> {

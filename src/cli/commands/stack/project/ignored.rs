@@ -5,8 +5,8 @@
 use crate::error::{CliError, Result};
 use ignore::gitignore::{Gitignore, GitignoreBuilder};
 use std::cell::{OnceCell, RefCell};
+use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
@@ -14,14 +14,15 @@ pub struct Repository {
     /// The top of the work tree, or the project's directory outside a repository.
     pub top: PathBuf,
     patterns: RefCell<BTreeMap<PathBuf, Gitignore>>,
-    /// git is asked only once a path would be left out.
-    tracked: OnceCell<Result<BTreeSet<PathBuf>>>,
+    /// With whether each is executable.
+    tracked: OnceCell<Result<BTreeMap<PathBuf, bool>>>,
+    has_modes: OnceCell<bool>,
 }
 
 impl Repository {
     pub fn of(project: &Path) -> Self {
         let top = project.ancestors().find(|directory| directory.join(".git").exists()).unwrap_or(project);
-        Self { top: top.to_owned(), patterns: RefCell::default(), tracked: OnceCell::new() }
+        Self { top: top.to_owned(), patterns: RefCell::default(), tracked: OnceCell::new(), has_modes: OnceCell::new() }
     }
 
     /// Whether a pattern ignores this entry itself, whatever holds for its directory.
@@ -47,9 +48,23 @@ impl Repository {
 
     /// The tracked files at or below `path`. The caller must report [`Self::failure`].
     pub fn tracked(&self, path: &Path) -> impl Iterator<Item = &PathBuf> {
-        let list = || Ok(super::git::tracked_files(&self.top)?.iter().map(|file| self.top.join(file)).collect());
-        let from_path = self.tracked.get_or_init(list).iter().flat_map(move |all| all.range(path.to_owned()..));
-        from_path.take_while(move |file| file.starts_with(path))
+        let from_path = self.index().into_iter().flat_map(move |all| all.range(path.to_owned()..));
+        from_path.map(|(file, _)| file).take_while(move |file| file.starts_with(path))
+    }
+
+    fn index(&self) -> Option<&BTreeMap<PathBuf, bool>> {
+        let absolute = |(file, is_executable): (PathBuf, bool)| (self.top.join(file), is_executable);
+        let list = || Ok(super::git::tracked_files(&self.top)?.into_iter().map(absolute).collect());
+        self.tracked.get_or_init(list).as_ref().ok()
+    }
+
+    /// Whether git tracks the file as executable.
+    pub fn is_executable(&self, file: &Path) -> bool {
+        self.index().is_some_and(|all| all.get(file) == Some(&true))
+    }
+
+    pub fn has_modes(&self) -> bool {
+        *self.has_modes.get_or_init(|| !cfg!(windows) && !super::git::distrusts_modes(&self.top))
     }
 
     /// A submodule in, at or above `path` that is not checked out, relative to the top.

@@ -3,6 +3,7 @@
 //! It finds the files, loads them in [`Dialect::Compose`], adapts the stack to a cluster and hands it to
 //! [`super::deploy`], which `swarm stack deploy` uses too.
 
+mod attributes;
 mod checkout;
 mod defaults;
 mod deployed;

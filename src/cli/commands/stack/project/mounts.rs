@@ -3,6 +3,7 @@
 //! `x-mounts` decides first. Otherwise a path stays what the cluster has for it, and only a new one is judged by what is
 //! in the checkout.
 
+use super::attributes::Style;
 use super::checkout::{Bundle, Checkout, Filter, Found};
 use super::deployed::Deployed;
 use crate::error::{CliError, Result};
@@ -327,15 +328,29 @@ pub fn plan(stack: &mut Stack, checkout: &Checkout, deployed: &Deployed) -> Resu
     for decision @ Decision { source, choice, reason, mounts, .. } in &decided {
         let ((added, note), volume) =
             (decision.nest(&decided, deployed, &mut plan.warnings)?, decision.volume(deployed));
+        // Files that an earlier release has uploaded get no record until they change.
+        let mut is_recorded = true;
         let (outcome, files) = match (choice, deployed.files(&source.first.name)) {
             (MountChoice::Host, _) => (format!("{} on the node ({reason})", source.first.path), None),
             (MountChoice::Volume, _) => (format!("volume {} ({reason})", source.data_volume), None),
             (MountChoice::Files, Some(files)) if source.found == Found::Absent => {
+                is_recorded = source.record.is_some();
                 let files = ["/Image", "/File"].map(|field| text(files, field).to_owned());
                 ("the files that were uploaded before".to_owned(), Some(files))
             }
-            (MountChoice::Files, _) => {
-                let bundle = pack(checkout, source, &stack.name, &apart)?;
+            (MountChoice::Files, files) => {
+                let pack = |style: Style| pack(checkout, source, &stack.name, &apart, style);
+                let mut bundle = pack(Style::Current)?;
+                let image = files
+                    .map(|files| text(files, "/Image"))
+                    .filter(|it| source.record.is_none() && *it != bundle.reference());
+                if let Some(same) = image.map(|image| as_uploaded_before(image, pack)).transpose()?.flatten() {
+                    plan.warnings.extend(bundle.contents.has_owners.then(|| {
+                        let LocalMount { place, name, .. } = source.first;
+                        format!("{place}: {name} was uploaded without its owners; to apply them, change a file in it")
+                    }));
+                    (bundle, is_recorded) = (same, false);
+                }
                 plan.warnings.extend(source.omission(&bundle.contents.missed));
                 let own = ignored_files(source, &bundle, deployed)?;
                 mounts.iter().for_each(|local| ignored.entry(&local.service).or_default().extend(own.clone()));
@@ -347,7 +362,9 @@ pub fn plan(stack: &mut Stack, checkout: &Checkout, deployed: &Deployed) -> Resu
         let kept = source.record.clone().filter(|record| record.choice == *choice);
         let record = kept.unwrap_or_else(|| ProjectMount { choice: *choice, ..ProjectMount::default() });
         for local in mounts.iter().chain(&added) {
-            add_record(stack, local, &record);
+            if is_recorded {
+                add_record(stack, local, &record);
+            }
             let row = (local.name.clone(), format!("{outcome}{note}"));
             plan.outcomes.insert((local.service.clone(), local.target.clone()), row);
             if *choice != MountChoice::Host {
@@ -360,7 +377,10 @@ pub fn plan(stack: &mut Stack, checkout: &Checkout, deployed: &Deployed) -> Resu
         spec.labels.extend(names.map(|names| (LABEL_IGNORED_FILES.to_owned(), json!(names).to_string())));
     }
     plan.warnings.extend(checkout.repository.failure().map(|error| {
-        format!("committed files that match a .gitignore pattern are left out, because git cannot list them: {error}")
+        format!(
+            "committed files keep this checkout's modes, and are left out if they match a .gitignore pattern, because \
+             git cannot list them: {error}"
+        )
     }));
     Ok(plan)
 }
@@ -377,7 +397,13 @@ fn ignored_files(source: &Source<'_>, bundle: &Bundle, deployed: &Deployed) -> R
     Ok(bundle.contents.ignored.iter().map(|name| format!("{prefix}{name}")).collect())
 }
 
-fn pack(checkout: &Checkout, source: &Source<'_>, stack: &str, apart: &[&Path]) -> Result<Bundle> {
+/// The bundle that equals `image`, if that has the same content. A new digest would restart the services.
+fn as_uploaded_before(image: &str, pack: impl Fn(Style) -> Result<Bundle>) -> Result<Option<Bundle>> {
+    let mut bundles = [Style::OnDisk, Style::GroupWritable].into_iter().map(pack);
+    bundles.find(|bundle| !bundle.as_ref().is_ok_and(|it| it.reference() != image)).transpose()
+}
+
+fn pack(checkout: &Checkout, source: &Source<'_>, stack: &str, apart: &[&Path], style: Style) -> Result<Bundle> {
     let repository = stack.to_ascii_lowercase().replace(|c: char| !c.is_ascii_alphanumeric(), " ");
     let repository: Vec<&str> = repository.split_whitespace().chain(["files"]).collect();
     // Two stacks may have one repository, so the tag tells both the stack and the path.
@@ -387,7 +413,7 @@ fn pack(checkout: &Checkout, source: &Source<'_>, stack: &str, apart: &[&Path]) 
         None if source.found != Found::Ignored => Filter::NotIgnored,
         None | Some(_) => Filter::All,
     };
-    let packed = checkout.pack(&source.path, format!("{}:{tag}", repository.join("-")), filter, apart);
+    let packed = checkout.pack(&source.path, format!("{}:{tag}", repository.join("-")), filter, apart, style);
     let remedy =
         "copy large files into the image, have git ignore what is not needed, or add \"x-mounts: {PATH: volume}\"";
     packed.map_err(|error| source.error(&format!("cannot be uploaded: {error}"), remedy))

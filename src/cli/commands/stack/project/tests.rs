@@ -320,3 +320,59 @@ fn a_recorded_choice_holds_where_the_mount_does_not_show_it() {
     let deployed = as_deployed(&project.plan(yaml, &Deployed::default()).unwrap().0);
     assert!(project.outcome("./media:/m:ro", "", &deployed).ends_with("on the node (as deployed before)"));
 }
+
+#[cfg(target_os = "linux")]
+mod attributes {
+    use super::*;
+
+    const YAML: &str = "services: {db: {image: x, volumes: ['./init:/init:ro']}}";
+
+    fn after(script: &str) -> Project {
+        let project = Project::with(&[]);
+        let status = std::process::Command::new("sh").current_dir(project.0.path()).args(["-ec", script]).status();
+        assert!(status.unwrap().success(), "{script}");
+        project
+    }
+
+    fn checkout(umask: &str, then: &str) -> Project {
+        after(&format!(
+            "umask {umask}; git init -q; mkdir init; touch init/a init/run; chmod +x init/run; git add .; {then}"
+        ))
+    }
+
+    fn image(project: &Project, deployed: &Deployed) -> String {
+        project.plan(YAML, deployed).unwrap().1.bundles[0].reference()
+    }
+
+    #[test]
+    fn only_what_somebody_set_by_hand_changes_the_image() {
+        prereq::require!("git");
+        let image = |umask, then| image(&checkout(umask, then), &Deployed::default());
+        let usual = image("022", "");
+        for umask in ["002", "027", "077", "000"] {
+            assert_eq!(image(umask, ""), usual, "{umask}");
+        }
+        assert_eq!(image("000", "git config core.fileMode false; chmod 777 init/a"), usual);
+        for change in ["chmod 600 init/a", "chmod 777 init", "git update-index --chmod=+x init/a", "chgrp 33 init"] {
+            assert_ne!(image("022", change), usual, "{change}");
+        }
+        assert_eq!(image("077", "touch init/key"), image("022", "touch init/key; chmod 600 init/key"));
+    }
+
+    #[test]
+    fn what_an_earlier_release_uploaded_stays_until_its_content_changes() {
+        prereq::require!("git");
+        for (earlier, now) in [("002", "002"), ("002", "022"), ("077", "077")] {
+            let (earlier, now) = (checkout(earlier, ""), checkout(now, ""));
+            let (mut stack, top) = (earlier.plan(YAML, &Deployed::default()).unwrap().0, earlier.0.path());
+            let spec = &mut stack.services[0].spec;
+            let name = spec.task.container.files[0].image.split('@').next().unwrap().to_owned();
+            let old = Checkout::new(top).pack(&top.join("init"), name, Filter::All, &[], Style::OnDisk).unwrap();
+            (spec.compose, spec.task.container.files[0].image) = (None, old.reference());
+            let deployed = as_deployed(&now.plan(YAML, &as_deployed(&stack)).unwrap().0);
+            assert_eq!(image(&now, &deployed), old.reference());
+            now.write("init/a", "new");
+            assert_eq!(image(&now, &deployed), image(&now, &Deployed::default()));
+        }
+    }
+}
