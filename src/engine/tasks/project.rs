@@ -6,11 +6,12 @@ use runtime::image::{Image, Rootfs};
 use runtime::spec::{Mount, MountKind, Propagation};
 use runtime::volumes::files::{self, Occasion, Source};
 use serde::{Deserialize, Serialize};
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use swarm_core::model::{
-    ContainerSpec, FILES_DIRECTORY, FilesMount, LABEL_FILES_IMAGE, LABEL_PROJECT_PATH, MountSource, Task, clean_path,
+    ContainerSpec, FILES_DIRECTORY, FilesMount, LABEL_FILES_IMAGE, LABEL_PROJECT_PATH, MountChoice, MountSource,
+    ProjectMount, Task, clean_path,
 };
 
 /// A volume of a container, and the container's version of the files in it.
@@ -56,7 +57,9 @@ impl LocalEngine {
             MountSource::Bind { .. } | MountSource::Tmpfs { .. } => None,
         };
         let writable = container.mounts.iter().filter(|mount| !mount.read_only);
-        let directories: Vec<String> = writable.filter_map(|mount| stands_for_a_path(&mount.source)).collect();
+        let directories: Vec<_> =
+            writable.filter_map(|mount| Some((stands_for_a_path(&mount.source)?, &mount.target))).collect();
+        let record = |target: &str| task.compose.as_ref()?.mounts.iter().find(|it| it.target == target);
         if container.files.is_empty() && directories.is_empty() {
             return Ok(provided);
         }
@@ -64,7 +67,8 @@ impl LocalEngine {
         let owner = files::owner(&rootfs.path, user);
         for (index, mount) in container.files.iter().enumerate() {
             let (target, in_place) = (clean_path(&mount.target), !mount.file.is_empty());
-            let source = Source { directory: self.directory_of(mount)?, owner, in_place };
+            let unprivileged_owner = record(&mount.target).map_or((0, 0), |it| (it.uid, it.gid));
+            let source = Source { directory: self.directory_of(mount)?, owner, unprivileged_owner, in_place };
             let volume = container.mounts.iter().find(|other| clean_path(&other.target) == target);
             if let Some(MountSource::Volume { name, .. }) = volume.map(|volume| &volume.source) {
                 let found = self.volumes.sync_files(name, source.clone(), "", Occasion::Prepare).await;
@@ -87,12 +91,11 @@ impl LocalEngine {
             };
             provided.mounts.push(Mount { target: target.into(), kind, read_only: true });
         }
-        for name in directories {
+        for (name, target) in directories {
             let data = self.volumes.inspect(&name).await.map_err(|error| line(&error))?.mountpoint;
-            // A directory in a checkout is writable for the container's user.
-            if owner.0 != 0 && data.metadata().is_ok_and(|meta| meta.uid() == 0) {
-                std::os::unix::fs::chown(&data, Some(owner.0), Some(owner.1)).map_err(|error| line(&error))?;
-            }
+            let record = record(target).filter(|it| it.choice == MountChoice::Volume);
+            set_owner(&data, owner, record)
+                .map_err(|error| EngineError(format!("cannot set the owner of volume {name}: {error}")))?;
         }
         Ok(provided)
     }
@@ -137,6 +140,22 @@ impl LocalEngine {
             }
         }
     }
+}
+
+/// Makes a volume as usable as the directory in the checkout: an empty one gets that directory's owner and mode, and a
+/// `user` other than root can write to it.
+fn set_owner(data: &Path, user: (u32, u32), record: Option<&ProjectMount>) -> std::io::Result<()> {
+    let (present, is_empty) = (data.metadata()?.uid(), data.read_dir()?.next().is_none());
+    let record = record.filter(|it| is_empty && [0, it.uid].contains(&present));
+    if let Some(record) = record.filter(|it| present == 0 && it.mode != 0) {
+        std::fs::set_permissions(data, std::fs::Permissions::from_mode(record.mode))?;
+    }
+    let (uid, gid) = match record {
+        _ if user.0 != 0 && (present == 0 || record.is_some()) => user,
+        Some(record) if present == 0 && (record.uid, record.gid) != (0, 0) => (record.uid, record.gid),
+        Some(_) | None => return Ok(()),
+    };
+    std::os::unix::fs::chown(data, Some(uid), Some(gid))
 }
 
 /// The container's other mounts below `target`, relative to it, and whether each is a file. The runtime cannot create

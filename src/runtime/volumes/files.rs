@@ -30,6 +30,9 @@ pub struct Source {
     pub directory: PathBuf,
     /// The user and group that new entries get, unless they have their own in `directory`.
     pub owner: (u32, u32),
+    /// Takes the place of `owner` if that is root. It is the checkout's, which an entrypoint may switch to.
+    #[serde(default)]
+    pub unprivileged_owner: (u32, u32),
     /// A file is mounted by itself, so it must keep its inode.
     pub in_place: bool,
 }
@@ -151,7 +154,10 @@ struct Pass<'a> {
 impl Pass<'_> {
     /// The owner that the entry at `from` is to have.
     fn owner(&self, from: &Metadata) -> (u32, u32) {
-        let default = self.source.owner;
+        // Some programs insist that root owns their configuration, so a read-only copy stays root's if all can read it.
+        let needs_owner = self.is_durable || from.mode() & 0o004 == 0;
+        let default =
+            if self.source.owner.0 == 0 && needs_owner { self.source.unprivileged_owner } else { self.source.owner };
         let or = |own: u32, default: u32| if own == 0 { default } else { own };
         (or(from.uid(), default.0), or(from.gid(), default.1))
     }
@@ -183,7 +189,7 @@ impl Pass<'_> {
         let mut is_present = false;
         if let Some(found) = &found {
             // An owner that a container has chosen stays.
-            let is_default = [0, self.source.owner.0].contains(&found.meta.uid());
+            let is_default = [0, self.source.owner.0, self.source.unprivileged_owner.0].contains(&found.meta.uid());
             let applies = |it: &&Found| self.changes_owner || self.writes && (it.meta.uid(), it.meta.gid()) != (0, 0);
             if let Some(shipped) = shipped.as_ref().filter(applies)
                 && old.is_some()

@@ -22,7 +22,7 @@ impl Fixture {
             fs::create_dir_all(directory.join(name).parent().unwrap()).unwrap();
             fs::write(directory.join(name), text).unwrap();
         }
-        Source { directory, owner: (1000, 1001), in_place: false }
+        Source { directory, owner: (1000, 1001), unprivileged_owner: (500, 500), in_place: false }
     }
 
     async fn start(&self, source: &Source) -> Vec<String> {
@@ -218,4 +218,16 @@ async fn an_owner_from_the_project_goes_before_the_container_s_user() {
         let owner = |name| it.data.join(name).metadata().map(|meta| (meta.uid(), meta.gid())).unwrap();
         assert_eq!(["uploads", "uploads/one", "code"].map(owner), [(1000, 33), (33, 33), (1000, 1001)]);
     }
+}
+
+#[tokio::test]
+async fn for_root_the_checkout_s_user_owns_what_is_writable_or_private() {
+    let it = Fixture::new().await;
+    let source = Source { owner: (0, 0), ..it.version(&[("conf", "1"), ("key", "1")]) };
+    fs::set_permissions(source.directory.join("key"), Permissions::from_mode(0o600)).unwrap();
+    it.start(&source).await;
+    let copied = it.dir.path().join("copy");
+    copy(&source, &copied).unwrap();
+    let owners = |root: &Path| ["conf", "key"].map(|name| root.join(name).metadata().unwrap().uid());
+    assert_eq!([owners(&it.data), owners(&copied)], [[500, 500], [0, 500]]);
 }

@@ -53,6 +53,19 @@ impl<'a> Baseline<'a> {
         Ok(Self { repository, usual, has_modes: repository.has_modes() })
     }
 
+    /// The user and group of the checkout, where a container under Compose would see them.
+    pub fn owner(&self) -> (u32, u32) {
+        if cfg!(target_os = "linux") { (self.usual.uid, self.usual.gid) } else { (0, 0) }
+    }
+
+    /// For the directory of a volume that stands for `path`.
+    pub fn of_volume(&self, path: &Path) -> io::Result<Attributes> {
+        let meta = fs::metadata(path)?;
+        let (found, set) = (Attributes::on_disk(&meta)?, self.attributes(path, &meta, Style::Current)?);
+        let mode = if found.mode == self.usual.mode && (set.uid, set.gid) == (0, 0) { 0 } else { set.mode };
+        Ok(if cfg!(target_os = "linux") { Attributes { mode, ..found } } else { Attributes { mode, ..set } })
+    }
+
     pub fn attributes(&self, path: &Path, meta: &Metadata, style: Style) -> io::Result<Attributes> {
         let found = Attributes::on_disk(meta)?;
         // Under Docker Desktop the owners of the disk never reach a container.

@@ -3,7 +3,7 @@
 //! `x-mounts` decides first. Otherwise a path stays what the cluster has for it, and only a new one is judged by what is
 //! in the checkout.
 
-use super::attributes::Style;
+use super::attributes::{Attributes, Baseline, Style};
 use super::checkout::{Bundle, Checkout, Filter, Found};
 use super::deployed::Deployed;
 use crate::error::{CliError, Result};
@@ -244,6 +244,30 @@ impl Decision<'_> {
         }
     }
 
+    /// What to record of it, but for the source and the target.
+    fn record(&self, stack: &Stack, checkout: &Checkout, deployed: &Deployed) -> std::io::Result<ProjectMount> {
+        let Self { source, choice, mounts, .. } = self;
+        if let Some(record) = source.record.clone().filter(|record| record.choice == *choice) {
+            return Ok(record);
+        }
+        // Root needs a capability to write to another user's files.
+        let mut users = stack.services.iter().filter(|it| mounts.iter().any(|local| local.service == it.spec.name));
+        let needs_root = users.any(|it| {
+            let overrides = |caps: &[String]| caps.iter().any(|cap| cap == "ALL" || cap.ends_with("DAC_OVERRIDE"));
+            overrides(&it.spec.task.container.cap_drop) && !overrides(&it.spec.task.container.cap_add)
+        });
+        // Files that are deployed already keep the owner that their containers know.
+        let is_new = source.found != Found::Absent
+            && (*choice == MountChoice::Volume || deployed.files(&source.first.name).is_none());
+        let baseline = Baseline::of(&checkout.repository)?;
+        let Attributes { mode, uid, gid } = match (choice, baseline.owner()) {
+            (MountChoice::Volume, _) if is_new && !needs_root => baseline.of_volume(&source.path)?,
+            (MountChoice::Files, (uid, gid)) if is_new && !needs_root => Attributes { mode: 0, uid, gid },
+            (MountChoice::Volume | MountChoice::Files | MountChoice::Host, _) => Attributes::default(),
+        };
+        Ok(ProjectMount { choice: *choice, uid, gid, mode, ..ProjectMount::default() })
+    }
+
     /// Returns the mounts that share this directory with the services that mount one above it, and a note for the plan.
     /// Fails if a new mount would hide what containers have written.
     fn nest(&self, all: &[Self], deployed: &Deployed, warnings: &mut Vec<String>) -> Result<(Vec<LocalMount>, String)> {
@@ -359,8 +383,8 @@ pub fn plan(stack: &mut Stack, checkout: &Checkout, deployed: &Deployed) -> Resu
                 described
             }
         };
-        let kept = source.record.clone().filter(|record| record.choice == *choice);
-        let record = kept.unwrap_or_else(|| ProjectMount { choice: *choice, ..ProjectMount::default() });
+        let record =
+            decision.record(stack, checkout, deployed).map_err(|error| CliError::file("read", &source.path, &error))?;
         for local in mounts.iter().chain(&added) {
             if is_recorded {
                 add_record(stack, local, &record);

@@ -360,6 +360,18 @@ mod attributes {
     }
 
     #[test]
+    fn the_first_deploy_decides_whom_a_mount_belongs_to() {
+        let yaml = "services: {web: {image: x, volumes: ['./src:/src', './uploads:/up']}}";
+        let of_user = |uid| {
+            after(&format!("mkdir src uploads; touch src/a; chown -R {uid} .; chown 33 uploads; chmod 770 uploads"))
+        };
+        let first = of_user(1000).plan(yaml, &Deployed::default()).unwrap().0;
+        let mounts = &first.services[0].spec.compose.as_ref().unwrap().mounts;
+        assert_eq!(Vec::from_iter(mounts.iter().map(|it| (it.uid, it.mode))), [(1000, 0), (33, 0o770)]);
+        assert_eq!(of_user(1001).plan(yaml, &as_deployed(&first)).unwrap().0.services, first.services);
+    }
+
+    #[test]
     fn what_an_earlier_release_uploaded_stays_until_its_content_changes() {
         prereq::require!("git");
         for (earlier, now) in [("002", "002"), ("002", "022"), ("077", "077")] {
