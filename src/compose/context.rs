@@ -26,9 +26,17 @@ pub(crate) struct Context<'a> {
     pub used_configs: BTreeSet<String>,
 }
 
-/// Compose allows dots, and any last character, in a service's key. A service's name does not; the key stays its alias.
+/// Compose allows dots, any last character and any length in a service's key. A service's name does not; the key stays
+/// its alias.
 pub(crate) fn compose_service_name(stack: &str, key: &str) -> String {
-    format!("{stack}_{}", key.replace('.', "-").trim_end_matches(['-', '_']))
+    const NAME_BYTES_MAX: usize = 63;
+    let name = format!("{stack}_{}", key.replace('.', "-").trim_end_matches(['-', '_']));
+    if name.len() <= NAME_BYTES_MAX {
+        return name;
+    }
+    // A hash that no release changes.
+    let suffix = format!("-{:08x}", swarm_core::VolumeId::of(&name).0 >> 96);
+    format!("{}{suffix}", &name[..name.floor_char_boundary(NAME_BYTES_MAX - suffix.len())])
 }
 
 impl Context<'_> {

@@ -34,7 +34,9 @@ impl Profiles {
     /// Whether the service `name` with these profiles is part of the stack.
     pub fn is_on(&mut self, name: &str, profiles: Vec<String>) -> bool {
         self.known.extend(profiles.iter().cloned());
-        let is_active = |profile: &String| self.active.contains(profile) || self.active.contains("*");
+        let is_active = |profile: &String| {
+            profile.is_empty() && self.active.is_empty() || self.active.contains(profile) || self.active.contains("*")
+        };
         if profiles.is_empty() || profiles.iter().any(is_active) {
             return true;
         }
@@ -86,7 +88,9 @@ impl Reader<'_> {
             for item in node.items() {
                 let name = item.as_text().unwrap_or_default();
                 let fine = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '.' | '-');
-                if !name.starts_with(|c: char| c.is_ascii_alphanumeric()) || !name.chars().all(fine) {
+                // For Compose, the empty profile is on when no other is.
+                let is_default = name.is_empty() && self.report.is_compose();
+                if !is_default && (!name.starts_with(|c: char| c.is_ascii_alphanumeric()) || !name.chars().all(fine)) {
                     let message = format!(
                         "\"{}\" is not a valid profile name; use letters, digits, dots, dashes and underscores, and \
                          start with a letter or digit",

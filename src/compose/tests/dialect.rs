@@ -271,3 +271,13 @@ fn a_rollback_has_the_order_of_the_update_unless_the_file_sets_one() {
         assert_eq!(COMPOSE.web(&[&file]).spec.rollback_config().order, expected);
     }
 }
+
+#[test]
+fn long_keys_get_distinct_short_names_and_stay_aliases() {
+    let [a, b] = ["a", "b"].map(|end| format!("{}-{end}", "consumer".repeat(7) + "xy"));
+    let file = format!("services: {{{a}: {{image: x, profiles: ['']}}, {b}: {{image: x, depends_on: [{a}]}}}}");
+    let services = COMPOSE.load(&[&file]).stack.services;
+    let [a, b] = [a, b].map(|key| services.iter().find(|it| it.networks[0].aliases == [key.clone()]).unwrap());
+    assert!(a.spec.name.len() == 63 && a.spec.name.starts_with("shop_consumer") && a.spec.name != b.spec.name);
+    assert_eq!(b.spec.depends_on[0].service, a.spec.name);
+}
