@@ -284,8 +284,8 @@ fn short_volume(normal: &mut Normal<'_>, text: &str, pos: Pos, here: &str) -> Op
             option if PROPAGATIONS.contains(&option) => {
                 map.put("bind", pos, super::normal::single("propagation", Node::text(pos, option)));
             }
-            // Hints for Docker Desktop's file sharing.
-            "cached" | "delegated" | "consistent" if normal.report.is_compose() => {}
+            // Hints for Docker Desktop's file sharing, and SELinux labels, which our containers do not need.
+            "cached" | "delegated" | "consistent" | "z" | "Z" if normal.report.is_compose() => {}
             option => normal.report.warn(pos, here, format!("the option {} is ignored", brief(option))),
         }
     }

@@ -222,11 +222,32 @@ fn replicas_hazard(view: &View, spec: &ServiceSpec, name: &str, read_only: bool)
     }
 }
 
+/// Whether both run the same program, or have the volume where a database keeps its data.
+fn is_same_server(one: &ServiceSpec, other: &ServiceSpec, volume: &str) -> bool {
+    const DATABASES: [&str; 3] = ["/var/lib/postgresql", "/var/lib/mysql", "/data/db"];
+    let is_database = |spec: &ServiceSpec| {
+        let mut mounts = spec.task.container.mounts.iter().filter(|mount| shared_name(spec, mount) == Some(volume));
+        mounts.any(|mount| DATABASES.iter().any(|path| mount.target.starts_with(path)))
+    };
+    let (a, b) = (&one.task.container, &other.task.container);
+    is_database(one) && is_database(other)
+        || Parts::of(&a.image).repository == Parts::of(&b.image).repository
+            && (&a.command, &a.args) == (&b.command, &b.args)
+}
+
 fn second_writer(view: &View, spec: &ServiceSpec, name: &str) -> Option<String> {
     let is_server = |spec: &ServiceSpec| is_server(spec) && spec.task.restart.condition != RestartCondition::None;
     let writes = |other: &ServiceSpec| is_server(other) && written(other).any(|volume| volume == name);
     let mut users = view.users(ObjectRef::Volume(VolumeId::of(name)));
-    let other = users.find(|user| is_server(spec) && user.spec.name != spec.name && writes(&user.spec))?;
+    // A project's services share uploads and static files on purpose. Of two that are deployed together, one is named.
+    let is_harmless = |other: &Service| {
+        let is_named = other.spec.name > spec.name && other.meta.created.index == view.index();
+        spec.compose.is_some()
+            && stack_of(&other.spec.labels) == stack_of(&spec.labels)
+            && (is_named || !is_same_server(spec, &other.spec, name))
+    };
+    let other = users
+        .find(|user| is_server(spec) && user.spec.name != spec.name && writes(&user.spec) && !is_harmless(user))?;
     Some(format!(
         "service {} also writes to volume {name}, which corrupts a database; mount it read-only in one of them",
         other.spec.name

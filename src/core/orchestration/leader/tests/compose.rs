@@ -208,3 +208,20 @@ fn a_one_shot_fails_at_its_deadline_and_is_not_retried() {
         assert_eq!(task.status.err, "exceeded its deadline of 60 s");
     }
 }
+
+#[test]
+fn only_two_servers_of_one_kind_on_a_volume_draw_a_warning() {
+    for (image, target, warnings) in [("worker:1", "/media", 0), ("db:2", "/media", 1), ("fork:1", "/var/lib/mysql", 1)]
+    {
+        let mut world = World::upgraded(1);
+        let specs = [("a", "db:1"), ("b", image)].map(|(name, image)| {
+            let mut spec = ServiceSpec { name: name.to_owned(), ..service(image, ServiceRole::Server) };
+            spec.task.container.mounts = vec![Mount { target: target.to_owned(), ..super::volumes::mount("data") }];
+            spec
+        });
+        let mut deployment = Deployment::begin(&world.view(), "shop", None, world.now).unwrap();
+        deployment.services(specs.to_vec(), &mut || ServiceId::random(&mut world.rng).0).unwrap();
+        let txns = deployment.finish("", StackId(1)).unwrap().txns;
+        assert_eq!(crate::control::data_warnings(&world.view(), &txns).len(), warnings, "{image} {target}");
+    }
+}
