@@ -225,3 +225,37 @@ fn only_two_servers_of_one_kind_on_a_volume_draw_a_warning() {
         assert_eq!(crate::control::data_warnings(&world.view(), &txns).len(), warnings, "{image} {target}");
     }
 }
+
+#[test]
+fn a_preview_writes_to_another_stack_s_data_only_through_an_external_volume() {
+    let labels = || Labels::from([(LABEL_NAMESPACE.to_owned(), "preview".to_owned())]);
+    let external = super::volumes::mount("data");
+    let mut declared = external.clone();
+    if let MountSource::Volume { labels: own, .. } = &mut declared.source {
+        *own = labels();
+    }
+    let bind = |path: &str| Mount {
+        source: MountSource::Bind { path: path.to_owned(), propagation: String::new(), create: true },
+        ..external.clone()
+    };
+    for (mount, is_allowed) in [
+        (Mount { read_only: true, ..declared.clone() }, true),
+        (declared, false),
+        (external.clone(), true),
+        (bind("/srv/db"), false),
+        (bind("/etc/localtime"), true),
+    ] {
+        let (mut world, mut spec) = (World::upgraded(1), service("db:1", ServiceRole::Server));
+        spec.task.container.mounts = vec![mount.clone()];
+        deploy(&mut world, [spec.clone()]);
+        let mut preview = Deployment::begin(&world.view(), "preview", None, world.now).unwrap();
+        preview.expire_after(Some(MINUTE)).unwrap();
+        let result =
+            preview.services(vec![ServiceSpec { name: "copy".to_owned(), labels: labels(), ..spec }], &mut || 9);
+        assert_eq!(
+            result.map_err(|it| it.to_string().contains("which stack shop uses")),
+            is_allowed.then_some(()).ok_or(true),
+            "{mount:?}"
+        );
+    }
+}

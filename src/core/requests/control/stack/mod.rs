@@ -7,6 +7,7 @@
 
 mod handover;
 mod history;
+mod preview;
 mod removal;
 mod restore;
 
@@ -349,6 +350,9 @@ impl Deployment {
         for spec in wanted.iter().filter(|spec| view.service_by_name(&spec.name).is_none()) {
             super::hazards::check_rename(spec, &left)
                 .map_err(|refusal| of("create", "service", &spec.name, refusal))?;
+        }
+        for spec in wanted.iter().filter(|_| self.expires.is_some()) {
+            preview::check(&view, spec).map_err(|refusal| of("deploy", "service", &spec.name, refusal))?;
         }
         let dependencies = wanted.iter().flat_map(|spec| &spec.depends_on);
         let awaited = dependencies.filter(|dependency| dependency.condition == DependencyCondition::Completed);

@@ -1,0 +1,51 @@
+//! A preview is deployed from the same files as production, so what they name without the project's prefix is
+//! production's data.
+
+use crate::control::Refusal;
+use crate::model::{Mount, MountSource, Service, ServiceSpec, clean_path, is_docker_socket, is_node_socket, stack_of};
+use crate::store::View;
+
+/// Files of the host that many services mount without `:ro`, and that hold nobody's data.
+const SYSTEM_PATHS: [&str; 5] = ["/etc/localtime", "/etc/timezone", "/dev", "/proc", "/sys"];
+
+/// The names that the mount's data has for every stack.
+fn data_of(mount: &Mount) -> Vec<String> {
+    match &mount.source {
+        MountSource::Bind { path, .. } => {
+            let is_system = SYSTEM_PATHS.iter().any(|it| std::path::Path::new(path).starts_with(it));
+            Vec::from_iter((!is_system && !is_docker_socket(path) && !is_node_socket(path)).then(|| clean_path(path)))
+        }
+        MountSource::Volume { name, driver_options, .. } => {
+            let is_private =
+                name.is_empty() || [".Service.", ".Task.ID", ".Task.Name"].iter().any(|it| name.contains(it));
+            let device = driver_options.get("device").filter(|device| device.contains('/'));
+            (!is_private).then(|| format!("volume {name}")).into_iter().chain(device.cloned()).collect()
+        }
+        MountSource::Tmpfs { .. } => Vec::new(),
+    }
+}
+
+/// Rejects a service of a preview that could write to another stack's data, unless its file says that this is meant.
+pub(super) fn check(view: &View, spec: &ServiceSpec) -> Result<(), Refusal> {
+    let is_other = |stack: &&str| Some(*stack) != stack_of(&spec.labels);
+    for mount in spec.task.container.mounts.iter().filter(|mount| !mount.read_only) {
+        let owner = match &mount.source {
+            // A stack labels the volumes that it declares, and not the external ones.
+            MountSource::Volume { labels, .. } if stack_of(labels).is_none() => continue,
+            MountSource::Volume { name, .. } => view.volume_owner(name),
+            MountSource::Bind { .. } | MountSource::Tmpfs { .. } => None,
+        };
+        for data in data_of(mount) {
+            let has_it =
+                |other: &Service| other.spec.task.container.mounts.iter().any(|it| data_of(it).contains(&data));
+            let users = view.services().filter(|other| has_it(other)).filter_map(|it| stack_of(&it.spec.labels));
+            if let Some(stack) = owner.into_iter().chain(users).find(is_other) {
+                return Err(Refusal::NotNow(format!(
+                    "a preview must not write to {data}, which stack {stack} uses; put ${{COMPOSE_PROJECT_NAME}} into \
+                     that name, mount it with :ro, or share it on purpose as a volume with external: true"
+                )));
+            }
+        }
+    }
+    Ok(())
+}
