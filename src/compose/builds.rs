@@ -27,7 +27,7 @@ pub struct Build {
     pub secrets: Vec<BuildSecret>,
     /// `ID` or `ID=PATH`.
     pub ssh: Vec<String>,
-    /// `NAME=PATH` or `NAME=URL`.
+    /// `NAME=PATH`, `NAME=URL` or `NAME=service:KEY`.
     pub additional_contexts: Vec<String>,
     pub network: String,
     /// `HOST:ADDRESS`.
@@ -71,6 +71,8 @@ pub enum SecretSource {
 /// How a service's image is built.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ServiceBuild {
+    /// The service's key, by which a `service:` context names it.
+    pub service: String,
     pub build: Build,
     /// Empty: those of the nodes that the service can run on.
     pub platforms: Vec<ImagePlatform>,
@@ -158,6 +160,7 @@ pub(crate) fn read(context: &mut Context<'_>, entry: &Entry, origins: &Origins) 
     }
     let (build, platforms) = (reader.build(), reader.platforms(service));
     Some(ServiceBuild {
+        service: entry.key.clone(),
         build,
         platforms,
         tags: texts(node, "tags"),
@@ -251,18 +254,9 @@ impl<'a> Reader<'a, '_> {
         args
     }
 
-    fn additional_contexts(&mut self) -> Vec<String> {
-        let mut contexts = Vec::new();
-        for entry in self.entries("additional_contexts") {
-            let place = location(&entry.node, self.origins);
-            if place.starts_with("service:") {
-                let message = "another service's image is not supported as a context; use one Dockerfile with several \
-                               stages, and select them with target";
-                self.problem(entry.pos, "build.additional_contexts", message);
-            }
-            contexts.push(format!("{}={place}", entry.key));
-        }
-        contexts
+    fn additional_contexts(&self) -> Vec<String> {
+        let context = |entry: &Entry| format!("{}={}", entry.key, location(&entry.node, self.origins));
+        self.entries("additional_contexts").iter().map(context).collect()
     }
 
     fn secrets(&mut self) -> Vec<BuildSecret> {

@@ -30,6 +30,21 @@ const STACK: &str = "services:
 secrets: {token: {environment: TOKEN}}
 ";
 
+/// `a` is built from the image of `z`, both by its name and as a context.
+const LAYERS: &str = r#"services:
+  a:
+    build:
+      context: app
+      additional_contexts: {site: 'service:z'}
+      dockerfile_inline: "ARG BASE=localhost/base:1\nFROM $$BASE\nCOPY --from=site /www/index.html /copy"
+    deploy: &idle {replicas: 0, update_config: {monitor: 1ms}}
+  z:
+    image: localhost/base:1
+    build: {context: app, network: none, args: {GREETING: '--$$(hello)'}, secrets: [token]}
+    deploy: *idle
+secrets: {token: {environment: TOKEN}}
+"#;
+
 const TOKEN: &str = "hunter2";
 
 /// The stack `shop` in a directory.
@@ -116,6 +131,11 @@ impl<'a> Shop<'a> {
         let changed = self.run("stack deploy --build -c stack.yml shop");
         assert!(changed.contains("shop-web:latest: sent 1 of 4 layers"), "{changed}");
         self.wait_for_page("/", &format!("{label} two"));
+
+        self.write("../layers.yml", LAYERS);
+        self.run("stack deploy --build --pull -c layers.yml layers");
+        let copies = self.cluster.swarm(1, &["service", "run", "layers_a", "cat", "/www/index.html", "/copy"]);
+        assert_eq!(copies, format!("{label} two").repeat(2));
     }
 }
 

@@ -126,7 +126,6 @@ fn what_cannot_be_built_can_still_be_deployed() {
         ("build: {secrets: [far]}", "cannot read external secrets"),
         ("build: {secrets: [unset]}", "the variable NOT_SET is not set"),
         ("build: {dockerfile: a, dockerfile_inline: b}", "both set"),
-        ("build: {additional_contexts: {a: 'service:b'}}", "another service's image"),
         ("build: {platforms: [a/b/c/d]}", "must be a platform"),
         ("build: {platforms: [linux/amd64]}\nplatform: linux/arm64", "is not one of build.platforms"),
     ] {

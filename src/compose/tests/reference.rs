@@ -98,7 +98,6 @@ const RESTRICTED: &[(&str, &str)] = &[
         "pull_policy",
         "`daily`, `weekly` and `every_*` mean `always` for `swarm deploy`; `stack deploy` rejects them. `build` [builds](images.md#building) at every deploy.",
     ),
-    ("build.additional_contexts", "Not `service:NAME`."),
     ("security_opt", "[Seccomp and AppArmor profiles](security.md#container-isolation), but no SELinux labels."),
     ("logging.driver", "One of the [log drivers](daemon.md#log-drivers)."),
     ("volumes[].type", "Only `volume`, `bind` and `tmpfs`."),

@@ -1,6 +1,7 @@
 //! Finds a working builder on this machine, and has it write one platform's image to an archive.
 
 use super::arguments::{Arguments, csv_field};
+use super::siblings::Reference;
 use super::{platforms, process};
 use crate::error::{CliError, Result};
 use crate::platform;
@@ -192,6 +193,32 @@ impl Builder {
         self.run(export.stdin(Stdio::null()), request).await.map_err(|why| format!("cannot export the image: {why}"))
     }
 
+    /// Whether it builds into a store of its own, and would try to pull what is only there.
+    pub fn has_local_store(&self) -> bool {
+        matches!(self.driver, None | Some(Driver::Classic))
+    }
+
+    /// The flags that make `reference` mean the image that [`Self::build`] has written to `archive`.
+    pub async fn context_flags(
+        &self,
+        reference: &Reference,
+        archive: &Path,
+    ) -> std::result::Result<Vec<String>, String> {
+        let place = match self.driver {
+            None => format!("container-image://{}", self.built_id(archive)?),
+            Some(Driver::Classic) => {
+                // BuildKit takes no image ID. This tag cannot be confused with that of a concurrent build.
+                let id = self.built_id(archive)?;
+                let tag = format!("localhost/swarm-base:{id}");
+                process::query(&mut self.command(&["tag", &id, &tag])).await?;
+                format!("docker-image://{tag}")
+            }
+            Some(Driver::Exporting | Driver::Implicit) => oci_layout(archive).map_err(|error| error.to_string())?,
+        };
+        let written = Some(&reference.written).filter(|it| self.driver.is_none() && **it != reference.name);
+        Ok(written.into_iter().chain([&reference.name]).map(|name| format!("--build-context={name}={place}")).collect())
+    }
+
     async fn build_with_buildah(
         &self,
         request: &Request<'_>,
@@ -239,7 +266,11 @@ impl Builder {
         let file = request.archive.with_extension("id");
         flags.push(format!("--iidfile={}", file.display()));
         self.run_build(request, &flags).await?;
-        let id = std::fs::read_to_string(&file).unwrap_or_default();
+        self.built_id(request.archive)
+    }
+
+    fn built_id(&self, archive: &Path) -> std::result::Result<String, String> {
+        let id = std::fs::read_to_string(archive.with_extension("id")).unwrap_or_default();
         let id = id.trim().trim_start_matches("sha256:");
         match !id.is_empty() && id.bytes().all(|byte| byte.is_ascii_hexdigit()) {
             true => Ok(id.to_owned()),
@@ -275,6 +306,16 @@ impl Builder {
             Err(error) => Err(format!("cannot run {}: {error}", self.tool)),
         }
     }
+}
+
+/// Unpacks an OCI archive beside itself, and returns buildx's address of its image.
+fn oci_layout(archive: &Path) -> std::io::Result<String> {
+    let directory = archive.with_extension("layout");
+    if !directory.exists() {
+        tar::Archive::new(File::open(archive)?).unpack(&directory)?;
+    }
+    let index = serde_json::from_slice(&std::fs::read(directory.join("index.json"))?)?;
+    Ok(format!("oci-layout://{}@{}", directory.display(), crate::json::text(&index, "/manifests/0/digest")))
 }
 
 #[cfg(test)]

@@ -2,12 +2,14 @@
 
 use super::arguments::Arguments;
 use super::builder::{Builder, Request, Tool};
+use super::siblings::{Reference, Sibling, take_bases};
 use super::{BuildOptions, STDIN, platforms, process, reproducible};
 use crate::client::Client;
 use crate::commands::image::cluster::{self, Uploaded};
 use crate::error::{CliError, Result};
 use crate::output::table::write_out;
 use compose::{Build, Dockerfile, SecretSource, is_remote_context};
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{Seek as _, Write as _};
 use std::path::{Path, PathBuf};
@@ -31,6 +33,8 @@ pub struct Settings<'a> {
     pub progress: Option<String>,
     /// The context, if it came from standard input.
     pub stdin: Option<File>,
+    /// The builds that the jobs may use as their base.
+    pub siblings: &'a [Sibling],
 }
 
 /// An uploaded image, and its name as the job gave it.
@@ -39,37 +43,77 @@ pub struct Upload {
     pub image: Uploaded,
 }
 
+/// One run of the builder.
+struct Step<'a> {
+    name: &'a str,
+    /// As the job or the sibling has it.
+    asked: &'a Build,
+    build: Build,
+    platform: &'a ImagePlatform,
+    /// The earlier steps whose images it uses.
+    bases: Vec<(Reference, usize)>,
+}
+
+/// Adds a step after those of its bases, unless there is an equal one, and returns its index. `users` wait for it.
+fn add_step<'a>(
+    steps: &mut Vec<Step<'a>>,
+    (name, asked, platform): (&'a str, &'a Build, &'a ImagePlatform),
+    users: &[&str],
+    settings: &Settings<'a>,
+) -> Result<usize> {
+    if let Some(index) = steps.iter().position(|step| (step.asked, step.platform) == (asked, platform)) {
+        return Ok(index);
+    }
+    let (failed, chain) =
+        (|why: String| CliError::usage(format!("cannot build {name}: {why}")), [users, &[name]].concat());
+    if users.contains(&name) {
+        return Err(failed(format!("these images are built from each other: {}", chain.join(" -> "))));
+    }
+    let (mut build, mut bases) = (checked(settings.options.applied_to(asked)).map_err(failed)?, Vec::new());
+    for (reference, base) in take_bases(name, &mut build, settings.siblings).map_err(failed)? {
+        bases.push((reference, add_step(steps, (&base.names[0], &base.build, platform), &chain, settings)?));
+    }
+    steps.push(Step { name, asked, build, platform, bases });
+    Ok(steps.len() - 1)
+}
+
+impl Step<'_> {
+    fn arguments(&self, builder: Builder) -> Result<Arguments> {
+        let skips_pull = self.build.pull && !self.bases.is_empty() && builder.has_local_store();
+        let mut arguments =
+            Arguments::new(builder.tool, &Build { pull: self.build.pull && !skips_pull, ..self.build.clone() })?;
+        arguments.warnings.extend(skips_pull.then(|| {
+            format!("it uses another service's image, so {} does not pull its other base images again", builder.tool)
+        }));
+        Ok(arguments)
+    }
+}
+
 /// Checks all jobs, then builds all, then uploads all. Equal builds run once for each platform.
 pub async fn build_and_upload(client: &Client, jobs: &[Job], settings: &Settings<'_>) -> Result<Vec<Upload>> {
-    let mut builds = Vec::new();
+    let directory = process::scratch_directory()?;
+    let archive = |step: usize| directory.path().join(format!("{step}.tar"));
+    let (mut steps, mut archives) = (Vec::new(), Vec::new());
     for job in jobs {
         for name in &job.names {
             cluster::check(client, name, settings.stack).await?;
         }
-        let build = checked(settings.options.applied_to(&job.build));
-        builds.push(build.map_err(|why| CliError::usage(format!("cannot build {}: {why}", job.names[0])))?);
+        let own = job
+            .platforms
+            .iter()
+            .map(|platform| add_step(&mut steps, (&job.names[0], &job.build, platform), &[], settings));
+        archives.push(own.collect::<Result<BTreeSet<_>>>()?.into_iter().map(archive).collect::<Vec<PathBuf>>());
     }
     let builder = Builder::find(settings.options.builder).await?;
-    let arguments = builds.iter().map(|build| Arguments::new(builder.tool, build)).collect::<Result<Vec<_>>>()?;
-
-    let directory = process::scratch_directory()?;
-    let mut done: Vec<(&Build, &ImagePlatform)> = Vec::new();
-    let mut archives: Vec<Vec<PathBuf>> = Vec::new();
-    for ((job, build), arguments) in jobs.iter().zip(&builds).zip(&arguments) {
-        arguments.warnings.iter().for_each(|warning| eprintln!("warning: {}: {warning}", job.names[0]));
-        let mut own = Vec::new();
-        for platform in &job.platforms {
-            let index = done.iter().position(|known| *known == (build, platform)).unwrap_or(done.len());
-            let archive = directory.path().join(format!("{index}.tar"));
-            if index == done.len() {
-                run(builder, &job.names[0], build, arguments, platform, &archive, settings).await?;
-                done.push((build, platform));
-            }
-            if !own.contains(&archive) {
-                own.push(archive);
-            }
+    let arguments = steps.iter().map(|step| step.arguments(builder)).collect::<Result<Vec<_>>>()?;
+    for (index, (step, mut arguments)) in steps.iter().zip(arguments).enumerate() {
+        arguments.warnings.iter().for_each(|warning| eprintln!("warning: {}: {warning}", step.name));
+        for (reference, base) in &step.bases {
+            let failed =
+                |why: String| CliError::usage(format!("cannot build {} on {}: {why}", step.name, steps[*base].name));
+            arguments.flags.extend(builder.context_flags(reference, &archive(*base)).await.map_err(failed)?);
         }
-        archives.push(own);
+        run(builder, step.name, &step.build, &arguments, step.platform, &archive(index), settings).await?;
     }
 
     let edit_config: fn(&mut Vec<u8>) = match builder.tool {

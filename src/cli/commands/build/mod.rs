@@ -8,6 +8,7 @@ pub(super) mod images;
 pub(super) mod platforms;
 pub(super) mod process;
 mod reproducible;
+pub(super) mod siblings;
 
 use super::stack::build as stack;
 use super::stack::files::FileArgs;
@@ -167,7 +168,8 @@ pub async fn run(context: &Context, args: BuildArgs) -> Result<()> {
         if job.platforms.is_empty() {
             job.platforms = platforms::of_nodes(&platforms::nodes(client).await?, &Placement::default())?;
         }
-        let settings = images::Settings { options: &options, stack: owner.as_deref(), quiet, progress, stdin };
+        let settings =
+            images::Settings { options: &options, stack: owner.as_deref(), quiet, progress, stdin, siblings: &[] };
         let uploads = images::build_and_upload(client, &[job], &settings).await?;
         images::publish_and_print(client, &uploads).await
     })

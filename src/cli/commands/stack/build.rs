@@ -4,6 +4,7 @@ use super::files::{FileArgs, failure, warn};
 use crate::Context;
 use crate::client::Client;
 use crate::commands::build::images::{self, Job, Settings, Upload};
+use crate::commands::build::siblings::Sibling;
 use crate::commands::build::{BuildOptions, platforms, process};
 use crate::commands::image::cluster;
 use crate::commands::service::options::CONTAINER;
@@ -65,7 +66,13 @@ pub async fn build(
     quiet: bool,
 ) -> Result<Vec<Upload>> {
     let jobs = jobs(stack, services, &platforms::nodes(client).await?)?;
-    let settings = Settings { options, stack: Some(&stack.name), quiet, progress: None, stdin: None };
+    let sibling = |service: &StackService| {
+        let own = service.build.as_ref()?;
+        let names = std::iter::once(image(service).clone()).chain(own.tags.iter().map(|tag| compose::image_name(tag)));
+        Some(Sibling { service: own.service.clone(), names: names.collect(), build: own.build.clone() })
+    };
+    let siblings = &Vec::from_iter(stack.services.iter().filter_map(sibling));
+    let settings = Settings { options, stack: Some(&stack.name), quiet, progress: None, stdin: None, siblings };
     images::build_and_upload(client, &jobs, &settings).await
 }
 
