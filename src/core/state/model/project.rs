@@ -13,7 +13,7 @@ pub const LABEL_IMAGE_VOLUME: &str = "swarm.image-volume";
 pub const LABEL_ONE_OFF: &str = "swarm.one-off";
 /// Label of an image that holds project files. A node mounts no other image.
 pub const LABEL_FILES_IMAGE: &str = "swarm.files";
-/// On a service: the uploaded env files that git ignores, as a JSON list of paths in the project.
+/// On a service: the uploaded files that git ignores, as a JSON list of paths in the project.
 pub const LABEL_IGNORED_FILES: &str = "swarm.ignored-files";
 /// The directory of such an image that has the files.
 pub const FILES_DIRECTORY: &str = "files";

@@ -46,11 +46,21 @@ pub enum Filter {
     Tracked,
 }
 
+/// Paths for which the filter does not count.
+#[derive(Default)]
+pub struct Exceptions<'a> {
+    /// Left out, because each is a mount of its own.
+    pub apart: &'a [&'a Path],
+    pub included: Vec<PathBuf>,
+}
+
 /// The project's directory.
 pub struct Checkout {
     pub repository: Repository,
     /// Of a pushed commit: has the directories that git ignores.
     pub work_tree: Option<PathBuf>,
+    /// Ignored paths that the user has just chosen to upload, such as `./conf/local.py`.
+    pub accepted: Vec<String>,
 }
 
 fn entries(directory: &Path) -> io::Result<Vec<(PathBuf, fs::Metadata)>> {
@@ -68,13 +78,17 @@ fn is_env_file(path: &Path, meta: &fs::Metadata) -> bool {
     meta.is_file() && (name_of(path).starts_with(".env") || name_of(path).ends_with(".env"))
 }
 
+fn is_empty(path: &Path, meta: &fs::Metadata) -> io::Result<bool> {
+    Ok(if meta.is_dir() { fs::read_dir(path)?.next().is_none() } else { meta.len() == 0 })
+}
+
 fn is_database(directory: &Path) -> bool {
     DATABASE_FILES.iter().any(|name| directory.join(name).exists())
 }
 
 impl Checkout {
     pub fn new(project: &Path) -> Self {
-        Self { repository: Repository::of(project), work_tree: None }
+        Self { repository: Repository::of(project), work_tree: None, accepted: Vec::new() }
     }
 
     /// Whether a fresh clone has files to upload in this directory, although here it is ignored or holds a database.
@@ -133,19 +147,19 @@ impl Checkout {
         Ok(found)
     }
 
-    /// Packs the file or directory, without the paths in `apart`.
+    /// Packs the file or directory.
     pub fn pack(
         &self,
         path: &Path,
         image_name: String,
         filter: Filter,
-        apart: &[&Path],
+        exceptions: &Exceptions<'_>,
         style: Style,
     ) -> Result<Bundle> {
         let tar = tar::Builder::new(BufWriter::new(scratch_file()?));
         let failed = |error: io::Error| CliError::usage(error.to_string());
         let baseline = Baseline::of(&self.repository).map_err(failed)?;
-        let mut packer = Packer { checkout: self, baseline, style, apart, tar, contents: Contents::default() };
+        let mut packer = Packer { checkout: self, baseline, style, exceptions, tar, contents: Contents::default() };
         let file = packer.root(path, filter).map_err(failed)?;
         let layer = packer.tar.into_inner().and_then(|writer| Ok(writer.into_inner()?)).map_err(failed)?;
         let (contents, mut hasher) = (packer.contents, Sha256::new());
@@ -170,7 +184,9 @@ pub struct Contents {
     pub left_out: Vec<String>,
     /// Those of them that a container may miss.
     pub missed: Vec<String>,
-    /// Env files that are packed although git ignores them, unless they are empty. Also relative.
+    /// Those of `missed` that are left out only because git ignores them.
+    pub optional: Vec<String>,
+    /// Env files and accepted paths that are packed although git ignores them, unless they are empty. Also relative.
     pub ignored: Vec<String>,
     /// Some entry belongs to another user or group than the checkout.
     pub has_owners: bool,
@@ -204,7 +220,7 @@ struct Packer<'a> {
     checkout: &'a Checkout,
     baseline: Baseline<'a>,
     style: Style,
-    apart: &'a [&'a Path],
+    exceptions: &'a Exceptions<'a>,
     tar: tar::Builder<BufWriter<File>>,
     contents: Contents,
 }
@@ -257,12 +273,18 @@ impl Packer<'_> {
             let shown = name.strip_prefix(FILES_DIRECTORY).unwrap_or(&name).display().to_string().replace('\\', "/");
             if let Some(filter) = self.admit(&path, &meta, filter)? {
                 let repository = &self.checkout.repository;
-                let is_ignored = is_env_file(&path, &meta) && meta.len() > 0 && repository.matches(&path, false)?;
+                let is_accepted = self.exceptions.included.contains(&path) && !is_env_file(&path, &meta);
+                let is_ignored = (is_accepted || is_env_file(&path, &meta) && repository.matches(&path, false)?)
+                    && !is_empty(&path, &meta)?;
                 self.contents.ignored.extend(is_ignored.then_some(shown));
                 self.entry(&path, &meta, &name, filter)?;
             } else if name_of(&path) != ".git" {
-                let is_missed = !self.apart.contains(&path.as_path()) && !LITTER.contains(&name_of(&path));
+                let is_missed = !self.exceptions.apart.contains(&path.as_path()) && !LITTER.contains(&name_of(&path));
                 self.contents.missed.extend(is_missed.then(|| shown.clone()));
+                let is_optional = is_missed && filter == Filter::NotIgnored && !is_database(&path);
+                self.contents
+                    .optional
+                    .extend((is_optional && self.admit(&path, &meta, Filter::All)?.is_some()).then(|| shown.clone()));
                 self.contents.left_out.push(shown);
             }
         }
@@ -274,8 +296,11 @@ impl Packer<'_> {
         let (name, repository) = (name_of(path), &self.checkout.repository);
         // An image layer would take `.wh.NAME` for a deletion.
         let fits_a_layer = !name.starts_with(".wh.") && (meta.is_file() || meta.is_dir() || meta.is_symlink());
-        if name == ".git" || !fits_a_layer || self.apart.contains(&path) {
+        if name == ".git" || !fits_a_layer || self.exceptions.apart.contains(&path) {
             return Ok(None);
+        }
+        if self.exceptions.included.iter().any(|included| included == path) && !is_empty(path, meta)? {
+            return Ok(Some(Filter::All));
         }
         let passes = match filter {
             Filter::All => true,

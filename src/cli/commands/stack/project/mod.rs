@@ -26,11 +26,17 @@ use crate::commands::image::cluster;
 use crate::commands::service::stall::TimeoutOption;
 use crate::commands::token::lifetime;
 use crate::error::Result;
+use crate::output::prompt::confirm;
 use crate::output::table::write_out;
 use clap::Args;
 use compose::{Dialect, Loaded, Places, Stack};
 use futures_util::future::try_join_all;
+use std::collections::BTreeSet;
+use std::io::{IsTerminal as _, stderr, stdin};
 use std::path::PathBuf;
+
+/// Of ignored paths in one deploy. The rest draw a warning.
+const QUESTIONS_MAX: usize = 10;
 
 #[derive(Debug, Args)]
 pub struct ProjectArgs {
@@ -94,12 +100,21 @@ pub async fn run(context: &Context, args: ProjectArgs) -> Result<()> {
         stack: Some(name),
         ttl: args.ttl,
     };
+    let client = &context.client().await?;
+    let deployed = deployed::Deployed::fetch(client, &stack.name).await?;
+    let mut checkout = checkout::Checkout::new(sources.disk.root());
+    checkout.work_tree.clone_from(&sources.disk.fallback);
+    let as_loaded = stack.clone();
+    let mut plan = mounts::plan(&mut stack, &checkout, &deployed)?;
+    if !args.dry_run.dry_run && stdin().is_terminal() && stderr().is_terminal() {
+        checkout.accepted = ask_for_ignored(&plan.undecided)?;
+    }
+    if !checkout.accepted.is_empty() {
+        stack = as_loaded;
+        plan = mounts::plan(&mut stack, &checkout, &deployed)?;
+    }
+    // Not earlier, because Ctrl-C must end a question at once.
     interruptible(async {
-        let client = &context.client().await?;
-        let deployed = deployed::Deployed::fetch(client, &stack.name).await?;
-        let mut checkout = checkout::Checkout::new(sources.disk.root());
-        checkout.work_tree.clone_from(&sources.disk.fallback);
-        let plan = mounts::plan(&mut stack, &checkout, &deployed)?;
         defaults::apply(&mut stack);
         defaults::attach_backups(&mut stack)?;
         if deployed.is_older_release {
@@ -132,6 +147,16 @@ pub async fn run(context: &Context, args: ProjectArgs) -> Result<()> {
         Ok(())
     })
     .await
+}
+
+/// Returns the paths that the user wants uploaded.
+fn ask_for_ignored(paths: &BTreeSet<String>) -> Result<Vec<String>> {
+    let mut accepted = Vec::new();
+    for path in paths.iter().take(QUESTIONS_MAX) {
+        let question = format!("git ignores {}, which is inside a mount. Upload it?", path.escape_debug());
+        accepted.extend(confirm(&question)?.then(|| path.clone()));
+    }
+    Ok(accepted)
 }
 
 /// Prints what a deploy of the last builds would do. It builds and uploads nothing.

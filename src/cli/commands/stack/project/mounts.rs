@@ -4,7 +4,7 @@
 //! in the checkout.
 
 use super::attributes::{Attributes, Baseline, Style};
-use super::checkout::{Bundle, Checkout, Filter, Found};
+use super::checkout::{Bundle, Checkout, Exceptions, Filter, Found};
 use super::deployed::Deployed;
 use crate::error::{CliError, Result};
 use crate::json::{flag, text};
@@ -181,6 +181,8 @@ pub struct Plan {
     /// To be uploaded.
     pub bundles: Vec<Bundle>,
     pub warnings: Vec<String>,
+    /// The ignored paths that are left out of mounts which are deployed for the first time.
+    pub undecided: BTreeSet<String>,
     /// By service and target: the path in the project, and what it is now.
     outcomes: BTreeMap<(String, String), (String, String)>,
 }
@@ -363,7 +365,12 @@ pub fn plan(stack: &mut Stack, checkout: &Checkout, deployed: &Deployed) -> Resu
                 ("the files that were uploaded before".to_owned(), Some(files))
             }
             (MountChoice::Files, files) => {
-                let pack = |style: Style| pack(checkout, source, &stack.name, &apart, style);
+                let prefix = format!("{}/", source.first.name);
+                let accepted = deployed.ignored_files().chain(checkout.accepted.clone());
+                let included =
+                    accepted.filter_map(|name| Some(source.path.join(name.strip_prefix(&prefix)?))).collect();
+                let exceptions = Exceptions { apart: &apart, included };
+                let pack = |style: Style| pack(checkout, source, &stack.name, &exceptions, style);
                 let mut bundle = pack(Style::Current)?;
                 let image = files
                     .map(|files| text(files, "/Image"))
@@ -375,6 +382,8 @@ pub fn plan(stack: &mut Stack, checkout: &Checkout, deployed: &Deployed) -> Resu
                     }));
                     (bundle, is_recorded) = (same, false);
                 }
+                let optional = bundle.contents.optional.iter().filter(|_| files.is_none());
+                plan.undecided.extend(optional.map(|name| format!("{prefix}{name}")));
                 plan.warnings.extend(source.omission(&bundle.contents.missed));
                 let own = ignored_files(source, &bundle, deployed)?;
                 mounts.iter().for_each(|local| ignored.entry(&local.service).or_default().extend(own.clone()));
@@ -409,7 +418,7 @@ pub fn plan(stack: &mut Stack, checkout: &Checkout, deployed: &Deployed) -> Resu
     Ok(plan)
 }
 
-/// The bundle's env files that git ignores. Fails if the deployed version has one that this checkout lacks, as a fresh
+/// The bundle's files that git ignores. Fails if the deployed version has one that this checkout lacks, as a fresh
 /// clone does.
 fn ignored_files(source: &Source<'_>, bundle: &Bundle, deployed: &Deployed) -> Result<Vec<String>> {
     let prefix = format!("{}/", source.first.name);
@@ -427,7 +436,13 @@ fn as_uploaded_before(image: &str, pack: impl Fn(Style) -> Result<Bundle>) -> Re
     bundles.find(|bundle| !bundle.as_ref().is_ok_and(|it| it.reference() != image)).transpose()
 }
 
-fn pack(checkout: &Checkout, source: &Source<'_>, stack: &str, apart: &[&Path], style: Style) -> Result<Bundle> {
+fn pack(
+    checkout: &Checkout,
+    source: &Source<'_>,
+    stack: &str,
+    exceptions: &Exceptions<'_>,
+    style: Style,
+) -> Result<Bundle> {
     let repository = stack.to_ascii_lowercase().replace(|c: char| !c.is_ascii_alphanumeric(), " ");
     let repository: Vec<&str> = repository.split_whitespace().chain(["files"]).collect();
     // Two stacks may have one repository, so the tag tells both the stack and the path.
@@ -437,7 +452,7 @@ fn pack(checkout: &Checkout, source: &Source<'_>, stack: &str, apart: &[&Path], 
         None if source.found != Found::Ignored => Filter::NotIgnored,
         None | Some(_) => Filter::All,
     };
-    let packed = checkout.pack(&source.path, format!("{}:{tag}", repository.join("-")), filter, apart, style);
+    let packed = checkout.pack(&source.path, format!("{}:{tag}", repository.join("-")), filter, exceptions, style);
     let remedy =
         "copy large files into the image, have git ignore what is not needed, or add \"x-mounts: {PATH: volume}\"";
     packed.map_err(|error| source.error(&format!("cannot be uploaded: {error}"), remedy))

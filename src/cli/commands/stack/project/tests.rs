@@ -217,6 +217,28 @@ fn a_checkout_without_a_deployed_env_file_is_rejected() {
 }
 
 #[test]
+fn an_ignored_path_is_uploaded_once_it_is_accepted_and_until_it_is_emptied() {
+    let ignored = (".gitignore", "local.py\nvendor\npg");
+    let project = Project::with(&[
+        ignored,
+        ("app/a", ""),
+        ("app/local.py", "1"),
+        ("app/vendor/b", ""),
+        ("app/pg/PG_VERSION", ""),
+    ]);
+    let yaml = "services: {web: {image: x, volumes: ['./app:/app:ro']}}";
+    let (mut stack, plan) = project.plan(yaml, &Deployed::default()).unwrap();
+    assert_eq!(Vec::from_iter(plan.undecided), ["./app/local.py", "./app/vendor"]);
+    stack.services[0].spec.labels.insert(LABEL_IGNORED_FILES.to_owned(), r#"["./app/vendor"]"#.to_owned());
+    let (stack, plan) = project.plan(yaml, &as_deployed(&stack)).unwrap();
+    assert!(plan.undecided.is_empty() && plan.bundles[0].contents.left_out == ["local.py", "pg"]);
+    fs::remove_dir_all(project.0.path().join("app/vendor")).unwrap();
+    assert!(project.plan(yaml, &as_deployed(&stack)).unwrap_err().to_string().contains("lacks ./app/vendor"));
+    project.write("app/vendor/", "");
+    assert_eq!(as_deployed(&project.plan(yaml, &as_deployed(&stack)).unwrap().0).ignored_files().count(), 0);
+}
+
+#[test]
 fn a_volume_of_the_plan_is_backed_up_under_its_name() {
     let yaml = "services: {web: {image: x, volumes: ['./data:/data', './src:/app', /cache]}}\n\
         volumes: {dir-data: {x-backup: s3}, files-src: {x-backup: s3}, web.SLOT-cache: {x-backup: s3}}";
@@ -379,7 +401,9 @@ mod attributes {
             let (mut stack, top) = (earlier.plan(YAML, &Deployed::default()).unwrap().0, earlier.0.path());
             let spec = &mut stack.services[0].spec;
             let name = spec.task.container.files[0].image.split('@').next().unwrap().to_owned();
-            let old = Checkout::new(top).pack(&top.join("init"), name, Filter::All, &[], Style::OnDisk).unwrap();
+            let old = Checkout::new(top)
+                .pack(&top.join("init"), name, Filter::All, &Exceptions::default(), Style::OnDisk)
+                .unwrap();
             (spec.compose, spec.task.container.files[0].image) = (None, old.reference());
             let deployed = as_deployed(&now.plan(YAML, &as_deployed(&stack)).unwrap().0);
             assert_eq!(image(&now, &deployed), old.reference());
