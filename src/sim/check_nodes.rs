@@ -172,10 +172,11 @@ impl Checks {
 
     /// A node sends new connections to it.
     pub fn takes_traffic(&mut self, task: TaskId) {
-        let spec = self.newest().task(task).map(|task| task.spec.clone());
-        if let Some(spec) = spec {
-            self.was_good(task, &spec.container, "takes traffic");
-        }
+        let Some(task) = self.newest().task(task).cloned() else { return };
+        let spec = &task.spec.container;
+        // A project's only task need not be healthy, but it must be ready.
+        let unchecked = task.compose.as_ref().map(|_| ContainerSpec { health_check: None, ..spec.clone() });
+        self.was_good(task.id, unchecked.as_ref().unwrap_or(spec), "takes traffic");
     }
 
     /// It was found healthy and ready as often as its spec asks.

@@ -322,7 +322,9 @@ impl World {
                     continue;
                 };
                 let asked = Subject::ALL.into_iter().filter(|subject| subject.is_waited_for(&task.spec.container));
-                let answers = |subject| self.hosts[on].engine.answers(*id, subject, self.now);
+                let is_alone = || view.tasks_of_service(task.service).filter(|it| it.is_wanted()).count() == 1;
+                let is_exempt = |subject| subject == Subject::Health && task.can_serve_unchecked() && is_alone();
+                let answers = |subject| is_exempt(subject) || self.hosts[on].engine.answers(*id, subject, self.now);
                 let runs = self.hosts[on].engine.running(*id) && task.desired == TaskState::Running;
                 // What fails by itself may be about to.
                 let wanted = runs && asked.into_iter().all(answers);
