@@ -288,3 +288,47 @@ fn one_off_commands_port_forwarding_and_debugging_reach_another_node_and_are_aud
     });
     assert!(!laptop.sh("swarm audit --format json").contains("/run/secrets/key"), "arguments may be secret");
 }
+
+const AS_COMPOSE: &str = "
+x-common: &common {image: 'app:1', stop_grace_period: 0s, deploy: {update_config: {monitor: 1ms}}}
+services:
+  web:
+    <<: *common
+    command: sh -c \"trap 'exit 0' TERM; httpd -f -p 8080 -h /site & wait\"
+    ports: ['8080:8080']
+    volumes: ['./site:/site']
+    healthcheck: {test: 'wget -qO- web:8080/migrated', interval: 1s, retries: 2}
+  peer: {<<: *common, container_name: friend}
+";
+
+#[test]
+fn a_task_outlives_a_slow_start_and_comes_back_under_its_names() {
+    let cluster = Cluster::up("as-compose", 2);
+    let laptop = Laptop::new(&cluster);
+    upload_images(&laptop);
+    laptop.write("compose.yaml", AS_COMPOSE);
+    laptop.write("site/index.html", "one");
+    laptop.write("site/install", "");
+    let failure = laptop.fails("swarm deploy", 1);
+    assert!(failure.contains("is not ready: it runs, but has never passed its health check"), "{failure}");
+    let (first, hostname) = (laptop.task("web").id, laptop.exec("web", "hostname"));
+    let answers =
+        |name: &str| laptop.try_sh(&format!("swarm exec friend timeout 3 wget -qO- {name}:8080")).stdout == b"one";
+    wait_until("the only task gets traffic", SOON, || answers("web"));
+    assert_eq!(laptop.exec("web", "grep -w web /etc/hosts | cut -f1"), laptop.exec("web", "hostname -i"));
+
+    laptop.exec("web", "echo > /site/migrated; rm /site/install");
+    wait_until("it is healthy", SOON, || laptop.try_sh("swarm status").status.success());
+    assert_eq!(laptop.task("web").id, first);
+    laptop.sh("swarm kill --signal TERM shop-web-1");
+    wait_until("the server is started again", SOON, || laptop.task("web").id != first);
+    wait_until("its names lead to the new task", SOON, || answers("shop-web-1") && answers(&hostname));
+    assert_eq!(
+        laptop.sh(&format!("swarm exec {hostname} sh -c 'hostname; ls /site' | xargs")),
+        format!("{hostname} index.html migrated")
+    );
+    let listed = |filter: &str| laptop.sh(&format!("swarm ps -q --no-trunc --filter {filter}"));
+    for filter in ["label=com.docker.compose.service=peer", "name=^friend$"] {
+        assert_eq!(listed(filter), laptop.task("peer").container, "{filter}");
+    }
+}
