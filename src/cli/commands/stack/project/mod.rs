@@ -11,6 +11,7 @@ mod discover;
 pub mod git;
 mod ignored;
 mod mounts;
+mod table;
 mod urls;
 
 use super::deploy::{self, DeployArgs};

@@ -8,7 +8,6 @@ use super::checkout::{Bundle, Checkout, Exceptions, Filter, Found};
 use super::deployed::Deployed;
 use crate::error::{CliError, Result};
 use crate::json::{flag, text};
-use crate::output::table::{Output, Table};
 use crate::units::human_size;
 use compose::{LocalMount, MountChoice, Stack};
 use serde_json::{Value, json};
@@ -17,18 +16,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use swarm_core::model::*;
-use swarm_core::spec::is_singleton;
 
 /// Entries that the plan names as left out of one path.
 const LEFT_OUT_SHOWN: usize = 5;
 const SLUG_BYTES_MAX: usize = 80;
-
-const MOUNTS: Table = Table {
-    headers: &[("Service", "SERVICE"), ("Source", "SOURCE"), ("Target", "TARGET"), ("Becomes", "BECOMES")],
-    template: "{{.Service}}\t{{.Source}}\t{{.Target}}\t{{.Becomes}}",
-    quiet: "Target",
-    ..Table::OURS
-};
 
 /// One mounted path.
 struct Source<'a> {
@@ -184,7 +175,7 @@ pub struct Plan {
     /// The ignored paths that are left out of mounts which are deployed for the first time.
     pub undecided: BTreeSet<String>,
     /// By service and target: the path in the project, and what it is now.
-    outcomes: BTreeMap<(String, String), (String, String)>,
+    pub outcomes: BTreeMap<(String, String), (String, String)>,
 }
 
 fn container<'a>(stack: &'a mut Stack, service: &str) -> Option<&'a mut ContainerSpec> {
@@ -493,44 +484,6 @@ fn replace(stack: &mut Stack, local: &LocalMount, volume: Option<&String>, files
     if let Some([image, file]) = files {
         container.files.push(FilesMount { source: local.name.clone(), target, image, file });
     }
-}
-
-impl Plan {
-    /// Every mount of the stack, and what it is in the cluster.
-    pub fn table(&self, stack: &Stack) -> Result<String> {
-        let mut rows = BTreeMap::new();
-        for spec in stack.services.iter().map(|service| &service.spec) {
-            for mount in &spec.task.container.mounts {
-                rows.insert((spec.name.clone(), mount.target.clone()), other_outcome(spec, mount));
-            }
-        }
-        rows.extend(self.outcomes.clone());
-        let row = |((service, target), (source, becomes))| json!({ "Service": service, "Source": source, "Target": target, "Becomes": becomes });
-        let rows: Vec<Value> = rows.into_iter().map(row).collect();
-        if rows.is_empty() { Ok(String::new()) } else { MOUNTS.render(&rows, &Output::default()) }
-    }
-}
-
-fn other_outcome(spec: &ServiceSpec, mount: &Mount) -> (String, String) {
-    let (source, outcome) = match &mount.source {
-        MountSource::Tmpfs { .. } => ("-", "tmpfs".to_owned()),
-        MountSource::Volume { labels, .. } if let Some(name) = labels.get(LABEL_SCRATCH) => {
-            (name.as_str(), "a scratch volume for each pod".to_owned())
-        }
-        MountSource::Volume { name, .. } if name.is_empty() => ("-", "a new volume for each task".to_owned()),
-        MountSource::Volume { name, .. } if Some(name) == kept_volume_name(&spec.name, &mount.target).as_ref() => {
-            ("-", format!("volume {}, for each replica", name.replace("{{.Task.Slot}}", "SLOT")))
-        }
-        MountSource::Volume { name, .. } => (name.as_str(), format!("volume {name}")),
-        MountSource::Bind { path, .. } if is_docker_socket(path) || is_node_socket(path) => {
-            (path.as_str(), "the node's API socket".to_owned())
-        }
-        MountSource::Bind { path, .. } if !mount.read_only && is_singleton(spec) => {
-            (path.as_str(), "that path on the node, where the service then stays".to_owned())
-        }
-        MountSource::Bind { path, .. } => (path.as_str(), "that path on each task's node".to_owned()),
-    };
-    (source.to_owned(), outcome)
 }
 
 #[cfg(test)]
