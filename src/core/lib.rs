@@ -25,7 +25,9 @@ pub use controllers::{
 };
 pub use invariants::audit;
 pub use network::{dns, fabric, location, path, route, route_auth};
-pub use orchestration::{allocator, copies, dependency, dispatch, leader, plan, pod, schedule, scheduler, volume};
+pub use orchestration::{
+    allocator, copies, dependency, dispatch, group, leader, plan, pod, schedule, scheduler, volume,
+};
 pub use requests::{access, control, health, image_policy, rehearsal, restore};
 pub use state::{audit_log, constraint, feature, guard, lease, logging, model, seccomp, spec, store, template};
 

@@ -264,6 +264,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
     ("error", &[]),
     ("fabric", &["feature", "location", "route_auth", "spec", "store", "template"]),
     ("feature", &["spec", "store"]),
+    ("group", &["spec", "store"]),
     ("guard", &["calendar", "spec", "store"]),
     (
         "health",
@@ -275,6 +276,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
             "copies",
             "dependency",
             "dispatch",
+            "group",
             "image",
             "location",
             "maintenance",
@@ -298,6 +300,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
             "consensus",
             "controller",
             "dependency",
+            "group",
             "feature",
             "managers",
             "plan",
@@ -365,7 +368,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
     ("template", &[]),
     ("trust", &["feature", "spec", "store"]),
     ("units", &[]),
-    ("volume", &["constraint", "pod", "spec", "store", "template"]),
+    ("volume", &["constraint", "group", "pod", "spec", "store", "template"]),
     (
         "volume_move",
         &[

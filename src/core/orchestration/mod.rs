@@ -4,6 +4,7 @@ pub mod allocator;
 pub mod copies;
 pub mod dependency;
 pub mod dispatch;
+pub mod group;
 pub mod leader;
 pub mod plan;
 pub mod pod;

@@ -14,7 +14,7 @@ use crate::model::{
 };
 use crate::spec::{self, LocalVolume};
 use crate::store::{ObjectRef, View};
-use crate::{NodeId, VolumeId, pod, template};
+use crate::{NodeId, VolumeId, group, pod, template};
 use std::sync::Arc;
 
 pub use crate::spec::is_singleton;
@@ -123,11 +123,23 @@ pub fn anchor(view: &View, task: &Task) -> Option<Claim> {
     at_home(task).or_else(|| pod::members(view, task).iter().find_map(at_home))
 }
 
-/// The node that the task must return to, because its one-replica service has written to a host directory there. `None`
-/// if the task's constraints rule the node out. Without `keep_data`, also if the node is lost or drained.
+/// The node that the task must return to, because its one-replica service has written to a host directory there, or
+/// another of its project has to one that it mounts. `None` if the task's constraints rule the node out. Without
+/// `keep_data`, also if the node is lost or drained.
 pub fn host_node(view: &View, task: &Task) -> Option<NodeId> {
-    let service = view.service(task.service).filter(|_| spec::writes_host_directory(&task.spec.container))?;
-    let (id, is_bound) = (service.host_node.filter(|_| is_singleton(&service.spec))?, task.spec.container.keep_data);
+    let service = view.service(task.service).filter(|_| !task.spec.container.mounts.is_empty())?;
+    let recorded = |service: &Service| service.host_node.filter(|_| is_singleton(&service.spec));
+    let own = recorded(service).filter(|_| spec::writes_host_directory(&task.spec.container));
+    let shared = || {
+        group::writers(view, service)
+            .filter(|(it, _)| it.spec.task.container.keep_data)
+            .find_map(|(it, _)| recorded(it))
+    };
+    // A migration belongs where its database is now, wherever it ran last.
+    let (id, is_bound) = match task.spec.container.keep_data {
+        true => (own.or_else(shared)?, true),
+        false => shared().map(|id| (id, true)).or(own.map(|id| (id, false)))?,
+    };
     let Some(node) = view.node(id) else {
         let names_a_node = |constraint: &String| {
             ["node.id==", "node.hostname=="].iter().any(|start| constraint.replace(' ', "").starts_with(start))

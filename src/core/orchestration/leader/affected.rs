@@ -6,7 +6,7 @@
 use crate::dependency::{has_started, network, release};
 use crate::model::{Disk, Network, Node, Service, Stack, Task, TaskState, stack_of};
 use crate::store::{Changed, Delta, ObjectRef, View};
-use crate::{NodeId, ServiceId, TaskId, VolumeId, plan};
+use crate::{NodeId, ServiceId, TaskId, VolumeId, group, plan};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -22,6 +22,10 @@ pub(super) fn affected(delta: &Delta, view: &View) -> BTreeSet<ServiceId> {
     services.extend(bereft(delta, view));
     if may_open_a_release_gate(delta, view) {
         services.extend(view.services().filter(|it| !it.spec.depends_on.is_empty()).map(|service| service.id));
+    }
+    // The users of a host directory follow its writer.
+    for writer in delta.services.iter().flat_map(Changed::both).filter(|service| service.host_node.is_some()) {
+        services.extend(group::project(view, writer).map(|service| service.id));
     }
     let expires = |stack: &Option<Arc<Stack>>| stack.as_ref().and_then(|stack| stack.expires);
     for stack in delta.stacks.iter().filter(|it| expires(&it.old) != expires(&it.new)).flat_map(|it| it.both().next()) {

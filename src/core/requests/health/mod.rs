@@ -5,6 +5,7 @@
 
 mod cluster;
 mod data;
+mod placement;
 mod restarts;
 mod services;
 mod waiting;

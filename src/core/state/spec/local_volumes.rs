@@ -82,11 +82,34 @@ pub fn is_singleton(spec: &ServiceSpec) -> bool {
 pub fn writes_host_directory(container: &ContainerSpec) -> bool {
     container.mounts.iter().filter(|mount| !mount.read_only && !opts_out(mount)).any(|mount| match &mount.source {
         MountSource::Bind { path, .. } => !is_docker_socket(path) && !is_node_socket(path),
-        MountSource::Volume { driver_options, .. } => {
-            driver_options.get("o").is_some_and(|options| options.split(',').any(|one| matches!(one, "bind" | "rbind")))
-        }
+        MountSource::Volume { driver_options, .. } => is_bind(driver_options),
         MountSource::Tmpfs { .. } => false,
     })
+}
+
+/// The path of the host at which the mount may have an application's data.
+pub fn host_path(mount: &Mount) -> Option<String> {
+    // Many services mount these, often without `:ro`, and every host has its own.
+    const SYSTEM: [&str; 5] = ["/etc/localtime", "/etc/timezone", "/dev", "/proc", "/sys"];
+    let path = match &mount.source {
+        MountSource::Bind { path, .. } => clean_path(path),
+        MountSource::Volume { driver_options, .. } if is_bind(driver_options) => {
+            clean_path(driver_options.get("device")?)
+        }
+        MountSource::Volume { .. } | MountSource::Tmpfs { .. } => return None,
+    };
+    let is_system = path == "/" || SYSTEM.iter().any(|system| std::path::Path::new(&path).starts_with(system));
+    (!is_system && !is_docker_socket(&path) && !is_node_socket(&path)).then_some(path)
+}
+
+/// The mounts that have a [`host_path`] and do not opt out of placement.
+pub fn host_paths(container: &ContainerSpec) -> impl Iterator<Item = (&Mount, String)> {
+    let all = container.mounts.iter().filter(|mount| !opts_out(mount)).filter_map(|it| Some((it, host_path(it)?)));
+    all.filter(|(_, path)| !is_template(path))
+}
+
+fn is_bind(driver_options: &BTreeMap<String, String>) -> bool {
+    driver_options.get("o").is_some_and(|options| options.split(',').any(|one| matches!(one, "bind" | "rbind")))
 }
 
 fn opts_out(mount: &Mount) -> bool {

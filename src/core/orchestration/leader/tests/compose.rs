@@ -11,7 +11,7 @@ use std::time::Duration;
 const MINUTE: Duration = Duration::from_secs(60);
 
 /// The image is `NAME:VERSION`.
-fn service(image: &str, role: ServiceRole) -> ServiceSpec {
+pub(super) fn service(image: &str, role: ServiceRole) -> ServiceSpec {
     let name = image.split(':').next().unwrap();
     let mut spec = replicated(name, image, 1);
     spec.labels.insert(LABEL_NAMESPACE.to_owned(), "shop".to_owned());
@@ -68,7 +68,7 @@ fn a_task_that_has_never_been_healthy_gets_traffic_only_while_it_is_alone() {
 }
 
 /// Deploys the stack in one transaction.
-fn deploy<const N: usize>(world: &mut World, specs: [ServiceSpec; N]) -> [ServiceId; N] {
+pub(super) fn deploy<const N: usize>(world: &mut World, specs: [ServiceSpec; N]) -> [ServiceId; N] {
     let mut deployment = Deployment::begin(&world.view(), "shop", None, world.now).unwrap();
     deployment.services(specs.to_vec(), &mut || ServiceId::random(&mut world.rng).0).unwrap();
     deployment.finish("", StackId(1)).unwrap().txns.iter().for_each(|txn| world.apply(txn));

@@ -9,6 +9,7 @@ mod depends;
 mod driver;
 mod feature;
 mod golden;
+mod groups;
 mod hazards;
 mod history;
 mod incremental;

@@ -2,19 +2,13 @@
 //! production's data.
 
 use crate::control::Refusal;
-use crate::model::{Mount, MountSource, Service, ServiceSpec, clean_path, is_docker_socket, is_node_socket, stack_of};
+use crate::model::{Mount, MountSource, Service, ServiceSpec, stack_of};
 use crate::store::View;
-
-/// Files of the host that many services mount without `:ro`, and that hold nobody's data.
-const SYSTEM_PATHS: [&str; 5] = ["/etc/localtime", "/etc/timezone", "/dev", "/proc", "/sys"];
 
 /// The names that the mount's data has for every stack.
 fn data_of(mount: &Mount) -> Vec<String> {
     match &mount.source {
-        MountSource::Bind { path, .. } => {
-            let is_system = SYSTEM_PATHS.iter().any(|it| std::path::Path::new(path).starts_with(it));
-            Vec::from_iter((!is_system && !is_docker_socket(path) && !is_node_socket(path)).then(|| clean_path(path)))
-        }
+        MountSource::Bind { .. } => Vec::from_iter(crate::spec::host_path(mount)),
         MountSource::Volume { name, driver_options, .. } => {
             let is_private =
                 name.is_empty() || [".Service.", ".Task.ID", ".Task.Name"].iter().any(|it| name.contains(it));

@@ -1,0 +1,36 @@
+//! Placement groups: the services of a Compose project that share something on a disk, directly or through others.
+//! Under Compose they have one host, and here they need one node.
+
+use crate::model::{Service, ServiceSpec, stack_of};
+use crate::spec::{host_paths, is_singleton};
+use crate::store::View;
+use std::path::Path;
+use std::sync::Arc;
+
+/// The services of the project that could be on one node, `service` among them. None if it could not. O(services).
+pub fn project<'a>(view: &'a View, service: &'a Service) -> impl Iterator<Item = &'a Arc<Service>> {
+    // One that asks to be spread has storage that its nodes share, or no need of it.
+    let can_join = |it: &Service| {
+        let placement = &it.spec.task.placement;
+        let is_spread =
+            !is_singleton(&it.spec) && (placement.max_replicas_per_node > 0 || !placement.spread.is_empty());
+        it.spec.compose.is_some() && !it.removing && !it.spec.mode.is_global() && !is_spread
+    };
+    let all = can_join(service).then(|| view.services()).into_iter().flatten();
+    all.filter(move |other| can_join(other) && stack_of(&other.spec.labels) == stack_of(&service.spec.labels))
+}
+
+/// A path of the host that `writer` writes to, and that `user` mounts in whole or in part.
+pub fn shared_path(writer: &ServiceSpec, user: &ServiceSpec) -> Option<String> {
+    let overlaps = |one: &str, other: &str| Path::new(one).starts_with(other) || Path::new(other).starts_with(one);
+    let mut written = host_paths(&writer.task.container).filter(|(mount, _)| !mount.read_only).map(|(_, path)| path);
+    written.find(|path| host_paths(&user.task.container).any(|(_, other)| overlaps(path, &other)))
+}
+
+/// The other services of the project that write to a host path which `service` mounts, each with that path.
+pub fn writers<'a>(view: &'a View, service: &'a Service) -> impl Iterator<Item = (&'a Arc<Service>, String)> {
+    let others = host_paths(&service.spec.task.container).next().map(|_| project(view, service)).into_iter().flatten();
+    others
+        .filter(|other| other.id != service.id)
+        .filter_map(|other| Some((other, shared_path(&other.spec, &service.spec)?)))
+}

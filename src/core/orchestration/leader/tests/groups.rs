@@ -1,0 +1,54 @@
+//! The services of a project that belong on one node.
+
+use super::compose::{deploy, service};
+use super::release::problems;
+use super::volumes::mount;
+use super::world::*;
+use crate::ServiceId;
+use crate::model::*;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+const MINUTE: Duration = Duration::from_secs(60);
+
+/// `mounts` are volumes and absolute paths, each with `:ro` if it is only read.
+fn mounting(name: &str, replicas: u64, mounts: &[&str]) -> ServiceSpec {
+    let mut spec = service(&format!("{name}:1"), ServiceRole::Server);
+    (spec.mode, spec.task.container.keep_data) = (ServiceMode::Replicated { replicas }, true);
+    for (at, text) in mounts.iter().enumerate() {
+        let path = text.trim_end_matches(":ro").to_owned();
+        let source = match path.starts_with('/') {
+            true => MountSource::Bind { path, propagation: String::new(), create: true },
+            false => mount(&path).source,
+        };
+        spec.task.container.mounts.push(Mount { target: format!("/{at}"), source, read_only: text.ends_with(":ro") });
+    }
+    spec
+}
+
+/// All of the services must run.
+fn nodes(world: &mut World, ids: &[ServiceId]) -> Vec<u128> {
+    world.pass(MINUTE);
+    let spreads = ids.iter().map(|id| world.spread(*id)).inspect(|spread| assert!(!spread.is_empty()));
+    Vec::from_iter(spreads.flat_map(|spread| spread.into_keys()).collect::<BTreeSet<_>>())
+}
+
+#[test]
+fn the_users_of_a_host_directory_stay_with_its_writer_and_a_split_is_reported() {
+    let mut world = World::upgraded(3);
+    let [web] = deploy(&mut world, [mounting("web", 1, &["/srv/media", "/etc/localtime"])]);
+    let home = nodes(&mut world, &[web]);
+    let [cdn, api] = deploy(
+        &mut world,
+        [mounting("cdn", 2, &["/srv/media/img:ro"]), mounting("api", 2, &["/etc/localtime", "/srv/me"])],
+    );
+    assert_eq!((nodes(&mut world, &[cdn]), nodes(&mut world, &[api]).len()), (home.clone(), 2));
+    for availability in [Availability::Drain, Availability::Active] {
+        world.edit_node(home[0], |node| node.spec.availability = availability);
+        assert_eq!((nodes(&mut world, &[web, cdn]), problems(&world)), (home.clone(), vec![]));
+    }
+    let other = home[0] % 3 + 1;
+    world.update(web, |spec| spec.task.placement.constraints = vec![format!("node.hostname==host{other}")]);
+    world.pass(MINUTE);
+    assert_eq!(problems(&world), [format!("it runs on host{}, and web writes to /srv/media on host{other}", home[0])]);
+}

@@ -1,0 +1,30 @@
+//! Services of a Compose project that run, but on a node where they do not see what they would under Compose.
+
+use super::{Problem, problem_of};
+use crate::group;
+use crate::model::{Service, Task, TaskState};
+use crate::store::View;
+use std::sync::Arc;
+
+fn running<'a>(view: &'a View, service: &Service) -> impl Iterator<Item = &'a Arc<Task>> {
+    view.tasks_of_service(service.id).filter(|task| task.is_wanted() && task.status.state == TaskState::Running)
+}
+
+/// A task mounts a host path that another service writes to on a different node.
+pub(super) fn split_directory(view: &View, service: &Service) -> Option<Problem> {
+    // Of two services that both write there, one is named.
+    let is_named = |other: &Service| {
+        other.spec.name > service.spec.name && group::shared_path(&service.spec, &other.spec).is_some()
+    };
+    group::writers(view, service).filter(|(writer, _)| !is_named(writer)).find_map(|(writer, path)| {
+        let apart = |other: &Arc<Task>| running(view, service).find(|task| task.node != other.node).zip(other.node);
+        let (task, there) = running(view, writer).find_map(apart)?;
+        let (here, there, name) = (view.node_name(task.node?), view.node_name(there), &writer.spec.name);
+        let message = format!("it runs on {here}, and {name} writes to {path} on {there}");
+        let remedy = format!(
+            "copy what you need of that path from {here} to {there}, then give both services the constraint \
+             node.hostname=={there}; if your hosts share that path, mute this problem"
+        );
+        Some(problem_of(view, service, "directory", task.meta.created.wall, message, remedy))
+    })
+}
