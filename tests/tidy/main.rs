@@ -360,7 +360,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
     ("route", &["fabric", "route_auth", "store"]),
     ("route_auth", &["store"]),
     ("schedule", &["calendar", "store"]),
-    ("scheduler", &["constraint", "copies", "feature", "pod", "store", "volume"]),
+    ("scheduler", &["constraint", "copies", "feature", "group", "pod", "store", "volume"]),
     ("seccomp", &[]),
     ("spec", &["constraint", "lease", "logging", "seccomp", "template"]),
     ("standalone", &["spec"]),

@@ -2,7 +2,7 @@
 //! Under Compose they have one host, and here they need one node.
 
 use crate::model::{Service, ServiceSpec, stack_of};
-use crate::spec::{host_paths, is_singleton};
+use crate::spec::{host_paths, is_singleton, placed_sources, volume_ids};
 use crate::store::View;
 use std::path::Path;
 use std::sync::Arc;
@@ -33,4 +33,33 @@ pub fn writers<'a>(view: &'a View, service: &'a Service) -> impl Iterator<Item =
     others
         .filter(|other| other.id != service.id)
         .filter_map(|other| Some((other, shared_path(&other.spec, &service.spec)?)))
+}
+
+/// Whether it has one replica, and keeps data on that replica's node.
+pub fn is_bound(service: &Service) -> bool {
+    let container = &service.spec.task.container;
+    let has_volume = placed_sources(container).next().is_some() || !service.image_volumes.is_empty();
+    is_singleton(&service.spec) && (has_volume || host_paths(container).any(|(mount, _)| !mount.read_only))
+}
+
+/// Whether `user` must run where `owner` keeps its data.
+fn follows(user: &Service, owner: &Service) -> bool {
+    let (mine, theirs) = (&user.spec.task, &owner.spec.task);
+    let is_pod =
+        is_singleton(&user.spec) && (mine.network_of == owner.spec.name || theirs.network_of == user.spec.name);
+    is_bound(owner)
+        && (is_pod
+            || volume_ids(&mine.container).any(|id| volume_ids(&theirs.container).any(|other| other == id))
+            || shared_path(&owner.spec, &user.spec).is_some())
+}
+
+/// The group of `service`, which is its first member.
+pub fn of<'a>(view: &'a View, service: &'a Arc<Service>) -> Vec<&'a Arc<Service>> {
+    let mut others: Vec<_> = project(view, service).filter(|other| other.id != service.id).collect();
+    let (mut members, mut next) = (vec![service], 0);
+    while let Some(member) = members.get(next).copied() {
+        members.extend(others.extract_if(.., |other| follows(other, member) || follows(member, other)));
+        next += 1;
+    }
+    members
 }

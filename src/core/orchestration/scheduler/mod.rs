@@ -12,6 +12,7 @@ mod board;
 mod demand;
 mod external;
 mod filter;
+mod groups;
 mod nodes;
 mod place;
 mod preempt;

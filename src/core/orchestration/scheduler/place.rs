@@ -2,6 +2,7 @@
 
 use super::board::Board;
 use super::demand::{Demand, is_replacement};
+use super::groups::Groups;
 use super::nodes::NodeInfo;
 use super::preempt::{Eviction, Room};
 use super::resume::Resume;
@@ -9,7 +10,7 @@ use super::spread::{Found, Tree};
 use super::stuck::Stuck;
 use super::table::NodeTable;
 use super::tally::{NO_NODE, Tally};
-use super::volumes::{Binding, NewHomes, with_sharers_constraints};
+use super::volumes::{Binding, NewHomes, is_new, with_sharers_constraints};
 use super::{external, filter};
 use crate::model::{Task, TaskOrigin, TaskStatus};
 use crate::store::{Change, View};
@@ -44,7 +45,7 @@ pub fn place(
     let all = &*waiting;
     let mut waiting = all.values().peekable();
     let mut is_whole = true;
-    let mut homes = NewHomes::default();
+    let (mut homes, mut groups) = (NewHomes::default(), Groups::default());
     let mut judged = BTreeSet::new();
     while is_whole && let Some(first) = waiting.next() {
         if changes.len() < limit && !first.spec.placement.scheduler.is_empty() && first.node.is_none() {
@@ -59,9 +60,12 @@ pub fn place(
             continue;
         }
         let (claims, members) = (volume::claims(view, first), pod::members(view, first));
-        let is_special = first.preferred_node.is_some() || first.network_of.is_some() || !members.is_empty();
+        let is_special = groups.concerns(view, first)
+            || first.preferred_node.is_some()
+            || first.network_of.is_some()
+            || !members.is_empty();
         if changes.len() < limit && (homes.concerns(view, first, &claims) || is_special) {
-            let change = match narrowed(view, nodes, &mut homes, first, (&claims, &members), now) {
+            let change = match narrowed(view, nodes, &mut homes, &groups, first, (&claims, &members), now) {
                 Ok((task, context)) => {
                     let run = Run::of(view, nodes, stuck, &task, binpack, now);
                     Run { context, ..run }.place(nodes, stuck, resume, &task, room.as_mut())
@@ -70,6 +74,7 @@ pub fn place(
             };
             if let Some(Change::TaskAssigned { node: Some(node), .. }) = &change {
                 homes.note_pod(view, &claims, &members, *node);
+                groups.note(first, *node);
             }
             changes.extend(change);
             continue;
@@ -101,12 +106,18 @@ fn narrowed(
     view: &View,
     nodes: &NodeTable,
     homes: &mut NewHomes,
+    groups: &Groups<'_>,
     task: &Arc<Task>,
     (claims, members): (&[volume::Claim], &[Task]),
     now: WallTime,
 ) -> Result<(Arc<Task>, String), String> {
     let bound = |task: &Task, node: NodeId| Arc::new(Task { node: Some(node), ..task.clone() });
-    let binding = homes.pod_binding(view, task, claims, members);
+    let binding = match homes.pod_binding(view, task, claims, members) {
+        Binding::Free if claims.iter().all(|claim| is_new(view, task, claim)) => {
+            groups.binding(view, task).unwrap_or(Binding::Free)
+        }
+        binding => binding,
+    };
     let task = &match members {
         [] if task.network_of.is_some() => Arc::new(pod::prepaid(view, task)),
         [] => Arc::clone(task),
@@ -123,7 +134,9 @@ fn narrowed(
             let is_recorded = |node: NodeId| volume::stays_with_data(view, &bound(&task, node)) && claims.is_empty();
             let with_data = homes.preferred(view, &task, claims);
             let with_data = with_data.filter(|node| !avoided.contains(node) || is_recorded(*node));
-            let preferred = with_data.chain(task.preferred_node).find(is_open).map(|node| bound(&task, node));
+            let for_group = groups.preferred(view, nodes, &task).filter(|node| !avoided.contains(node));
+            let preferred =
+                with_data.chain(for_group).chain(task.preferred_node).find(is_open).map(|node| bound(&task, node));
             Ok((preferred.unwrap_or(task), String::new()))
         }
     }

@@ -155,12 +155,15 @@ impl NewHomes {
     }
 }
 
+/// Whether a volume that has no home can be created on any node, without leaving a copy behind that may have data.
+pub(super) fn is_new(view: &View, task: &Task, claim: &Claim) -> bool {
+    task.spec.container.has_files_in(&claim.name) || view.copies(&claim.name).next().is_none()
+}
+
 /// A new volume of the task, and the node on which another service that mounts it has its data. That service cannot follow
 /// the volume, so it must be created there.
 fn sharers_data<'a>(view: &View, task: &Task, claims: &'a [Claim]) -> Option<(&'a String, NodeId)> {
-    let is_new = |claim: &&Claim| {
-        task.spec.container.has_files_in(&claim.name) || !claim.per_slot && view.copies(&claim.name).next().is_none()
-    };
+    let can_be_shared = |claim: &&Claim| !claim.per_slot && is_new(view, task, claim);
     let data_node = |other: &Arc<Task>| {
         let recorded = volume::claims(view, other).iter().find_map(|claim| Some(view.volume(claim.id)?.node));
         recorded.or_else(|| volume::host_anchor(view, other))
@@ -169,7 +172,7 @@ fn sharers_data<'a>(view: &View, task: &Task, claims: &'a [Claim]) -> Option<(&'
         volume::obstacle(view, id).is_none() && view.node(id).is_some_and(|node| fits(&task.spec.placement, node))
     };
     let is_free = task.node.is_none() && volume::host_node(view, task).is_none();
-    claims.iter().filter(|_| is_free).filter(is_new).find_map(|claim| {
+    claims.iter().filter(|_| is_free).filter(can_be_shared).find_map(|claim| {
         // By service, since the task that will mount it may not exist yet.
         let sharers = view.users(ObjectRef::Volume(claim.id)).filter(|other| other.id != task.service);
         let tasks = sharers.flat_map(|other| view.tasks_of_service(other.id)).filter(|other| other.is_wanted());

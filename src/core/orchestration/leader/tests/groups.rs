@@ -52,3 +52,35 @@ fn the_users_of_a_host_directory_stay_with_its_writer_and_a_split_is_reported() 
     world.pass(MINUTE);
     assert_eq!(problems(&world), [format!("it runs on host{}, and web writes to /srv/media on host{other}", home[0])]);
 }
+
+#[test]
+fn a_group_goes_to_the_one_node_that_takes_all_of_it_in_whatever_order_its_tasks_come() {
+    for seed in 0..12 {
+        let mut world = World::upgraded(3);
+        world.rng = rand::SeedableRng::seed_from_u64(seed);
+        world.edit_node(1, |node| node.description.as_mut().unwrap().resources.memory_bytes = 4 << 30);
+        let mut specs = [
+            mounting("a", 1, &["one"]),
+            mounting("b", 1, &["one:ro", "two"]),
+            mounting("c", 1, &["two:ro", "/srv/out"]),
+            mounting("d", 2, &["/srv:ro"]),
+        ];
+        specs.iter_mut().for_each(|spec| spec.task.resources.reservations.memory_bytes = 1 << 30);
+        specs[3].task.placement.constraints = vec!["node.hostname!=host2".to_owned()];
+        let ids = deploy(&mut world, specs);
+        assert_eq!(nodes(&mut world, &ids), [3], "seed {seed}");
+    }
+}
+
+#[test]
+fn a_project_s_data_shares_a_node_but_the_members_of_a_database_and_stateless_replicas_do_not() {
+    let mut world = World::upgraded(3);
+    let [db, site, web] =
+        deploy(&mut world, [mounting("db", 1, &["rows"]), mounting("site", 1, &["uploads"]), mounting("web", 3, &[])]);
+    assert_eq!([nodes(&mut world, &[db, site]).len(), nodes(&mut world, &[web]).len()], [1, 3]);
+
+    let mut world = World::upgraded(3);
+    let member = |name: &str| ServiceSpec { name: name.to_owned(), ..mounting("etcd", 1, &[name]) };
+    let members = deploy(&mut world, ["etcd1", "etcd2", "etcd3"].map(member));
+    assert_eq!(nodes(&mut world, &members), [1, 2, 3]);
+}

@@ -1,0 +1,94 @@
+//! Chooses the node for a task of a Compose project that has no data of its own yet.
+
+use super::demand::fits;
+use super::place::takes;
+use super::table::NodeTable;
+use super::volumes::Binding;
+use crate::model::{Service, Task};
+use crate::store::View;
+use crate::store::images::Parts;
+use crate::{NodeId, ServiceId, group, volume};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// What one pass knows of the groups.
+#[derive(Default)]
+pub(super) struct Groups<'a> {
+    members: BTreeMap<ServiceId, Vec<&'a Arc<Service>>>,
+    /// Where it has placed tasks, which the view does not show yet.
+    placed: BTreeMap<ServiceId, NodeId>,
+}
+
+impl<'a> Groups<'a> {
+    /// Whether its project has a say in where the task goes. It must be called before the other methods.
+    pub fn concerns(&mut self, view: &'a View, task: &Task) -> bool {
+        let Some(service) = view.service(task.service).filter(|it| it.spec.compose.is_some()) else { return false };
+        let members = self.members.entry(service.id).or_insert_with(|| group::of(view, service));
+        members.iter().any(|member| group::is_bound(member))
+    }
+
+    pub fn note(&mut self, task: &Task, node: NodeId) {
+        self.placed.insert(task.service, node);
+    }
+
+    fn members(&self, task: &Task) -> &[&'a Arc<Service>] {
+        self.members.get(&task.service).filter(|_| task.node.is_none()).map_or(&[], Vec::as_slice)
+    }
+
+    /// The nodes that have the services' data, and then those that have only their tasks.
+    fn nodes_of(&self, view: &View, services: &[&Arc<Service>]) -> Vec<NodeId> {
+        let tasks = || services.iter().flat_map(|it| view.tasks_of_service(it.id)).filter(|task| task.is_wanted());
+        let volumes = tasks().flat_map(|task| volume::claims(view, task)).filter_map(|claim| view.volume(claim.id));
+        let data = volumes.map(|record| record.node).chain(services.iter().filter_map(|service| service.host_node));
+        let placed = services.iter().filter_map(|service| self.placed.get(&service.id).copied());
+        data.chain(placed).chain(tasks().filter(|task| volume::is_live(task)).filter_map(|task| task.node)).collect()
+    }
+
+    /// The node that another member has taken. The task waits for room there, since elsewhere it would split the group.
+    pub fn binding(&self, view: &View, task: &Task) -> Option<Binding> {
+        let members = Some(self.members(task)).filter(|members| members.len() > 1)?;
+        let can_go = |id: &NodeId| {
+            volume::obstacle(view, *id).is_none() && view.node(*id).is_some_and(|node| fits(&task.spec.placement, node))
+        };
+        let node = self.nodes_of(view, members).into_iter().find(can_go)?;
+        Some(Binding::To(node, format!("what it shares with {}", members[1].spec.name)))
+    }
+
+    /// A node that takes the whole group: one with the project's other data if possible, so that the project depends on
+    /// as few hosts as it can. `None` leaves the choice to the usual ranking.
+    pub fn preferred(&self, view: &View, nodes: &NodeTable, task: &Task) -> Option<NodeId> {
+        let members = self.members(task);
+        let others = group::project(view, members.first()?).filter(|other| members.iter().all(|it| it.id != other.id));
+        let mut others: Vec<_> = others.filter(|other| group::is_bound(other)).collect();
+        // Services with one image and separate data are probably the members of a replicated database.
+        let image = |service: &Service| Parts::of(&service.spec.task.container.image).repository.to_owned();
+        let is_peer = |other: &&Arc<Service>| members.iter().any(|member| image(member) == image(other));
+        if others.iter().any(is_peer) || !members.iter().any(|member| group::is_bound(member)) {
+            others.clear();
+        }
+        let whole = as_whole(task, members);
+        let mut known = self.nodes_of(view, &others).into_iter().chain(task.preferred_node);
+        known.find(|id| nodes.get(*id).is_some_and(|info| takes(info, &whole))).or_else(|| {
+            let open = (whole.spec != task.spec).then(|| nodes.all())?.filter(|info| takes(info, &whole));
+            open.min_by_key(|info| (info.of_service(task.service), info.tasks(), info.id())).map(|info| info.id())
+        })
+    }
+}
+
+/// The task with the constraints and the reservations of all members. It is only for asking whether a node would do.
+fn as_whole(task: &Task, members: &[&Arc<Service>]) -> Task {
+    let mut whole = task.clone();
+    if members.len() > 1 {
+        let spec = Arc::make_mut(&mut whole.spec);
+        let sum = &mut spec.resources.reservations;
+        (whole.reserved, sum.nano_cpus, sum.memory_bytes) = (None, 0, 0);
+        for member in members {
+            let count = i64::try_from(member.wanted_replicas().unwrap_or(1)).unwrap_or(i64::MAX);
+            let wants = &member.spec.task.resources.reservations;
+            sum.nano_cpus = sum.nano_cpus.saturating_add(wants.nano_cpus.saturating_mul(count));
+            sum.memory_bytes = sum.memory_bytes.saturating_add(wants.memory_bytes.saturating_mul(count));
+            spec.placement.constraints.extend_from_slice(&member.spec.task.placement.constraints);
+        }
+    }
+    whole
+}
