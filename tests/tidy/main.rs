@@ -329,6 +329,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
             "dependency",
             "dispatch",
             "feature",
+            "group",
             "lease",
             "maintenance",
             "schedule",

@@ -1,7 +1,7 @@
 //! Placement groups: the services of a Compose project that share something on a disk, directly or through others.
 //! Under Compose they have one host, and here they need one node.
 
-use crate::model::{Service, ServiceSpec, stack_of};
+use crate::model::{Mount, MountSource, Service, ServiceSpec, is_docker_socket, stack_of};
 use crate::spec::{host_paths, is_singleton, placed_sources, volume_ids};
 use crate::store::View;
 use std::path::Path;
@@ -62,4 +62,10 @@ pub fn of<'a>(view: &'a View, service: &'a Arc<Service>) -> Vec<&'a Arc<Service>
         next += 1;
     }
     members
+}
+
+/// Whether it looks for its project's containers through the Docker socket. Only a manager's lists those of other nodes.
+pub fn needs_manager(spec: &ServiceSpec) -> bool {
+    let is_socket = |mount: &Mount| matches!(&mount.source, MountSource::Bind { path, .. } if is_docker_socket(path));
+    spec.compose.is_some() && !spec.mode.is_global() && spec.task.container.mounts.iter().any(is_socket)
 }

@@ -223,6 +223,7 @@ impl<'a> Census<'a> {
                 && stays_until_moved(view, service, task)
                 && is_current(view, service, task)
                 && !volume::stays_with_data(view, task)
+                && !view.service(task.service).is_some_and(|service| crate::group::needs_manager(&service.spec))
                 && task.spec.placement.scheduler.is_empty()
                 && !slot.tasks.iter().any(|task| was_vain(task, now))
             {

@@ -24,7 +24,7 @@ impl<'a> Groups<'a> {
     pub fn concerns(&mut self, view: &'a View, task: &Task) -> bool {
         let Some(service) = view.service(task.service).filter(|it| it.spec.compose.is_some()) else { return false };
         let members = self.members.entry(service.id).or_insert_with(|| group::of(view, service));
-        members.iter().any(|member| group::is_bound(member))
+        group::needs_manager(&service.spec) || members.iter().any(|member| group::is_bound(member))
     }
 
     pub fn note(&mut self, task: &Task, node: NodeId) {
@@ -78,6 +78,10 @@ impl<'a> Groups<'a> {
 /// The task with the constraints and the reservations of all members. It is only for asking whether a node would do.
 fn as_whole(task: &Task, members: &[&Arc<Service>]) -> Task {
     let mut whole = task.clone();
+    // A service that names its nodes may be meant to stay off the managers, whose socket controls the cluster.
+    if members.iter().any(|it| group::needs_manager(&it.spec) && it.spec.task.placement.constraints.is_empty()) {
+        Arc::make_mut(&mut whole.spec).placement.constraints.push("node.role==manager".to_owned());
+    }
     if members.len() > 1 {
         let spec = Arc::make_mut(&mut whole.spec);
         let sum = &mut spec.resources.reservations;

@@ -2,7 +2,7 @@
 
 use super::{Problem, problem_of};
 use crate::group;
-use crate::model::{Service, Task, TaskState};
+use crate::model::{NodeRole, Service, Task, TaskState};
 use crate::store::View;
 use std::sync::Arc;
 
@@ -26,5 +26,22 @@ pub(super) fn split_directory(view: &View, service: &Service) -> Option<Problem>
              node.hostname=={there}; if your hosts share that path, mute this problem"
         );
         Some(problem_of(view, service, "directory", task.meta.created.wall, message, remedy))
+    })
+}
+
+/// A task has a worker's Docker socket, and a service of its project runs elsewhere. A constraint says that this is meant.
+pub(super) fn socket_on_worker(view: &View, service: &Service) -> Option<Problem> {
+    if !group::needs_manager(&service.spec) || !service.spec.task.placement.constraints.is_empty() {
+        return None;
+    }
+    running(view, service).find_map(|task| {
+        let node = view.node(task.node?).filter(|node| node.spec.role == NodeRole::Worker)?.display_name();
+        let unseen = group::project(view, service).find(|other| running(view, other).any(|it| it.node != task.node))?;
+        let message = format!("it runs on the worker {node}, whose Docker socket does not show {}", unseen.spec.name);
+        let remedy = format!(
+            "move its volumes to a manager if it has any, and run \"swarm service update --force {}\"",
+            service.spec.name
+        );
+        Some(problem_of(view, service, "socket", task.meta.created.wall, message, remedy))
     })
 }

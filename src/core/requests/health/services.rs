@@ -124,6 +124,7 @@ pub(super) fn examine(view: &View, service: &Service, now: WallTime, found: &mut
         found.problems.push(new("files", since, message));
     }
     found.problems.extend(super::placement::split_directory(view, service));
+    found.problems.extend(super::placement::socket_on_worker(view, service));
     found.problems.extend(lost_plugin(view, service).map(|message| Problem {
         remedy: "start the plugin there; a task on a FUSE mount then needs a restart".to_owned(),
         ..new("plugin", now, message)
