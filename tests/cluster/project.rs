@@ -128,12 +128,11 @@ fn a_project_keeps_its_files_and_data_through_releases_a_failed_migration_a_roll
     let serves = |text: &str| wait_until(text, SOON, || cluster.within(1, page) == text);
 
     let plan = laptop.sh("swarm deploy --dry-run");
-    assert!(
-        plan.contains("volume shop_dir-data (absent here)") && plan.contains("shop_web: 1 of 1 tasks up"),
-        "{plan}"
-    );
+    assert!(plan.contains("shop_dir-data for ./data") && plan.contains("shop_web: 1 of 1 tasks up"), "{plan}");
     assert_eq!(laptop.sh("swarm service ls -q"), "");
+    assert!(plan.contains("compose.yaml, web.env\n") && plan.contains("Data on "), "{plan}");
     let said = laptop.sh("cd src; swarm deploy");
+    assert!(said.lines().any(|line| line.starts_with("Data on ") && line.contains(" db")), "{said}");
     assert!(said.contains(&format!("shop_web  http://{}:8080", cluster.host(1).address)), "{said}");
     serves("one");
     assert_eq!(

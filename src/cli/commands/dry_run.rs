@@ -14,6 +14,9 @@ pub const DRY_RUN: (&str, Option<&str>) = ("dryRun", Some("1"));
 /// Exit code when there is something to do, where it was asked for.
 const EXIT_CHANGES: u8 = 2;
 
+/// A longer report of `swarm deploy` is abridged.
+const SCREEN_LINES: usize = 20;
+
 const ACTIONS: Table = Table {
     headers: &[("Step", "STEP"), ("After", "AFTER"), ("Task", "TASK"), ("Action", "ACTION"), ("Node", "NODE")],
     template: "{{.Step}}\t{{.After}}\t{{.Task}}\t{{.Action}}\t{{.Node}}",
@@ -43,12 +46,22 @@ impl DryRunOptions {
     pub fn print(self, told: &Value) -> Result<()> {
         self.end.print(told)
     }
+
+    /// As `print`, but a long report has only what does not go as usual.
+    pub fn print_abridged(self, told: &Value) -> Result<()> {
+        let whole = page(told)?;
+        self.end.write(told, &if whole.lines().count() > SCREEN_LINES { abridged(told) } else { whole })
+    }
 }
 
 impl EndOptions {
     pub fn print(self, told: &Value) -> Result<()> {
+        self.write(told, &page(told)?)
+    }
+
+    fn write(self, told: &Value, page: &str) -> Result<()> {
         crate::json::texts(told, "/Warnings").iter().for_each(|warning| eprintln!("{warning}"));
-        write_out(&page(told)?);
+        write_out(page);
         if self.detailed_exitcode && has_changes(told) { Err(CliError::Exit(EXIT_CHANGES)) } else { Ok(()) }
     }
 }
@@ -67,6 +80,25 @@ pub fn differs(object: &Value) -> bool {
 /// The objects that would be created, changed and removed.
 pub fn objects(told: &Value) -> String {
     list(told, "/Objects").iter().filter(|object| differs(object)).map(|object| line(object, differences)).collect()
+}
+
+/// Counts what is created, names what changes, and gives the reason of each task that would wait.
+fn abridged(report: &Value) -> String {
+    let objects = list(report, "/Objects").iter().filter(|object| differs(object));
+    let (created, changed): (Vec<_>, Vec<_>) = objects.partition(|object| text(object, "/Action") == "create");
+    let mut out = String::new();
+    for kind in created.iter().map(|object| text(object, "/Kind")).collect::<std::collections::BTreeSet<_>>() {
+        let count = created.iter().filter(|object| text(object, "/Kind") == kind).count();
+        out += &format!("+ {count} {kind}{}\n", if count == 1 { "" } else { "s" });
+    }
+    out.extend(changed.into_iter().map(|object| line(object, differences)));
+    for step in list(report, "/Tasks").iter().filter(|step| text(step, "/Action") == "wait") {
+        out += &format!("{} would wait: {}\n", text(step, "/Service"), text(step, "/Reason"));
+    }
+    let [up, wanted] =
+        ["/Up", "/Wanted"].map(|count| list(report, "/Services").iter().map(|it| int(it, count)).sum::<i64>());
+    let when = if flag(report, "/Whole") { "in the end" } else { "when the dry run reached its limit" };
+    format!("{out}{up} of {wanted} tasks up or completed {when}; --verbose shows each step\n")
 }
 
 fn page(told: &Value) -> Result<String> {
@@ -181,6 +213,9 @@ web: 2 of 3 tasks up in the end; update completed
         let squeezed = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
         assert_eq!(squeezed(&page), squeezed(expected));
         assert!(has_changes(&told));
+        let short =
+            "+ 1 network\n~ service web\n    image web:1 -> web:2\nweb would wait: no suitable node\n7 of 8 tasks up";
+        assert!(abridged(&told).starts_with(short), "{}", abridged(&told));
     }
 
     #[test]

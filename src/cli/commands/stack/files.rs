@@ -6,6 +6,7 @@ use compose::{ComposeError, Dialect, Files, SourceFile, Variables, Warning, vari
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
 
 /// Largest compose file or file it refers to, in bytes: secrets and configs are far smaller.
 const FILE_BYTES_MAX: u64 = 16 << 20;
@@ -41,9 +42,18 @@ pub struct Disk {
     dialect: Dialect,
     /// Where a file is read that is absent from the directory.
     pub fallback: Option<PathBuf>,
+    /// The paths of all files that were read, in order.
+    opened: Mutex<Vec<String>>,
 }
 
 impl Disk {
+    /// The files that were read so far, relative to the directory where they are inside it.
+    pub fn opened(&self) -> Vec<String> {
+        let (all, mut seen) = (self.opened.lock().unwrap_or_else(PoisonError::into_inner), BTreeSet::new());
+        let relative = all.iter().map(Path::new).map(|path| path.strip_prefix(self.root()).unwrap_or(path));
+        relative.map(|path| path.display().to_string()).filter(|name| seen.insert(name.clone())).collect()
+    }
+
     pub fn root(&self) -> &Path {
         Path::new(&self.directory)
     }
@@ -61,7 +71,9 @@ impl Files for Disk {
     fn read(&self, path: &str) -> std::result::Result<Vec<u8>, String> {
         let other = || Some(self.fallback.as_ref()?.join(Path::new(path).strip_prefix(self.root()).ok()?));
         let file = std::fs::File::open(path).or_else(|error| other().map_or(Err(error), std::fs::File::open));
-        bounded(file.map_err(|error| words(&error))?)
+        let content = bounded(file.map_err(|error| words(&error))?)?;
+        self.opened.lock().unwrap_or_else(PoisonError::into_inner).push(path.to_owned());
+        Ok(content)
     }
 
     fn dialect(&self) -> Dialect {
@@ -129,16 +141,18 @@ impl FileArgs {
     }
 
     fn sources(&self, env: BTreeMap<String, String>, dialect: Dialect) -> Result<Sources> {
-        let files = self.compose_files.iter().map(|path| source(path)).collect::<Result<_>>()?;
+        let files: Vec<SourceFile> = self.compose_files.iter().map(|path| source(path)).collect::<Result<_>>()?;
         let directory = self.directory()?;
-        let variables = self.variables(&env, Path::new(&directory), dialect)?;
+        let env_files = self.env_sources(&env, Path::new(&directory))?;
+        let opened = Mutex::new(files.iter().chain(&env_files).map(|file| file.name.clone()).collect());
+        let variables = variables_in(dialect, &env_files, &env).map_err(failure)?;
         warn(&variables.warnings);
         let exported = env.into_keys().collect();
         let mut env = variables.environment;
         if !self.profiles.is_empty() {
             env.insert(PROFILES.to_owned(), self.profiles.join(","));
         }
-        Ok(Sources { files, env, disk: Disk { directory, exported, dialect, fallback: None } })
+        Ok(Sources { files, env, disk: Disk { directory, exported, dialect, fallback: None, opened } })
     }
 
     /// The files of variables: those that are named, else `.env` where there is one.

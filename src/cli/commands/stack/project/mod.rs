@@ -11,6 +11,7 @@ mod discover;
 pub mod git;
 mod ignored;
 mod mounts;
+mod summary;
 mod table;
 mod urls;
 
@@ -32,6 +33,7 @@ use crate::output::table::write_out;
 use clap::Args;
 use compose::{Dialect, Loaded, Places, Stack};
 use futures_util::future::try_join_all;
+use serde_json::Value;
 use std::collections::BTreeSet;
 use std::io::{IsTerminal as _, stderr, stdin};
 use std::path::PathBuf;
@@ -73,6 +75,9 @@ pub struct ProjectArgs {
     /// Return at once, without waiting for the services to converge
     #[arg(short, long)]
     detach: bool,
+    /// Show what each mount becomes, and each step of a dry run
+    #[arg(long)]
+    verbose: bool,
     /// Do not print progress
     #[arg(short, long)]
     quiet: bool,
@@ -129,9 +134,14 @@ pub async fn run(context: &Context, args: ProjectArgs) -> Result<()> {
         if deployed.is_preview && options.ttl.is_none() {
             eprintln!("warning: stack {} is a preview, and a deploy without --ttl makes it permanent", stack.name);
         }
-        write_out(&plan.table(&stack)?);
+        write_out(&summary::page(sources.disk.opened(), &stack, &plan, &deployed));
+        if args.verbose {
+            write_out(&plan.table(&stack)?);
+        }
         if args.dry_run.dry_run {
-            return print_dry_run(client, &options, &stack, &places, args.dry_run).await;
+            let report = dry_run(client, &options, &stack, &places).await?;
+            write_out(&summary::hosts(client, &stack, &report).await?);
+            return if args.verbose { args.dry_run.print(&report) } else { args.dry_run.print_abridged(&report) };
         }
         let uploads = try_join_all(plan.bundles.iter().map(|bundle| bundle.upload(client, &stack.name)));
         let building = build::to_build(&stack, options.build);
@@ -140,6 +150,10 @@ pub async fn run(context: &Context, args: ProjectArgs) -> Result<()> {
         let response = request.submit(client).await?;
         if !options.detach {
             deploy::wait(client, &options, &stack, &response).await?;
+            match summary::hosts(client, &stack, &Value::Null).await {
+                Ok(hosts) => write_out(&hosts),
+                Err(error) => eprintln!("warning: the stack is deployed, but its hosts cannot be listed: {error}"),
+            }
         }
         write_out(&urls::page(client, &stack).await);
         if let Some(expires) = response["ExpiresAt"].as_str() {
@@ -160,14 +174,8 @@ fn ask_for_ignored(paths: &BTreeSet<String>) -> Result<Vec<String>> {
     Ok(accepted)
 }
 
-/// Prints what a deploy of the last builds would do. It builds and uploads nothing.
-async fn print_dry_run(
-    client: &Client,
-    options: &DeployArgs,
-    stack: &Stack,
-    places: &Places,
-    dry_run: DryRunOptions,
-) -> Result<()> {
+/// Asks what a deploy of the last builds would do. It builds and uploads nothing.
+async fn dry_run(client: &Client, options: &DeployArgs, stack: &Stack, places: &Places) -> Result<Value> {
     let mut never_built = Vec::new();
     for service in build::to_build(stack, options.build) {
         write_out(&format!("{} would be built; a dry run does not show changes to its sources\n", service.spec.name));
@@ -176,5 +184,5 @@ async fn print_dry_run(
     }
     let body = options.body(client, stack, &build::last_built(client, stack, &never_built, true).await?).await?;
     let report = client.post(&path(&stack.name, "/deploy"), &[DRY_RUN], Some(&body)).await;
-    dry_run.print(&report.map_err(|error| deploy::explained(places, error))?)
+    report.map_err(|error| deploy::explained(places, error))
 }

@@ -172,6 +172,8 @@ pub struct Plan {
     /// To be uploaded.
     pub bundles: Vec<Bundle>,
     pub warnings: Vec<String>,
+    /// What containers would see under Compose and do not here.
+    pub left_out: BTreeSet<String>,
     /// The ignored paths that are left out of mounts which are deployed for the first time.
     pub undecided: BTreeSet<String>,
     /// By service and target: the path in the project, and what it is now.
@@ -373,6 +375,9 @@ pub fn plan(stack: &mut Stack, checkout: &Checkout, deployed: &Deployed) -> Resu
                     }));
                     (bundle, is_recorded) = (same, false);
                 }
+                let missed = &bundle.contents.missed;
+                plan.left_out
+                    .extend((!missed.is_empty()).then(|| format!("{} of {}", abridged(missed), source.first.name)));
                 let optional = bundle.contents.optional.iter().filter(|_| files.is_none());
                 plan.undecided.extend(optional.map(|name| format!("{prefix}{name}")));
                 plan.warnings.extend(source.omission(&bundle.contents.missed));
@@ -383,6 +388,7 @@ pub fn plan(stack: &mut Stack, checkout: &Checkout, deployed: &Deployed) -> Resu
                 described
             }
         };
+        plan.left_out.extend(note.strip_prefix("; not ").map(|writes| format!("{writes}, in {}", source.first.name)));
         let record =
             decision.record(stack, checkout, deployed).map_err(|error| CliError::file("read", &source.path, &error))?;
         for local in mounts.iter().chain(&added) {

@@ -239,6 +239,20 @@ fn an_ignored_path_is_uploaded_once_it_is_accepted_and_until_it_is_emptied() {
 }
 
 #[test]
+fn the_summary_names_what_is_public_new_and_left_out() {
+    let project = Project::with(&[(".gitignore", "vendor"), ("app/a", ""), ("app/vendor/b", "")]);
+    let yaml = "services: {web: {image: x, ports: ['5432:5432', '127.0.0.1:81:81'], \
+        volumes: [./app:/a, ./pg:/b, rows:/c, old:/d, far:/e]}}\nvolumes: {rows: , old: , far: {external: true}}";
+    let deployed = Deployed { volumes: [("shop_old".to_owned(), true)].into(), ..Deployed::default() };
+    let (stack, plan) = project.plan(yaml, &deployed).unwrap();
+    assert_eq!(
+        super::super::summary::page(vec!["compose.yaml".to_owned()], &stack, &plan, &deployed),
+        "Files:        compose.yaml\nPublic:       web (5432/tcp)\nStarts empty: shop_dir-pg for ./pg, shop_rows\n\
+         Left out:     vendor of ./app\n"
+    );
+}
+
+#[test]
 fn a_volume_of_the_plan_is_backed_up_under_its_name() {
     let yaml = "services: {web: {image: x, volumes: ['./data:/data', './src:/app', /cache]}}\n\
         volumes: {dir-data: {x-backup: s3}, files-src: {x-backup: s3}, web.SLOT-cache: {x-backup: s3}}";

@@ -1,0 +1,111 @@
+//! What a user must know of a deploy, short enough to be read each time.
+
+use super::super::of_stack;
+use super::deployed::Deployed;
+use super::mounts::Plan;
+use crate::client::{Client, filter};
+use crate::commands::tasks::Names;
+use crate::error::Result;
+use crate::json::{list, text};
+use compose::Stack;
+use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet};
+use swarm_core::model::{
+    LABEL_PROJECT_PATH, Mount, MountSource, PortConfig, PublishMode, Service, ServiceSpec, stack_of,
+};
+use swarm_core::{ServiceId, group};
+
+const COLUMNS: usize = 100;
+const INDENT: usize = 14;
+
+/// The items after a title, with as many on each line as fit. Nothing if there are none.
+fn section(title: &str, items: impl IntoIterator<Item = String>) -> String {
+    let mut lines: Vec<String> = Vec::new();
+    for item in items.into_iter().map(|item| item.replace(char::is_control, "?")) {
+        match lines.last_mut() {
+            Some(line) if line.len() + item.len() + 2 <= COLUMNS => line.extend([", ", &item]),
+            Some(_) => lines.push(format!("{:INDENT$}{item}", "")),
+            None => lines.push(format!("{:INDENT$}{item}", format!("{title}: "))),
+        }
+    }
+    lines.into_iter().map(|line| line + "\n").collect()
+}
+
+fn key(spec: &ServiceSpec) -> &str {
+    spec.compose.as_ref().map_or(&spec.name, |compose| &compose.name)
+}
+
+fn public(spec: &ServiceSpec) -> Option<String> {
+    let port = |port: &PortConfig| {
+        let number = match port.published_port {
+            0 => format!("a free port for {}", port.target_port),
+            number => number.to_string(),
+        };
+        let place = match (port.host_ip.filter(|ip| !ip.is_unspecified()), port.mode) {
+            (Some(ip), _) => format!(" at {ip}"),
+            (None, PublishMode::Host) => " on its node".to_owned(),
+            (None, PublishMode::Ingress) => String::new(),
+        };
+        format!("{number}/{}{place}", port.protocol.name())
+    };
+    let ports = spec.endpoint.ports.iter().filter(|port| port.host_ip.is_none_or(|ip| !ip.is_loopback())).map(port);
+    let all: Vec<String> =
+        spec.endpoint.routes.iter().map(|it| format!("{}{}", it.host, it.path)).chain(ports).collect();
+    (!all.is_empty()).then(|| format!("{} ({})", key(spec), all.join(", ")))
+}
+
+fn new_volume(stack: &Stack, mount: &Mount, deployed: &Deployed) -> Option<String> {
+    let MountSource::Volume { name, labels, driver_options, .. } = &mount.source else { return None };
+    let is_local = !name.is_empty() && driver_options.is_empty() && mount.plugin().is_none();
+    let first = name.replace("{{.Task.Slot}}", "1");
+    let exists = deployed.volumes.contains_key(&first) || deployed.mounts().any(|it| text(it, "/Source") == name);
+    (is_local && !exists && stack_of(labels).is_some()).then(|| match labels.get(LABEL_PROJECT_PATH) {
+        Some(path) => format!("{first} for {path}"),
+        // The stack's list has no volume that somebody else has created under another name.
+        None if !name.starts_with(&format!("{}_", stack.name)) => format!("{first} unless it exists"),
+        None => first,
+    })
+}
+
+/// `files` are those that were read.
+pub fn page(files: Vec<String>, stack: &Stack, plan: &Plan, deployed: &Deployed) -> String {
+    let specs = || stack.services.iter().map(|service| &service.spec);
+    let on_host = stack.services.iter().filter(|service| service.networks.iter().any(|it| it.network == "host"));
+    let on_host = on_host.map(|service| format!("{} (all its ports, on its node)", key(&service.spec)));
+    let containers = specs().map(|spec| &spec.task.container);
+    let mounts = containers.flat_map(|it| it.mounts.iter().filter(|mount| it.files_at(&mount.target).is_none()));
+    [
+        section("Files", files),
+        section("Public", specs().filter_map(public).chain(on_host)),
+        section("Starts empty", mounts.filter_map(|mount| new_volume(stack, mount, deployed)).collect::<BTreeSet<_>>()),
+        section("Left out", plan.left_out.clone()),
+    ]
+    .concat()
+}
+
+/// The hosts of the services that keep data: where they run, or would after the dry run in `report`.
+pub async fn hosts(client: &Client, stack: &Stack, report: &Value) -> Result<String> {
+    let filters = filter::with(&[], &[("label", of_stack(&stack.name).as_str()), ("desired-state", "running")])?;
+    let query = [("filters", filters.as_deref())];
+    let (tasks, names) = tokio::try_join!(client.list("/tasks", &query), Names::fetch(client))?;
+    let running = tasks.iter().map(|task| (names.service(text(task, "/ServiceID")), names.node(text(task, "/NodeID"))));
+    let planned = list(report, "/Tasks").iter().map(|step| (text(step, "/Service"), text(step, "/ToHostname")));
+    let host_of: BTreeMap<&str, &str> = running.chain(planned).filter(|(_, host)| !host.is_empty()).collect();
+    // Only a task has the volumes that its image declares.
+    let has_volume = |task: &&Value| {
+        list(task, "/Spec/ContainerSpec/Mounts")
+            .iter()
+            .any(|it| text(it, "/Type") == "volume" && text(it, "/Source").contains(".Task.Slot"))
+    };
+    let with_volumes: BTreeSet<&str> =
+        tasks.iter().filter(has_volume).map(|it| names.service(text(it, "/ServiceID"))).collect();
+    let mut by_host: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+    for spec in stack.services.iter().map(|service| &service.spec).filter(|spec| swarm_core::spec::is_singleton(spec)) {
+        let is_bound =
+            with_volumes.contains(spec.name.as_str()) || group::is_bound(&Service::new(ServiceId(0), spec.clone()));
+        if let Some(host) = host_of.get(spec.name.as_str()).filter(|_| is_bound) {
+            by_host.entry(host).or_default().push(key(spec).to_owned());
+        }
+    }
+    Ok(by_host.into_iter().map(|(host, services)| section(&format!("Data on {host}"), services)).collect())
+}
