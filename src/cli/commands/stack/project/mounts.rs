@@ -108,6 +108,14 @@ impl Source<'_> {
             (MountChoice::Host, _) if !self.first.path.starts_with('/') => {
                 Err(self.error("is not a path of a Linux node", "write the node's absolute path in the mount"))
             }
+            (MountChoice::Host, _)
+                if self.first.choice.is_none()
+                    && !deployed.mounts().any(|it| text(it, "/Source") == self.first.path) =>
+            {
+                let problem =
+                    format!("is a path of the node, and from this checkout it would be another: {}", self.first.path);
+                Err(self.error(&problem, "write the absolute path that \"swarm service inspect\" shows in the mount"))
+            }
             _ => Ok((choice, reason)),
         }
     }

@@ -355,6 +355,9 @@ fn a_recorded_choice_holds_where_the_mount_does_not_show_it() {
     let yaml = "services: {web: {image: web, volumes: ['./media:/m:ro']}}\nx-mounts: {./media: host}";
     let deployed = as_deployed(&project.plan(yaml, &Deployed::default()).unwrap().0);
     assert!(project.outcome("./media:/m:ro", "", &deployed).ends_with("on the node (as deployed before)"));
+    assert!(
+        Project::with(&[]).outcome("./media:/m:ro", "", &deployed).contains("from this checkout it would be another")
+    );
 }
 
 #[cfg(target_os = "linux")]
