@@ -18,6 +18,7 @@ pub mod images;
 pub mod volumes;
 
 use crate::backend::{Cluster, Failure};
+use crate::server::alias;
 use crate::server::error::ApiError;
 use crate::server::logs::MULTIPLEXED_STREAM;
 use crate::server::request::{Call, Outcome};
@@ -166,8 +167,12 @@ pub async fn locate(call: &Call, text: &str) -> Result<Option<Elsewhere>, ApiErr
     }
     let started: Vec<_> =
         view.tasks().filter(|task| task.node != Some(own) && container_id(task).starts_with(text)).collect();
+    if (here + started.len() == 0 || alias::beats_prefix(text))
+        && let Some(task) = alias::in_cluster(&view, text)?
+    {
+        return Ok(there(&view, task));
+    }
     match (here, started.as_slice()) {
-        (0, []) => Ok(crate::server::alias::in_cluster(&view, text)?.and_then(|task| there(&view, task))),
         (_, []) => Ok(None),
         (0, [task]) => Ok(there(&view, task)),
         (here, many) => {

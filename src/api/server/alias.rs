@@ -9,6 +9,11 @@ use swarm_core::model::Task;
 use swarm_core::store::View;
 use swarm_core::worker::has_run;
 
+/// Whether an alias goes before the IDs that start with `text`. A name such as `db` starts some ID by chance.
+pub fn beats_prefix(text: &str) -> bool {
+    text.len() < swarm_core::model::HOSTNAME_DIGITS
+}
+
 /// Two stacks may have the same `container_name`, as a preview and production do.
 fn check_one_service<'a>(alias: &str, services: impl Iterator<Item = &'a String>) -> Result<(), ApiError> {
     let services = Vec::from_iter(services.map(String::as_str).collect::<BTreeSet<_>>());

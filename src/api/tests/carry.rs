@@ -139,6 +139,10 @@ async fn the_start_of_an_id_must_mean_one_container_of_the_whole_cluster() {
     assert_eq!(both.message(), "container cd is ambiguous (2 matches found)");
     assert_eq!(two.manager.get("/containers/cdee/json").await.json()["Name"], json!("/mine"));
     assert_eq!(two.manager.get("/containers/cdcd/json").await.json()["Id"], json!(two.id));
+
+    two.own(&"ff".repeat(32), "aliased", 2);
+    two.manager.local.containers.lock().unwrap().last_mut().unwrap().aliases.compose_name = Some("cde".to_owned());
+    assert_eq!(two.manager.get("/containers/cde/json").await.json()["Name"], json!("/aliased"));
 }
 
 #[tokio::test]

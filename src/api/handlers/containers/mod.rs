@@ -140,8 +140,10 @@ pub async fn find(call: &Call, text: &str) -> Result<ContainerRecord, ApiError> 
         return Ok(container.clone());
     }
     let mut started: Vec<_> = containers.iter().filter(|container| container.id.starts_with(text)).collect();
-    if started.is_empty() {
-        started.extend(alias::on_node(&containers, text)?);
+    if (started.is_empty() || alias::beats_prefix(text))
+        && let Some(found) = alias::on_node(&containers, text)?
+    {
+        started = vec![found];
     }
     match started.as_slice() {
         [one] if !text.is_empty() => {
