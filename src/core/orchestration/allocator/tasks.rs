@@ -20,7 +20,7 @@ pub fn allocate_tasks(view: &View, books: &Books, limit: usize) -> Vec<Change> {
         }
         // A task whose service is gone is about to be removed.
         let Some(service) = view.service(task.service) else { continue };
-        if service.one_shot.skipped == Some(task.spec_version) {
+        if service.one_shot.skipped == Some(task.spec_version) && service.spec.schedule.is_none() {
             // A completed task is what dependent services and clients wait for.
             let (state, message) = (TaskState::Complete, "skipped by a rollback".to_owned());
             let status = TaskStatus { state, message, timestamp: service.spec_written.wall, ..TaskStatus::default() };

@@ -129,10 +129,9 @@ impl super::Service {
     /// newer schema, or even reverts it.
     pub fn has_run_before(&self, spec: &super::ServiceSpec, version: Option<u64>) -> bool {
         // A spec from before feature level 4 has no role.
-        let was_one_shot =
-            spec.runs_with_release() || spec.compose.is_none() && spec.can_complete() && spec.schedule.is_none();
-        self.spec.runs_with_release()
-            && was_one_shot
+        let mut known = self.history.iter().map(|record| &record.spec).chain([&self.spec]);
+        let is_unrecorded = spec.compose.is_none() && spec.can_complete() && spec.schedule.is_none();
+        (spec.runs_with_release() || is_unrecorded && known.any(|it| it.runs_with_release()))
             && version.is_none_or(|it| !self.one_shot.unfinished.contains(&it))
     }
 }

@@ -259,3 +259,18 @@ fn a_preview_writes_to_another_stack_s_data_only_through_an_external_volume() {
         );
     }
 }
+
+#[test]
+fn a_rollback_does_not_run_a_migration_that_was_removed() {
+    let mut world = World::upgraded(1);
+    world.fate("migrate:1", Fate::CompletesAfter(MINUTE / 6));
+    let [migrate, web] = deploy(&mut world, migrating(&ONE_SHOT_MODES[0], 1));
+    world.pass(MINUTE);
+    world.remove(migrate);
+    world.fate("migrate:1", Fate::CannotStart);
+    let deployment = Deployment::begin(&world.view(), "shop", None, world.now).unwrap();
+    deployment.restore(Some(1), "", &mut || 77).unwrap().txns.iter().for_each(|txn| world.apply(txn));
+    world.pass(MINUTE);
+    assert_eq!(world.tasks(ServiceId(77))[0].status.message, "skipped by a rollback");
+    assert_eq!((images(&world, web), problems(&world)), (vec!["web:1".to_owned()], vec![]));
+}

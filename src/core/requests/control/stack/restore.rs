@@ -2,10 +2,10 @@
 
 use super::{Deed, Deployed, Deployment, Done, Refused, history, of};
 use crate::control::rollback::go_back;
-use crate::control::{Refusal, credentials};
+use crate::control::{Refusal, create_service, credentials};
 use crate::dependency::release;
 use crate::model::*;
-use crate::store::{Change, Object, ObjectRef, View};
+use crate::store::{Change, Object, ObjectRef, Txn, View};
 use crate::{ConfigId, NetworkId, SecretId, ServiceId, StackId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -145,7 +145,13 @@ impl Deployment {
                 );
                 return Err(of("create", "service", &name, Refusal::NotNow(words)));
             }
-            return self.service((*spec).clone(), id);
+            let failed = |refusal| of("create", "service", &name, refusal);
+            let mut txn = create_service(&view, (*spec).clone(), id, self.now).map_err(failed)?;
+            if spec.runs_with_release() {
+                skip_run(&mut txn);
+            }
+            let done = Done { object: ObjectRef::Service(id), name: name.clone(), deed: Deed::Create };
+            return self.take(txn, done).map_err(failed);
         };
         self.check_own("service", &name, &old.spec.labels)?;
         credentials::renew(&mut spec, &old.spec);
@@ -161,13 +167,19 @@ impl Deployment {
         // As it was stored: a secret that goes back makes a new version of the same work.
         let earlier = revision.service(&name).and_then(|stored| known_version(old, stored));
         let recorded = Service { one_shot: release::next_record(&view, old), ..Service::clone(old) };
-        if let ([Change::Replace(Object::Service(new))], true) =
-            (&mut txn.changes[..], recorded.has_run_before(&spec, earlier))
-        {
-            Arc::make_mut(new).one_shot.skipped = Some(version);
+        if recorded.has_run_before(&spec, earlier) {
+            skip_run(&mut txn);
         }
         let txn = self.handover.allocate(txn);
         self.take(txn, done).map_err(failed)
+    }
+}
+
+fn skip_run(txn: &mut Txn) {
+    for change in &mut txn.changes {
+        if let Change::Create(Object::Service(new)) | Change::Replace(Object::Service(new)) = change {
+            Arc::make_mut(new).one_shot.skipped = Some(new.spec_version);
+        }
     }
 }
 
@@ -183,7 +195,9 @@ impl Deployed {
     /// After a rollback: a notice for each one-shot that does not run again.
     pub fn skipped_one_shots(&self) -> Vec<String> {
         let notice = |change: &Change| {
-            let Change::Replace(Object::Service(new)) = change else { return None };
+            let (Change::Create(Object::Service(new)) | Change::Replace(Object::Service(new))) = change else {
+                return None;
+            };
             let name = new.one_shot.skipped.filter(|_| !new.removing).map(|_| &new.spec.name)?;
             Some(format!(
                 "service {name}: its earlier version is not run again, and what the newer one did stays; to run it, use \
