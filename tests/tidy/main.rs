@@ -237,6 +237,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
             "copies",
             "dependency",
             "feature",
+            "group",
             "guard",
             "image",
             "image_policy",

@@ -1,7 +1,7 @@
 //! Placement groups: the services of a Compose project that share something on a disk, directly or through others.
 //! Under Compose they have one host, and here they need one node.
 
-use crate::model::{Mount, MountSource, Service, ServiceSpec, is_docker_socket, stack_of};
+use crate::model::{Mount, MountSource, PublishMode, Service, ServiceSpec, is_docker_socket, stack_of};
 use crate::spec::{host_paths, is_singleton, placed_sources, volume_ids};
 use crate::store::View;
 use std::path::Path;
@@ -12,8 +12,9 @@ pub fn project<'a>(view: &'a View, service: &'a Service) -> impl Iterator<Item =
     // One that asks to be spread has storage that its nodes share, or no need of it.
     let can_join = |it: &Service| {
         let placement = &it.spec.task.placement;
-        let is_spread =
-            !is_singleton(&it.spec) && (placement.max_replicas_per_node > 0 || !placement.spread.is_empty());
+        let has_host_port = it.spec.endpoint.ports.iter().any(|port| port.mode == PublishMode::Host);
+        let is_spread = !is_singleton(&it.spec)
+            && (has_host_port || placement.max_replicas_per_node > 0 || !placement.spread.is_empty());
         it.spec.compose.is_some() && !it.removing && !it.spec.mode.is_global() && !is_spread
     };
     let all = can_join(service).then(|| view.services()).into_iter().flatten();

@@ -130,10 +130,14 @@ pub fn host_node(view: &View, task: &Task) -> Option<NodeId> {
     let service = view.service(task.service).filter(|_| !task.spec.container.mounts.is_empty())?;
     let recorded = |service: &Service| service.host_node.filter(|_| is_singleton(&service.spec));
     let own = recorded(service).filter(|_| spec::writes_host_directory(&task.spec.container));
+    // Its own data goes first. The status then reports that the two are apart.
+    let has_own_volumes =
+        |node: &NodeId| claims(view, task).iter().filter_map(|it| view.volume(it.id)).all(|it| it.node == *node);
     let shared = || {
         group::writers(view, service)
             .filter(|(it, _)| it.spec.task.container.keep_data)
             .find_map(|(it, _)| recorded(it))
+            .filter(has_own_volumes)
     };
     // A migration belongs where its database is now, wherever it ran last.
     let (id, is_bound) = match task.spec.container.keep_data {

@@ -6,7 +6,7 @@
 use super::Plan;
 use crate::model::{ImagePull, Node, NodeState, PullPolicy, Service, Task, TaskState};
 use crate::store::{Change, View};
-use crate::{feature, scheduler, spec, volume};
+use crate::{feature, group, scheduler, spec, volume};
 use std::sync::Arc;
 
 /// Slots beyond the next batch whose nodes pull already. Enough to hide a pull behind the slots before it, and few
@@ -33,11 +33,11 @@ pub(super) fn blocker(view: &View, service: &Service, old: &Task) -> Option<Stri
         let obstacle = volume::obstacle(view, node.id).or_else(|| misfit(view, service, old, node))?;
         return Some(volume::waiting_for(view, &claim.name, node.id, obstacle));
     }
-    if volume::host_anchor(view, old) == Some(node.id)
-        && spec::writes_host_directory(&service.spec.task.container)
-        && let Some(obstacle) = volume::obstacle(view, node.id)
+    if let Some(host) = volume::host_anchor(view, old)
+        && (spec::writes_host_directory(&service.spec.task.container) || group::writers(view, service).next().is_some())
+        && let Some(obstacle) = volume::obstacle(view, host)
     {
-        return Some(format!("waiting for its host directory on {}, which {obstacle}", node.display_name()));
+        return Some(format!("waiting for its host directory on {}, which {obstacle}", view.node_name(host)));
     }
     // The task could not be stopped, and would run beside its replacement.
     match node.status.state {

@@ -94,6 +94,14 @@ fn cannot_follow(view: &View, task: &Task, moved: &Volume, to: NodeId) -> Option
     // A restore may go to a node that has yet to get its labels. The task then waits, and says why.
     let is_restore = moved.node == to || view.is_node_lost(moved.node);
     if !is_restore && volume::host_anchor(view, task) == Some(moved.node) {
+        if let Some((writer, path)) = crate::group::writers(view, service).next() {
+            return Some(format!(
+                "service {name} shares {path} with {}, and a host directory does not move; copy it yourself and give \
+                 both services the constraint node.hostname=={}",
+                writer.spec.name,
+                view.node_name(to)
+            ));
+        }
         return Some(format!(
             "service {name} also writes to a host directory on {}, which does not move; mount that with :ro if it holds \
              no data, or else copy it yourself and give the service the constraint node.hostname=={}",

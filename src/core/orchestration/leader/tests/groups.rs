@@ -97,3 +97,20 @@ fn a_user_of_the_docker_socket_starts_on_a_manager_and_is_reported_on_a_worker()
     world.update(proxy, |spec| spec.task.force_update += 1);
     assert_eq!((nodes(&mut world, &[proxy]), problems(&world)), (vec![2], vec![]));
 }
+
+#[test]
+fn an_update_never_leaves_the_reader_of_a_host_directory_without_a_node() {
+    let mut world = World::upgraded(2);
+    let [db] = deploy(&mut world, [mounting("db", 1, &["rows", "/srv/certs:ro"])]);
+    let home = nodes(&mut world, &[db])[0];
+    let mut acme = mounting("acme", 1, &["/srv"]);
+    acme.task.placement.constraints = vec![format!("node.hostname!=host{home}")];
+    deploy(&mut world, [acme]);
+    world.pass(MINUTE);
+    let [proxy] = deploy(&mut world, [mounting("proxy", 1, &["/srv/certs:ro"])]);
+    world.pass(MINUTE);
+    world.edit_node(3 - home, |node| node.spec.availability = Availability::Pause);
+    [db, proxy].into_iter().for_each(|id| world.update(id, |spec| spec.task.force_update += 1));
+    assert_eq!([nodes(&mut world, &[db]), nodes(&mut world, &[proxy])], [[home], [3 - home]]);
+    assert_eq!(world.only(db).spec.force_update, 1);
+}
