@@ -88,7 +88,7 @@ impl Worker {
         let Some(managed) = self.tasks.get_mut(&id).filter(|managed| managed.phase == Phase::Running) else { return };
         let has_never_passed = managed.status.container.as_ref().is_some_and(|it| it.health == Health::Starting);
         match health {
-            _ if managed.task.is_one_shot() => {}
+            Health::Unhealthy if managed.task.is_one_shot() => {}
             // It may be halfway through a first migration, which a replacement would only begin again.
             Health::Unhealthy if has_never_passed && managed.task.compose.is_some() => {
                 let reason = format!("it runs, but has never passed its health check: {words}");

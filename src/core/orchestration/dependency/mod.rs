@@ -105,9 +105,9 @@ fn unmet(view: &View, dependency: &Dependency, is_strict: bool) -> Result<(), St
     let tasks: Vec<&Arc<Task>> = of_this_run(view, service).filter(counts).collect();
     match dependency.condition {
         DependencyCondition::Started => some(name, ("start", "started"), service, &tasks, has_started),
-        DependencyCondition::Healthy => {
-            some(name, ("be healthy", "healthy"), service, &tasks, |task| task.is_wanted() && task.is_up())
-        }
+        DependencyCondition::Healthy => some(name, ("be healthy", "healthy"), service, &tasks, |task| {
+            is_healthy(task) || service.spec.compose.is_some() && service.spec.has_succeeded(task)
+        }),
         DependencyCondition::Completed => completed(name, service, &tasks),
     }
 }
@@ -141,6 +141,12 @@ fn asked_for(service: &Service) -> Option<u64> {
         ServiceMode::ReplicatedJob { total_completions, .. } => Some(total_completions),
         ServiceMode::Global | ServiceMode::GlobalJob => None,
     }
+}
+
+/// A one-shot is up whatever its health check says.
+pub(crate) fn is_healthy(task: &Task) -> bool {
+    let has_passed = task.status.container.as_ref().is_some_and(|container| container.health == Health::Healthy);
+    task.is_wanted() && task.is_up() && (has_passed || !task.is_one_shot())
 }
 
 pub(crate) fn has_started(task: &Task) -> bool {

@@ -3,7 +3,7 @@
 //! Whoever lets `plan` read something of another object adds the rule here. The tests of the leader compare
 //! each step with one that looks at every service, and say so when a rule is missing.
 
-use crate::dependency::{has_started, network, release};
+use crate::dependency::{has_started, is_healthy, network, release};
 use crate::model::{Disk, Network, Node, Service, Stack, Task, TaskState, stack_of};
 use crate::store::{Changed, Delta, ObjectRef, View};
 use crate::{NodeId, ServiceId, TaskId, VolumeId, group, plan};
@@ -92,7 +92,7 @@ pub(super) fn affected_records(delta: &Delta, view: &View) -> BTreeSet<VolumeId>
 fn may_open_a_release_gate(delta: &Delta, view: &View) -> bool {
     let progress = |task: &Option<Arc<Task>>| {
         let task = task.as_ref().filter(|it| view.service(it.service).is_some_and(|it| it.spec.compose.is_some()));
-        task.map_or((false, false), |it| (has_started(it), it.is_wanted() && it.is_up()))
+        task.map_or((false, false), |it| (has_started(it), is_healthy(it)))
     };
     let is_complete = |task: &Option<Arc<Task>>| task.as_ref().is_some_and(|it| it.status.state == TaskState::Complete);
     let takes_part = |service: &Arc<Service>| {

@@ -9,13 +9,12 @@ use swarm_core::spec::writes_host_directory;
 
 /// Called when the mounts from the project are settled.
 pub fn apply(stack: &mut Stack) {
-    let [awaited, checked] = [DependencyCondition::Completed, DependencyCondition::Healthy].map(|condition| {
-        let dependencies = stack.services.iter().flat_map(|service| &service.spec.depends_on);
-        dependencies.filter(|it| it.condition == condition).map(|it| it.service.clone()).collect::<BTreeSet<_>>()
-    });
+    let dependencies = stack.services.iter().flat_map(|service| &service.spec.depends_on);
+    let awaited = dependencies.filter(|dependency| dependency.condition == DependencyCondition::Completed);
+    let awaited: BTreeSet<String> = awaited.map(|dependency| dependency.service.clone()).collect();
     for service in &mut stack.services {
         let spec = &mut service.spec;
-        let implied = implied_role(spec, &awaited, &checked);
+        let implied = implied_role(spec, &awaited);
         if let Some(compose) = spec.compose.as_mut().filter(|it| it.role == ServiceRole::Undeclared) {
             Arc::make_mut(compose).role = implied;
         }
@@ -48,13 +47,13 @@ pub fn apply(stack: &mut Stack) {
     }
 }
 
-/// Other services wait for `awaited` to complete, and for `checked` to be healthy. A health check of its own does not
-/// make a server, because scripts often inherit one from the application through an anchor or the image.
-fn implied_role(spec: &ServiceSpec, awaited: &BTreeSet<String>, checked: &BTreeSet<String>) -> ServiceRole {
+/// Other services wait for `awaited` to complete. A health check does not make a server: scripts inherit one through an
+/// anchor or the image, or use one to say that their files are ready.
+fn implied_role(spec: &ServiceSpec, awaited: &BTreeSet<String>) -> ServiceRole {
     let is_public = !spec.endpoint.ports.is_empty() || !spec.endpoint.routes.is_empty();
     if spec.can_complete() && (spec.mode.is_job() || awaited.contains(&spec.name)) {
         ServiceRole::OneShot
-    } else if !spec.can_complete() || is_public || checked.contains(&spec.name) {
+    } else if !spec.can_complete() || is_public {
         ServiceRole::Server
     } else if spec.deadline.is_some() {
         ServiceRole::OneShot

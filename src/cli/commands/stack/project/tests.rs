@@ -336,7 +336,7 @@ fn a_service_s_role_follows_from_the_file_and_decides_its_default_restart_condit
         ("ports: [80]", "started", Role::Server, Restart::Any),
         ("ports: [80], restart: 'no'", "started", Role::Server, Restart::None),
         ("restart: always", "started", Role::Server, Restart::Any),
-        ("", "healthy", Role::Server, Restart::Any),
+        ("", "healthy", Role::Undeclared, Restart::OnFailure),
         ("ports: [80]", "completed_successfully", Role::OneShot, Restart::None),
         ("deploy: {mode: replicated-job}", "started", Role::OneShot, Restart::OnFailure),
         ("ports: [80], deploy: {x-role: one-shot}", "started", Role::OneShot, Restart::None),

@@ -274,3 +274,16 @@ fn a_rollback_does_not_run_a_migration_that_was_removed() {
     assert_eq!(world.tasks(ServiceId(77))[0].status.message, "skipped by a rollback");
     assert_eq!((images(&world, web), problems(&world)), (vec!["web:1".to_owned()], vec![]));
 }
+
+#[test]
+fn a_setup_container_that_has_completed_counts_as_healthy() {
+    let mut world = World::upgraded(1);
+    world.fate("setup:1", Fate::CompletesAfter(2 * MINUTE));
+    let behind = |other, image| after(other, DependencyCondition::Healthy, service(image, ServiceRole::Server));
+    let [_, db, web] =
+        deploy(&mut world, [service("setup:1", ServiceRole::OneShot), behind("setup", "db:1"), behind("db", "web:1")]);
+    world.pass(MINUTE);
+    assert!(world.running(db).is_empty());
+    world.pass(2 * MINUTE);
+    assert_eq!(images(&world, web), ["web:1"]);
+}
