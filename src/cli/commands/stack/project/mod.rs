@@ -121,12 +121,12 @@ pub async fn run(context: &Context, args: ProjectArgs) -> Result<()> {
     }
     // Not earlier, because Ctrl-C must end a question at once.
     interruptible(async {
-        defaults::apply(&mut stack);
-        defaults::attach_backups(&mut stack)?;
         if deployed.is_older_release {
             stack.services.iter_mut().for_each(|service| service.spec.compose = None);
             eprintln!("{}", swarm_core::model::ComposeService::UNSUPPORTED);
         }
+        defaults::apply(&mut stack);
+        defaults::attach_backups(&mut stack)?;
         plan.warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
         if !options.prune {
             deployed.warn_of_orphans(&stack);
