@@ -59,7 +59,9 @@ pub(crate) fn expand_tree(node: &mut Node, path: &str, env: &Environment, report
                 Err(message) => report.error(node.pos, path, message),
             }
             for name in unset {
-                report.warn(node.pos, path, format!("the variable {name} is not set; an empty string is used"));
+                if !report.is_compose() || report.unset.insert(name.clone()) {
+                    report.warn(node.pos, path, format!("the variable {name} is not set; an empty string is used"));
+                }
             }
         }
         Value::List(items) => {

@@ -79,6 +79,8 @@ pub(crate) struct Report {
     pub anchored: BTreeSet<Pos>,
     /// Look-alike characters, reported at the end: as the likely cause if there are errors, else as warnings.
     pub lookalikes: BTreeMap<Pos, Lookalike>,
+    /// Variables that were used and have no value.
+    pub unset: BTreeSet<String>,
     errors: Vec<(Pos, Note)>,
     warnings: Vec<(Pos, Note)>,
     seen: BTreeSet<(Pos, String)>,

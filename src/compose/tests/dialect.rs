@@ -281,3 +281,8 @@ fn long_keys_get_distinct_short_names_and_stay_aliases() {
     assert!(a.spec.name.len() == 63 && a.spec.name.starts_with("shop_consumer") && a.spec.name != b.spec.name);
     assert_eq!(b.spec.depends_on[0].service, a.spec.name);
 }
+
+#[test]
+fn an_unset_variable_draws_one_warning() {
+    assert_eq!(COMPOSE.warnings(&[&service("environment: {A: $ZONE, B: $ZONE, C: $OTHER}")]).len(), 2);
+}

@@ -177,8 +177,15 @@ fn ask_for_ignored(paths: &BTreeSet<String>) -> Result<Vec<String>> {
 /// Asks what a deploy of the last builds would do. It builds and uploads nothing.
 async fn dry_run(client: &Client, options: &DeployArgs, stack: &Stack, places: &Places) -> Result<Value> {
     let mut never_built = Vec::new();
-    for service in build::to_build(stack, options.build) {
-        write_out(&format!("{} would be built; a dry run does not show changes to its sources\n", service.spec.name));
+    let building = build::to_build(stack, options.build);
+    if let Some((first, others)) = building.split_first() {
+        let more = if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
+        write_out(&format!(
+            "{}{more} would be built; a dry run does not show changes to the sources\n",
+            first.spec.name
+        ));
+    }
+    for service in building {
         let last = cluster::lookup(client, &service.spec.task.container.image).await?;
         never_built.extend(last.is_none().then_some(service));
     }
