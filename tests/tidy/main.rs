@@ -214,7 +214,7 @@ const CORE_BASE: [&str; 5] = ["sensitive", "time", "ids", "platform", "model"];
 
 /// Every other module of core, and what it may use beside [`CORE_BASE`].
 const CORE_IMPORTS: &[(&str, &[&str])] = &[
-    ("access", &["feature", "guard", "image", "logging", "store"]),
+    ("access", &["feature", "group", "guard", "image", "logging", "store"]),
     ("allocator", &["dependency", "store"]),
     ("audit", &["maintenance", "plan", "scheduler", "store", "volume"]),
     ("audit_log", &["feature", "spec", "store"]),

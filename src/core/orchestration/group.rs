@@ -70,3 +70,8 @@ pub fn needs_manager(spec: &ServiceSpec) -> bool {
     let is_socket = |mount: &Mount| matches!(&mount.source, MountSource::Bind { path, .. } if is_docker_socket(path));
     spec.compose.is_some() && !spec.mode.is_global() && spec.task.container.mounts.iter().any(is_socket)
 }
+
+/// Whether the change sends a service to the managers, whose socket controls the cluster.
+pub fn gains_manager(old: &ServiceSpec, new: &ServiceSpec) -> bool {
+    old.compose.is_none() && needs_manager(new) && new.task.placement.constraints.is_empty()
+}

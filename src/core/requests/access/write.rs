@@ -221,6 +221,9 @@ fn new(view: &View, scope: &Scope, object: &Object) -> Result<(), Denied> {
             if takes_any(service) && !view.service(service.id).is_some_and(|before| takes_any(before)) {
                 return Err(scope.outside("a route for any host"));
             }
+            if view.service(service.id).is_some_and(|before| crate::group::gains_manager(&before.spec, &service.spec)) {
+                return Err(scope.outside("a manager's Docker socket"));
+            }
             let before = view.service(service.id).map(|service| &service.spec.task);
             crate::image::check_access(view, scope, service)?;
             named_as_its_own(view, scope, &service.spec, before)?;

@@ -114,3 +114,13 @@ fn an_update_never_leaves_the_reader_of_a_host_directory_without_a_node() {
     assert_eq!([nodes(&mut world, &[db]), nodes(&mut world, &[proxy])], [[home], [3 - home]]);
     assert_eq!(world.only(db).spec.force_update, 1);
 }
+
+#[test]
+fn a_token_s_deploy_does_not_send_a_socket_user_to_a_manager() {
+    let (mut world, proxy) = (World::upgraded(1), mounting("proxy", 1, &["/var/run/docker.sock"]));
+    deploy(&mut world, [ServiceSpec { compose: None, ..proxy.clone() }]);
+    let mut by_token =
+        crate::control::Deployment::begin(&world.view(), "shop", None, world.now).unwrap().inheriting_backups();
+    by_token.services(vec![proxy], &mut || 9).unwrap();
+    assert_eq!(by_token.view().service_by_name("proxy").unwrap().spec.compose, None);
+}

@@ -105,6 +105,7 @@ pub struct Deployment {
     awaited: BTreeSet<String>,
     /// See [`Self::inheriting_backups`].
     inherited_backups: Vec<BackupPolicy>,
+    is_by_token: bool,
     caller: String,
     commit: String,
     expires: Option<WallTime>,
@@ -130,6 +131,7 @@ impl Deployment {
             free_replicas: Vec::new(),
             awaited: BTreeSet::new(),
             inherited_backups: Vec::new(),
+            is_by_token: false,
             caller: String::new(),
             commit: String::new(),
             expires: view.stack_by_name(name).and_then(|stack| stack.expires),
@@ -171,7 +173,7 @@ impl Deployment {
     /// unless the deployment gives it one.
     pub fn inheriting_backups(self) -> Self {
         let inherited_backups = self.before.services.iter().flat_map(|spec| spec.backups.clone()).collect();
-        Self { inherited_backups, ..self }
+        Self { inherited_backups, is_by_token: true, ..self }
     }
 
     /// A policy stays with the services that have it. If none of those is left, it goes to all that mount the volume.
@@ -393,6 +395,10 @@ impl Deployment {
         };
         self.check_own("service", &name, &old.spec.labels)?;
         keep(old, &mut spec);
+        // The write would be denied, although the files are those that an earlier release has deployed.
+        if self.is_by_token && crate::group::gains_manager(&old.spec, &spec) {
+            spec.compose = None;
+        }
         // The deploy could not succeed without another attempt.
         let must_complete =
             self.awaited.contains(&name) || spec.role() == Some(ServiceRole::OneShot) && !spec.mode.is_job();
