@@ -22,9 +22,8 @@ const FREE_WAIT: Duration = Duration::from_secs(45);
 
 /// Waits for as long as [`swarm_core::worker::connections`] says. That does not count against the grace period.
 pub(super) async fn connections(containers: &Containers, task: TaskId) {
-    // The sockets of a namespace that it has only joined are not its own.
-    let own = containers.spec(&container_id(task)).ok().filter(|spec| !spec.joined.network);
-    let Some(Network::Path(netns)) = own.map(|spec| spec.network) else { return };
+    // A sidecar may be what serves the connections of its pod.
+    let Ok(Network::Path(netns)) = containers.spec(&container_id(task)).map(|spec| spec.network) else { return };
     let began = Instant::now();
     loop {
         let (polled, netns) = (Instant::now(), netns.clone());

@@ -10,13 +10,16 @@ use runtime::container::{Error, Status};
 /// Stops all containers at once, each with its `pre_stop` hooks, stop signal and grace period. Returns how many were
 /// running. A failure to stop one does not affect the others.
 pub async fn stop_all(containers: &Containers) -> Result<usize, Error> {
-    // Volume plugins serve the others until those have stopped.
+    // Sidecars and volume plugins serve the others until those have stopped.
     let is_plugin = |id: &String| {
         let sockets = std::path::Path::new(swarm_core::model::PLUGIN_DIRECTORY);
         containers.spec(id).is_ok_and(|spec| spec.mounts.iter().any(|mount| mount.target == sockets))
     };
     let (plugins, others): (Vec<_>, Vec<_>) = containers.list()?.into_iter().partition(is_plugin);
+    let is_sidecar = |id: &String| containers.spec(id).is_ok_and(|spec| super::pod::lender_of(&spec).is_some());
+    let (sidecars, others): (Vec<_>, Vec<_>) = others.into_iter().partition(is_sidecar);
     let mut results = join_all(others.iter().map(|id| stop(containers, id))).await;
+    results.extend(join_all(sidecars.iter().map(|id| stop(containers, id))).await);
     results.extend(join_all(plugins.iter().map(|id| stop(containers, id))).await);
     results.into_iter().map(|stopped| stopped.map(usize::from)).sum()
 }

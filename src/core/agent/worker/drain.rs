@@ -3,7 +3,7 @@
 
 use super::{Command, Effects, Managed, Phase, Worker};
 use crate::model::TaskState;
-use crate::{Mono, TaskId};
+use crate::{Mono, TaskId, WallTime};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -16,9 +16,13 @@ pub(super) const EXTENSION: Duration = Duration::from_secs(3);
 pub(super) const SLOW_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Managed {
+    fn is_ending(&self) -> bool {
+        matches!(self.phase, Phase::Draining { .. } | Phase::Stopping)
+    }
+
     pub(super) fn begin_drain(&mut self, now: Mono) {
-        // Connections to a task in another's network namespace go to that one.
-        let is_reachable = !self.task.attachments.is_empty() || !self.task.host_ports.is_empty();
+        let is_sidecar = self.task.network_of.is_some() && self.task.job_iteration.is_none();
+        let is_reachable = is_sidecar || !self.task.attachments.is_empty() || !self.task.host_ports.is_empty();
         let may_have_traffic = self.status.state >= TaskState::Running || self.task.compose.is_some();
         self.phase = if !is_reachable || !may_have_traffic {
             Phase::Draining { until: now, awaited_since: None }
@@ -37,10 +41,10 @@ impl Worker {
         self.tasks.iter().filter(|(_, managed)| awaits(managed)).map(|(id, _)| *id).collect()
     }
 
-    /// Signals the tasks whose drain is over, and says when the next one is. A sidecar also waits for the drain of the
-    /// task whose network it shares, because it may be what serves that task's connections.
+    /// Signals the tasks whose drain is over, and says when the next one is. A sidecar stops after its main
+    /// task, which may need it until its last write.
     pub(super) fn drained(&mut self, now: Mono, out: &mut Effects) {
-        let waits = |managed: &Managed| matches!(managed.phase, Phase::Draining { until, .. } if now < until);
+        let waits = |managed: &Managed| managed.is_ending() && managed.held_exit.is_none();
         let waiting: BTreeSet<TaskId> = self.tasks.iter().filter(|(_, it)| waits(it)).map(|(id, _)| *id).collect();
         for (id, managed) in &mut self.tasks {
             let Phase::Draining { until, awaited_since } = managed.phase else { continue };
@@ -54,6 +58,20 @@ impl Worker {
                 let grace = managed.task.spec.container.stop_grace();
                 out.commands.push(Command::Stop { task: *id, grace });
             }
+        }
+    }
+
+    /// Whether a sidecar of the task is still stopping. It keeps the pod's addresses and ports in use, so the managers
+    /// must not hear of the main task's end yet.
+    pub(super) fn has_stopping_sidecar(&self, main: TaskId) -> bool {
+        self.tasks.values().any(|other| other.task.network_of == Some(main) && other.is_ending())
+    }
+
+    /// Ends the main tasks whose last sidecar has stopped.
+    pub(super) fn release_exits(&mut self, now: Mono, wall: WallTime, out: &mut Effects) {
+        let held = self.tasks.iter_mut().filter_map(|(id, managed)| Some((*id, managed.held_exit.take()?)));
+        for (id, exit) in held.collect::<Vec<_>>() {
+            self.observed(now, wall, id, exit, out);
         }
     }
 

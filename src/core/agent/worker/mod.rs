@@ -160,6 +160,8 @@ struct Managed {
     freezing: pause::Freezing,
     /// When the node restarts it, if there is still no leader then.
     restart_at: Option<Mono>,
+    /// Its exit, while its sidecars stop.
+    held_exit: Option<Observation>,
 }
 
 impl Managed {
@@ -182,6 +184,7 @@ impl Managed {
             pull_request: None,
             freezing: pause::Freezing::Idle,
             restart_at: None,
+            held_exit: None,
         }
     }
 }
@@ -233,6 +236,7 @@ impl Worker {
             }
             Input::Tick => {}
         }
+        self.release_exits(now, wall, out);
         self.lapse(now, wall, out);
         self.start_with_mounts(now, wall, out);
         self.follow_pauses(now, out);
@@ -334,8 +338,10 @@ impl Worker {
     }
 
     fn observed(&mut self, now: Mono, wall: WallTime, id: TaskId, what: Observation, out: &mut Effects) {
+        let is_held = matches!(what, Observation::Exited { .. }) && self.has_stopping_sidecar(id);
         let Some(managed) = self.tasks.get_mut(&id) else { return };
         match what {
+            _ if is_held => (managed.phase, managed.held_exit) = (Phase::Stopping, Some(what)),
             Observation::Progress(words) => {
                 if managed.phase == Phase::Preparing {
                     self.report(wall, id, TaskState::Preparing, &words, String::new(), out);

@@ -130,7 +130,7 @@ fn a_task_waits_longer_while_the_leader_reports_slow_nodes() {
 }
 
 #[test]
-fn a_sidecar_is_not_signalled_while_nodes_may_send_to_its_network() {
+fn a_sidecar_stops_after_its_traffic_and_its_main_task_and_the_pod_ends_with_it() {
     let sidecar = |desired| {
         Arc::new(Task { network_of: Some(TaskId(2)), attachments: Vec::new(), ..Task::clone(&task(1, desired)) })
     };
@@ -142,7 +142,9 @@ fn a_sidecar_is_not_signalled_while_nodes_may_send_to_its_network() {
         bench.see(1, Observation::Started { pid: 8, host_ports: vec![] });
         bench
     };
-    let alone = running().assign(&sidecar(TaskState::Shutdown));
+    let mut bench = running();
+    assert!(bench.assign(&sidecar(TaskState::Shutdown)).commands.is_empty());
+    let alone = bench.give(Input::Removed { tasks: vec![TaskId(1)], confirmed: true });
     assert!(matches!(alone.commands[..], [Command::Stop { task: TaskId(1), .. }]));
 
     for is_confirmed in [true, false] {
@@ -151,12 +153,20 @@ fn a_sidecar_is_not_signalled_while_nodes_may_send_to_its_network() {
         let out = bench.give(Input::Assigned { complete: false, tasks, removed: vec![] });
         assert_eq!((out.commands.len(), out.wake_at), (0, Some(bench.now + CONFIRM_TIMEOUT)));
         let out = if is_confirmed {
-            bench.give(Input::Removed { tasks: vec![TaskId(2)], confirmed: true })
+            bench.give(Input::Removed { tasks: vec![TaskId(1), TaskId(2)], confirmed: true })
         } else {
             bench.now = bench.now + CONFIRM_TIMEOUT;
             bench.give(Input::Tick)
         };
-        assert!(matches!(out.commands[..], [Command::Stop { .. }, Command::Stop { .. }]), "{out:?}");
+        assert!(matches!(out.commands[..], [Command::Stop { task: TaskId(2), .. }]), "{out:?}");
+        let exit = || Observation::Exited { code: 0, oom_killed: false, error: String::new() };
+        let out = bench.see(2, exit());
+        assert!(
+            matches!(out.commands[..], [Command::Stop { task: TaskId(1), .. }]) && out.statuses.is_empty(),
+            "{out:?}"
+        );
+        let ended: Vec<_> = bench.see(1, exit()).statuses.iter().map(|(id, status)| (id.0, status.state)).collect();
+        assert_eq!(ended, [(1, TaskState::Shutdown), (2, TaskState::Shutdown)]);
     }
 }
 

@@ -220,7 +220,9 @@ impl Dispatch {
         if tasks.is_empty() {
             return;
         }
-        let waiting = self.possible_senders(own, &tasks);
+        // A sidecar's connections go to its main task.
+        let endpoint = |id: &TaskId| view.task(*id).and_then(|task| task.network_of).unwrap_or(*id);
+        let waiting = self.possible_senders(own, &tasks.iter().map(endpoint).collect::<Vec<_>>());
         if waiting.is_empty() {
             out.sends.push((session, Message::Removed { tasks, confirmed: true }));
             return;
