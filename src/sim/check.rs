@@ -311,6 +311,7 @@ impl Checks {
         let same = |old: &Task| {
             (old.service, old.slot, old.spec_version) == (new.service, new.slot, new.spec_version)
                 && (new.slot != 0 || old.node == new.node)
+                && (new.network_of.is_none() || old.network_of == new.network_of)
         };
         let replaced = dismissed.filter(|old| old.is_wanted() && same(old));
         let stops = |id: TaskId| {
@@ -414,7 +415,8 @@ impl Checks {
             }
         }
         for ((id, slot, node), (change, moves)) in more.into_iter().filter(|(_, (change, _))| *change > 0) {
-            let Some(service) = view.service(id) else { continue };
+            // A sidecar has one task in each pod, which the audit checks.
+            let Some(service) = view.service(id).filter(|it| view.main_of(it).is_none()) else { continue };
             let had =
                 view.tasks_of_service(id).filter(|task| runs(task) && key(task) == (id, slot, node)).count() as i64;
             // One that waited for its time beside the other was of the two before.

@@ -241,6 +241,7 @@ impl World {
             node.is_some_and(|node| node.status.state != NodeState::Ready || has_volume && !may_have(node, &next))
                 || has_volume && next.spec.container.mounts.len() > 1
         });
+        let is_blocked = is_blocked || waits_for_its_pod(view, service);
         if let Some(status) = going_on.filter(|_| !fails && up && !held && !is_blocked) {
             found.push(format!("service {name} is {:?}", status.state));
         }
@@ -266,11 +267,11 @@ impl World {
         self.scaled_settled(view, service, found);
         // One that waits, for a person or for room, has not come to the nodes that it may be on only now.
         let waits = service.update_status.as_ref().is_some_and(|status| status.completed.is_none());
-        if has_policy && !fails && !waits {
+        if has_policy && !fails && !waits && view.main_of(service).is_none() {
             every_node_settled(view, service, found);
         }
         job_settled(view, service, found);
-        if let Some(replicas) = service.wanted_replicas() {
+        if let Some(replicas) = service.wanted_replicas().filter(|_| view.main_of(service).is_none()) {
             let mut slots: BTreeSet<u64> = wanted.iter().map(|task| task.slot).collect();
             // A task of an earlier version that limits restarts can leave its slot empty until the update reaches it.
             let is_final = |task: &&Arc<Task>| {
@@ -327,7 +328,7 @@ impl World {
                 let answers = |subject| is_exempt(subject) || self.hosts[on].engine.answers(*id, subject, self.now);
                 let runs = self.hosts[on].engine.running(*id) && task.desired == TaskState::Running;
                 // What fails by itself may be about to.
-                let wanted = runs && asked.into_iter().all(answers);
+                let wanted = runs && asked.into_iter().all(answers) && view.sidecars_admit(task);
                 if endpoint.receives != wanted && stays_up(view, &task.spec) {
                     found.push(format!(
                         "h{host} sends to {id:.8} on h{on}: {}, it answers: {wanted}",
@@ -415,4 +416,21 @@ fn is_running_or_told(view: &View, task: &Task) -> bool {
         && task.desired == TaskState::Ready
         && view.tasks_of_service(task.service).any(may_start);
     task.status.state == TaskState::Running || told || down || gives_way
+}
+
+/// Whether another service of its pod has a lasting reason to hold back the service's update.
+fn waits_for_its_pod(view: &View, service: &Service) -> bool {
+    let main = view.main_of(service).map_or(service, |main| main);
+    let is_stuck = |task: &Arc<Task>| {
+        task.is_wanted() && (!task.is_up() || task.node.is_some_and(|node| volume::obstacle(view, node).is_some()))
+    };
+    let mut others = view.sidecars_of(main).chain(view.main_of(service)).filter(|other| other.id != service.id);
+    others.any(|other| {
+        let unfinished = other.update_status.as_ref().filter(|status| status.completed.is_none());
+        // An update of the main service that hangs is reported for that service.
+        unfinished.is_some_and(|it| {
+            other.id == main.id || matches!(it.state, UpdateState::Paused | UpdateState::RollbackPaused)
+        }) || !stays_up(view, &other.spec.task)
+            || view.tasks_of_service(other.id).any(is_stuck)
+    })
 }

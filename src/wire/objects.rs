@@ -283,7 +283,7 @@ impl ListItem for ContentVersion {}
 message!(Service => pb::Service {
     id, previous_spec, spec_version, previous_spec_version, update_status, job, history, scaled, removing,
     revision, paused, host_node, token_images, held, image_volumes, awaits_client, repeated_revision,
-    hostnames;
+    hostnames, scaled_sidecars;
     meta, spec, spec_written, endpoint; runs, one_shot
 });
 
@@ -314,8 +314,9 @@ message!(Task => pb::Task {
     start_after, job_iteration, origin, up_since, ended, ended_index, assigned_resources, preempted_by, on_host_network,
     network_of, paused, revivable, pull, restricted_image, preferred_node, wake_port, volumes, reserved, proposal,
     slot_hostname, compose, cancelled;
-    meta, spec, status, restarts
+    meta, spec, status, restarts; sidecars
 });
+enumeration!(SidecarState => pb::SidecarState { Up, Down, Unready });
 message!(Attachment => pb::Attachment { id, node, name, networks, addresses, pending_reason; meta });
 
 enumeration!(MovePhase => pb::MovePhase { Copy, Cutover });

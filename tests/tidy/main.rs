@@ -333,6 +333,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
             "group",
             "lease",
             "maintenance",
+            "pod",
             "schedule",
             "scheduler",
             "spec",

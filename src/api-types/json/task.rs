@@ -80,7 +80,7 @@ pub fn write_task(task: &Task, view: &View, now: WallTime, shared: &mut Shared, 
         .nest("Status", |fields| {
             let warnings = swarm_core::control::image_volume_warnings(task).map(|(warning, _)| warning);
             let warnings = warnings.chain(swarm_core::control::conflict_warning(task));
-            status(&task.status, &obstacle(task, view, now), fields).filled("Warnings", warnings.collect::<Vec<_>>())
+            status(task, &obstacle(task, view, now), fields).filled("Warnings", warnings.collect::<Vec<_>>())
         })
         .set("DesiredState", desired_word(task))
         .nest_all("NetworksAttachments", attachments(task, view), |(network, place), fields| {
@@ -157,7 +157,8 @@ fn pause_word(status: &TaskStatus) -> &'static str {
     }
 }
 
-fn status(status: &TaskStatus, err: &str, fields: Fields) -> Fields {
+fn status(task: &Task, err: &str, fields: Fields) -> Fields {
+    let status = &task.status;
     let fields = fields
         .set("Timestamp", rfc3339_ms(status.timestamp))
         .set("State", status.state.as_str())
@@ -172,7 +173,7 @@ fn status(status: &TaskStatus, err: &str, fields: Fields) -> Fields {
                 .set("ExitCode", container.exit_code.unwrap_or_default())
                 .filled("OOMKilled", container.oom_killed)
                 // Beyond the API. Clients that wait for a service count every running task unless this is false.
-                .opt("Ready", if status.is_overdue() { Some(false) } else { container.ready })
+                .opt("Ready", if status.is_overdue() || !task.sidecars.is_up() { Some(false) } else { container.ready })
                 .filled("Endpoints", container.endpoints.clone())
         }),
         None => fields,

@@ -106,7 +106,7 @@ fn service_status(service: &Service, view: &View) -> Fields {
         }
     }
     let wanted = match &service.spec.mode {
-        ServiceMode::Replicated { .. } => service.wanted_replicas().unwrap_or(wanted),
+        ServiceMode::Replicated { .. } => view.wanted_replicas(service).unwrap_or(wanted),
         ServiceMode::ReplicatedJob { max_concurrent, .. } => *max_concurrent,
         ServiceMode::Global | ServiceMode::GlobalJob => wanted,
     };

@@ -1,6 +1,7 @@
 //! Named invariants over a view: what must hold whatever happened. Used by tests, the simulator and for
 //! finding out what is wrong in a cluster. It repeats no decision: it looks only at results.
 
+mod pods;
 mod routes;
 mod updates;
 
@@ -39,6 +40,7 @@ const ALWAYS: &[(&str, Check)] = &[
     ("a node has no more tasks of a service than that allows", within_replicas_per_node),
     ("a slot runs once, or twice while an update starts first", one_running_per_slot),
     ("of a service that is to run once at most, no two tasks may run", one_at_most),
+    ("a pod is up only with all its sidecars", pods::up_only_with_sidecars),
     ("a job runs no more at once than it may", jobs_within_concurrency),
     ("an update keeps to its parallelism", updates::within_parallelism),
     ("moves keep to the parallelism of updates", moves_within_parallelism),
@@ -59,6 +61,7 @@ const SETTLED: &[(&str, Check)] = &[
     ("a service has no more slots than it wants", no_slot_too_many),
     ("what a job has completed is not run again, and nothing of an earlier run goes on", jobs_run_once),
     ("nothing runs for a service that is gone", nothing_without_a_service),
+    ("each main task has its sidecars", pods::have_their_sidecars),
     ("a task in another's network is where that one runs", beside_their_lenders),
     ("a service has the newest contents it was not rolled back from, and no others are kept", contents_are_new),
 ];
@@ -270,7 +273,9 @@ fn one_running_per_slot(view: &View, found: &mut Vec<String>) {
             // Runs of a scheduled job may overlap.
             let running = || tasks.iter().filter(|task| task.desired == TaskState::Running);
             let with = |one: &Task| {
+                // Each of a slot's two pods has its sidecars.
                 running()
+                    .filter(|task| task.network_of.zip(one.network_of).is_none_or(|(main, other)| main == other))
                     .filter(|task| service.spec.schedule.is_none() || task.job_iteration == one.job_iteration)
                     .count()
             };
@@ -388,7 +393,7 @@ fn no_slot_too_many(view: &View, found: &mut Vec<String>) {
     let scaled = view.services().filter(|service| !service.removing && service.paused.is_none());
     for service in scaled.filter(|service| service.runs.active.len() <= 1) {
         let (most, done) = match service.spec.mode {
-            ServiceMode::Replicated { .. } => (service.wanted_replicas().unwrap_or_default(), 0),
+            ServiceMode::Replicated { .. } => (view.wanted_replicas(service).unwrap_or_default(), 0),
             ServiceMode::ReplicatedJob { total_completions, .. } => {
                 (total_completions, completed(view, service).len() as u64)
             }
@@ -469,7 +474,9 @@ fn beside_their_lenders(view: &View, found: &mut Vec<String>) {
     let mut guests = BTreeSet::new();
     for task in view.tasks().filter(|task| task.is_wanted() && !task.status.state.is_terminal()) {
         let Some(lender) = task.network_of else { continue };
-        if !view.task(lender).is_some_and(|lender| lender.is_wanted() && lender.node == task.node) {
+        if !view.task(lender).is_some_and(|lender| {
+            lender.is_wanted() && (lender.node == task.node || task.status.state == TaskState::New)
+        }) {
             found.push(format!("task {} is in the network of {lender}", task.id));
         }
         if !guests.insert((lender, task.service)) {

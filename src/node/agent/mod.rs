@@ -320,7 +320,7 @@ impl Shell {
         let down = self
             .tasks
             .iter()
-            .filter(|(_, local)| !local.task.is_up() && !local.task.can_serve_unchecked())
+            .filter(|(_, local)| !local.task.is_container_up() && !local.task.can_serve_unchecked())
             .map(|(id, _)| *id)
             .collect();
         if *self.down.borrow() != down {

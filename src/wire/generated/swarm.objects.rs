@@ -1445,6 +1445,9 @@ pub struct Service {
     /// Feature level 4.
     #[prost(message, optional, tag = "161")]
     pub one_shot: ::core::option::Option<OneShotRecord>,
+    /// Feature level 4.
+    #[prost(bytes = "vec", repeated, tag = "162")]
+    pub scaled_sidecars: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
 }
 /// --- stack ---
 /// `own` is there when the network is the stack's.
@@ -1703,6 +1706,9 @@ pub struct Task {
     /// Feature level 4.
     #[prost(string, optional, tag = "162")]
     pub cancelled: ::core::option::Option<::prost::alloc::string::String>,
+    /// Feature level 4.
+    #[prost(enumeration = "SidecarState", optional, tag = "163")]
+    pub sidecars: ::core::option::Option<i32>,
 }
 /// --- container without a service ---
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -3492,6 +3498,38 @@ impl TaskOrigin {
             "TASK_ORIGIN_RESTART" => Some(Self::Restart),
             "TASK_ORIGIN_UPDATE" => Some(Self::Update),
             "TASK_ORIGIN_MOVE" => Some(Self::Move),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum SidecarState {
+    Unspecified = 0,
+    Up = 1,
+    Down = 2,
+    Unready = 3,
+}
+impl SidecarState {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "SIDECAR_STATE_UNSPECIFIED",
+            Self::Up => "SIDECAR_STATE_UP",
+            Self::Down => "SIDECAR_STATE_DOWN",
+            Self::Unready => "SIDECAR_STATE_UNREADY",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "SIDECAR_STATE_UNSPECIFIED" => Some(Self::Unspecified),
+            "SIDECAR_STATE_UP" => Some(Self::Up),
+            "SIDECAR_STATE_DOWN" => Some(Self::Down),
+            "SIDECAR_STATE_UNREADY" => Some(Self::Unready),
             _ => None,
         }
     }

@@ -322,6 +322,7 @@ fn service(text: &str, number: u64) -> Service {
         awaits_client: true,
         one_shot: OneShotRecord { skipped: Some(5), unfinished: vec![6] },
         hostnames: [("1".into(), text.into())].into(),
+        scaled_sidecars: vec![ServiceId(7)],
         image_volumes: vec!["/data".into()],
         repeated_revision: None,
     }

@@ -25,14 +25,6 @@ pub const KNOWN: &[Known] = &[
         cause: "a migration does not run again on data that is older than it",
     },
     Known {
-        traits: &["sidecar"],
-        events: &["scale"],
-        other_events: &[],
-        checks: &[Check::Truth],
-        text: "",
-        cause: "a service that is scaled up gets no more sidecars",
-    },
-    Known {
         traits: &["host-directory"],
         events: &["remove-node"],
         other_events: &[],

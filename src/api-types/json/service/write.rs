@@ -40,6 +40,10 @@ pub fn write_service(service: &Service, view: &View, now: WallTime, fields: Fiel
     }
     if service.spec.autoscale.is_some() {
         fields = fields.set("Scaled", write_scaled(service));
+    } else if let Some(main) = view.main_of(service).filter(|_| !service.spec.mode.is_global()) {
+        let reason = format!("one for each task of {}", main.spec.name);
+        fields =
+            fields.set("Scaled", Fields::new().set("Replicas", view.wanted_replicas(service)).set("Reason", reason));
     }
     // Ours: why it has fewer tasks than it should, or stands still.
     fields

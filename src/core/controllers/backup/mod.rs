@@ -92,6 +92,8 @@ impl<'a> Subject<'a> {
         let home = view.volume_by_name(&self.volume).map(|record| record.node);
         let tasks = view.tasks_of_volume(crate::VolumeId::of(&self.volume)).filter(|task| task.service == service.id);
         let tasks = tasks.filter(|task| task.node == home);
-        tasks.max_by_key(|task| (task.is_wanted() && task.is_up(), task.meta.created.index)).map(|task| &**task)
+        tasks
+            .max_by_key(|task| (task.is_wanted() && task.is_container_up(), task.meta.created.index))
+            .map(|task| &**task)
     }
 }

@@ -123,7 +123,8 @@ impl Subject<'_> {
                 return Ok(Request::SaveCluster { target, access: location.access, cluster, images, is_scheduled });
             }
             (Duty::Backup, Some((service, policy))) => {
-                let task = self.task(view).filter(|task| task.is_wanted() && task.is_up()).map(|task| task.id);
+                let task =
+                    self.task(view).filter(|task| task.is_wanted() && task.is_container_up()).map(|task| task.id);
                 if task.is_none() && policy.mode == BackupMode::Command {
                     return Err(Obstacle::Fail(format!("service {} has no task that is up", service.spec.name)));
                 }

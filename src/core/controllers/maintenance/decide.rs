@@ -280,7 +280,7 @@ fn wanted(view: &View, service: &Service, except: Option<NodeId>) -> u64 {
             && volume::obstacle(view, node.id).is_none()
             && scheduler::fits(&service.spec.task.placement, node)
     };
-    service.wanted_replicas().unwrap_or_else(|| view.nodes().filter(|node| takes_it(node)).count() as u64)
+    view.wanted_replicas(service).unwrap_or_else(|| view.nodes().filter(|node| takes_it(node)).count() as u64)
 }
 
 fn baselines<'a>(

@@ -73,6 +73,10 @@ pub(crate) fn forecast(view: &View, table: &NodeTable, node: &Node, drain: bool)
             }
             continue;
         }
+        // Its pods count, which are up only with it.
+        if view.main_of(service).is_some() {
+            continue;
+        }
         let (mut here, others): (Vec<_>, Vec<_>) =
             serving(view, service.id).partition(|task| task.node == Some(node.id));
         // One task per slot, and none of a slot that is also served elsewhere.
@@ -86,7 +90,7 @@ pub(crate) fn forecast(view: &View, table: &NodeTable, node: &Node, drain: bool)
         let (elsewhere, total) = (others + count(Fate::Moves), others + count(Fate::Moves) + count(Fate::Waits));
         forecast.services.push(ServiceBaseline { service: service.id, elsewhere, total });
         // Tasks that move are held back one by one, which needs one replica to spare unless they start first.
-        let least = if service.moves_start_first() { elsewhere } else { elsewhere.min(total.saturating_sub(1)) };
+        let least = if view.moves_start_first(service) { elsewhere } else { elsewhere.min(total.saturating_sub(1)) };
         if let Some(minimum) =
             service.spec.min_available.filter(|minimum| drain && !here.is_empty() && least < *minimum)
         {
@@ -99,7 +103,7 @@ pub(crate) fn forecast(view: &View, table: &NodeTable, node: &Node, drain: bool)
         let outage = match volume::anchor(view, task) {
             Some(claim) => format!("while {host} is away, because volume {} is there", claim.name),
             None if elsewhere == 0 => format!("while {host} is away, because it can run nowhere else"),
-            None if total > 1 || service.moves_start_first() => continue,
+            None if total > 1 || view.moves_start_first(service) => continue,
             None => "while its only replica moves, because its update order is stop-first".to_owned(),
         };
         forecast.outages.push((service.id, format!("service {name} will be down {outage}")));

@@ -27,7 +27,10 @@ pub(super) fn within_parallelism(view: &View, found: &mut Vec<String>) {
             // The successor of a task from before a change of ports has the old ports, and waits for its turn again.
             let is_new = task.meta.created.index > service.spec_written.index && plan::is_current(view, service, task);
             // A preempted task is replaced at once, and its successor inherits the origin.
-            brought_in(task) && task.is_wanted() && is_new && task.preempted_by.is_empty()
+            let is_own_step = task.preempted_by.is_empty()
+// A sidecar that starts with its pod counts for the main service.
+&& task.network_of.is_none_or(|id| view.task(id).and_then(|main| main.up_since).is_some_and(|up| up < task.meta.created.wall));
+            brought_in(task) && task.is_wanted() && is_new && is_own_step
         };
         let was_away = |task: &Task| {
             let node = task.node.filter(|_| task.slot == 0).map(|id| view.node(id));

@@ -209,7 +209,8 @@ pub(crate) fn receives(view: &View, task: &Task) -> bool {
     let there = task.node.is_some_and(|node| !view.is_node_lost(node));
     let is_frozen = task.paused || task.status.pause != PauseState::Unpaused;
     let is_alone = || view.tasks_of_service(task.service).all(|other| other.id == task.id || !other.is_wanted());
-    (task.is_up() || task.can_serve_unchecked() && is_alone())
+    (task.is_container_up() || task.can_serve_unchecked() && is_alone())
+        && view.sidecars_admit(task)
         && task.desired == TaskState::Running
         && there
         && !is_frozen

@@ -46,7 +46,7 @@ pub fn gate(view: &View, service: &Service) -> Result<(), String> {
     {
         return Ok(());
     }
-    let dependencies = service.spec.depends_on.iter();
+    let dependencies = service.spec.depends_on.iter().filter(|it| !network::is_on_main(view, service, it));
     let waits: Vec<String> = dependencies.filter_map(|it| unmet(view, it, is_one_attempt).err()).collect();
     if waits.is_empty() { Ok(()) } else { Err(format!("waiting for {}", waits.join(", and for "))) }
 }
@@ -146,7 +146,7 @@ fn asked_for(service: &Service) -> Option<u64> {
 /// A one-shot is up whatever its health check says.
 pub(crate) fn is_healthy(task: &Task) -> bool {
     let has_passed = task.status.container.as_ref().is_some_and(|container| container.health == Health::Healthy);
-    task.is_wanted() && task.is_up() && (has_passed || !task.is_one_shot())
+    task.is_wanted() && task.is_container_up() && (has_passed || !task.is_one_shot())
 }
 
 pub(crate) fn has_started(task: &Task) -> bool {

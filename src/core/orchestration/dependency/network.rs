@@ -1,7 +1,7 @@
 //! Tasks in the network of another service, `network_mode: service:`: each in that of one of its tasks, where no other of
 //! its own service is, on the same node, for as long as that one is wanted.
 
-use crate::model::{LABEL_NAMESPACE, Service, Task, TaskState};
+use crate::model::{Dependency, DependencyCondition, LABEL_NAMESPACE, Service, Task, TaskState};
 use crate::store::View;
 use crate::{NodeId, ServiceId, TaskId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -39,11 +39,33 @@ impl<'a> Lenders<'a> {
             let target = view.task(id).filter(|target| is_there(target) && runs(view, target));
             return target.map(|_| id).ok_or_else(|| "the task to debug is no longer running".to_owned());
         }
+        if let Some(main) = task.network_of {
+            return join_pod(view, service, main).map(|()| main);
+        }
         // Of the task: one that is what an earlier spec asked for stays it.
         let name = &task.spec.network_of;
         let free = self.known.entry((service.id, name.clone())).or_insert_with(|| Free::of(view, service, name));
         free.as_mut().map_err(|reason| reason.clone())?.take(task)
     }
+}
+
+/// A sidecar starts with its main process, whose health check may need it. With `depends_on` it can wait for that check,
+/// as for a VPN, but never for the readiness probe, whose port it may serve itself.
+fn join_pod(view: &View, service: &Service, main: TaskId) -> Result<(), String> {
+    let main = view.task(main).filter(|main| is_there(main)).ok_or("its pod has ended")?;
+    let is_asked = |it: &Dependency| it.service == main.service_name && it.condition == DependencyCondition::Healthy;
+    if !super::has_started(main) || main.node.is_none_or(|node| view.is_node_lost(node)) {
+        Err(format!("waiting for {} to run, to join its network namespace", main.name()))
+    } else if service.spec.depends_on.iter().any(is_asked) && (!runs(view, main) || main.status.is_overdue()) {
+        Err(format!("waiting for {} to be healthy", main.name()))
+    } else {
+        Ok(())
+    }
+}
+
+/// Whether [`Lenders::take`] judges this dependency for each pod, so that the gates must not.
+pub(super) fn is_on_main(view: &View, service: &Service, dependency: &Dependency) -> bool {
+    view.main_of(service).is_some_and(|main| main.spec.name == dependency.service)
 }
 
 impl<'a> Free<'a> {

@@ -70,7 +70,9 @@ pub fn awaited<'a>(view: &'a View, service: &'a Service) -> Option<Awaited<'a>> 
     while let Some(next) = left.pop() {
         for dependency in &next.spec.depends_on {
             let Some(other) = view.service_by_name(&dependency.service).filter(|it| !it.removing) else { continue };
-            if dependency.condition == DependencyCondition::Completed && runs_once(other) {
+            if super::network::is_on_main(view, service, dependency) {
+                // Only what that waits for counts.
+            } else if dependency.condition == DependencyCondition::Completed && runs_once(other) {
                 found.extend(unmet(view, dependency, false).err().map(|reason| Awaited { job: other, reason }));
             } else if dependency.condition != DependencyCondition::Completed && is_released_with(other, service) {
                 found.extend(unmet(view, dependency, true).err().map(|reason| Awaited { job: other, reason }));

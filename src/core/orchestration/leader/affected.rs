@@ -65,6 +65,22 @@ pub(super) fn affected(delta: &Delta, view: &View) -> BTreeSet<ServiceId> {
     let lenders: Vec<_> =
         with_mounts.filter_map(|it| Some(view.service_by_name(&it.spec.task.network_of)?.id)).collect();
     services.extend(lenders);
+    with_pods(delta, view, services)
+}
+
+/// Adds the other services of their pods.
+fn with_pods(delta: &Delta, view: &View, mut services: BTreeSet<ServiceId>) -> BTreeSet<ServiceId> {
+    let written = delta.services.iter().flat_map(Changed::both);
+    let mut mains: BTreeSet<&String> = written.flat_map(|it| [&it.spec.name, &it.spec.task.network_of]).collect();
+    let main_id = |name: &String| view.service_by_name(name).map(|main| main.id);
+    for sidecar in view.sidecars() {
+        let name = &sidecar.spec.task.network_of;
+        if main_id(name).into_iter().chain([sidecar.id]).any(|id| services.contains(&id)) {
+            mains.insert(name);
+        }
+    }
+    services.extend(view.sidecars().filter(|it| mains.contains(&it.spec.task.network_of)).map(|it| it.id));
+    services.extend(mains.into_iter().filter_map(main_id));
     services
 }
 

@@ -76,7 +76,7 @@ pub(super) fn supersede(view: &View, slot: &Slot, task: &Task) -> Change {
         && !task.spec.has_own_address()
         && task.job_iteration.is_none()
         && task.network_of.is_none();
-    match feature::active(view) && can_return && task.is_up() && slot.wanted().count() == 1 {
+    match feature::active(view) && can_return && task.is_container_up() && slot.wanted().count() == 1 {
         true => Change::TaskSuperseded { task: task.id },
         false => desire(task, TaskState::Shutdown),
     }
@@ -96,12 +96,14 @@ pub(super) fn revive(view: &View, service: &Service, plan: &mut Plan) {
 
 fn resolve(view: &View, service: &Service, task: &Task, newer: &[Arc<Task>]) -> Vec<Change> {
     let took_over = |other: &Arc<Task>| {
-        other.up_since.is_some() || other.spec_version != task.spec_version && !is_current(view, service, task)
+        other.up_since.is_some()
+            || other.is_container_up()
+            || other.spec_version != task.spec_version && !is_current(view, service, task)
     };
     let is_needed = task.status.state == TaskState::Running && !newer.iter().any(took_over);
     match ground(view, service, task) {
         Ground::Down if is_needed => Vec::new(),
-        Ground::Firm if is_needed && task.is_up() && volume::in_cutover(view, task).is_none() => {
+        Ground::Firm if is_needed && task.is_container_up() && volume::in_cutover(view, task).is_none() => {
             let replacements = newer.iter().map(|other| desire(other, TaskState::Remove));
             [Change::TaskRevived { task: task.id }].into_iter().chain(replacements).collect()
         }

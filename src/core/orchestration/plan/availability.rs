@@ -61,7 +61,7 @@ impl Allowance {
 
 /// What the minimum is holding back, unless a replica that is coming up will end the wait.
 pub fn held_back(view: &View, service: &Service) -> Option<String> {
-    let minimum = service.spec.min_available.filter(|_| !service.moves_start_first())?;
+    let minimum = service.spec.min_available.filter(|_| !view.moves_start_first(service))?;
     let up = Allowance::of(view, service).replicas(&BTreeSet::new());
     let is_starting = |task: &Task| {
         task.is_wanted() && task.up_since.is_none() && task.node.is_some_and(|node| !view.is_node_lost(node))

@@ -1,6 +1,6 @@
 //! Tasks that make room for one of higher priority, and what waits in their place.
 
-use super::slots::{SlotKey, slots};
+use super::slots::slots;
 use super::task::{create, desire, successor};
 use crate::model::{Task, TaskState};
 use crate::scheduler::Eviction;
@@ -38,6 +38,6 @@ fn replacement<R: RngCore>(view: &View, victim: &Task, by: &str, rng: &mut R) ->
     }
     new.status.err = format!("preempted by {by}");
     new.preempted_by = by.to_owned();
-    debug_assert!(matches!(key, SlotKey::Number(_)) || new.node == victim.node, "a global task stays on its node");
+    debug_assert!(victim.slot > 0 || new.node == victim.node, "a global task stays on its node");
     Some(new)
 }

@@ -52,6 +52,7 @@ pub fn is_stopped_server(view: &View, service: &Service) -> bool {
 fn last_tasks<'a>(view: &View, service: &Service, slots: &'a BTreeMap<SlotKey, Slot>) -> Vec<&'a Arc<Task>> {
     let belongs = |key: SlotKey| match key {
         SlotKey::Number(_) => true,
+        SlotKey::Pod(..) => !super::sidecars::has_ended(view, key),
         SlotKey::Node(id) => view.node(id).is_some_and(|node| wants_task(service, node)),
     };
     let over = slots.iter().filter(|(key, slot)| belongs(**key) && is_finished(view, service, slot) && !is_done(slot));
@@ -65,7 +66,7 @@ fn last_tasks<'a>(view: &View, service: &Service, slots: &'a BTreeMap<SlotKey, S
 pub(super) fn given_up(view: &View, service: &Service) -> Option<String> {
     let slots = slots(view, service);
     let expected = match service.spec.mode {
-        ServiceMode::Replicated { .. } => service.wanted_replicas().unwrap_or(0),
+        ServiceMode::Replicated { .. } => view.wanted_replicas(service).unwrap_or(0),
         ServiceMode::ReplicatedJob { total_completions, .. } => total_completions,
         ServiceMode::Global | ServiceMode::GlobalJob => slots.len() as u64,
     };

@@ -44,7 +44,7 @@ pub(super) fn scale<R: RngCore>(view: &View, service: &Service, rng: &mut R, pla
 pub(super) fn forget_gone_nodes(view: &View, slots: &BTreeMap<SlotKey, Slot>, plan: &mut Plan) {
     let gone = slots.iter().filter(|(key, slot)| match key {
         SlotKey::Node(node) => view.node(*node).is_none() && !slot.has_wanted(),
-        SlotKey::Number(_) => false,
+        SlotKey::Number(_) | SlotKey::Pod(..) => false,
     });
     for (_, slot) in gone {
         plan.add(slot.tasks.iter().map(|task| desire(task, TaskState::Remove)).collect());

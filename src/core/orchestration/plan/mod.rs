@@ -25,6 +25,7 @@ mod replace;
 mod replicated;
 mod restart;
 mod runs;
+mod sidecars;
 mod slots;
 mod stacks;
 mod start;
@@ -44,6 +45,7 @@ pub use given_up::{ended_slots, is_stopped_server, slots_left_behind};
 pub use reap::{reap_attachments, reap_networks, reap_service, reap_strays};
 pub(crate) use rebalance::follower;
 pub use rebalance::{BUDGET_TIME, Budget, ROUND_MOVES_MAX, Shift, even_out, rebalance, rebalance_round};
+pub(crate) use sidecars::failure as pod_failure;
 pub use slots::Memo;
 pub use stacks::{bereft_stacks, reap_stacks};
 pub(crate) use update::roll_back_overdue;
@@ -203,6 +205,7 @@ fn run_phase<R: RngCore>(view: &View, service: &Service, phase: Phase, now: Wall
             }
         }
         (_, false) => {}
+        (Phase::Scale, true) if view.main_of(service).is_some() => sidecars::scale(view, service, rng, plan),
         // Tasks that are lost are replaced all the same. Their nodes hold the replacements back.
         (Phase::Schedule | Phase::Scale | Phase::Update | Phase::Move, true) if service.paused.is_some() => {}
         (Phase::Revive, true) => absence::revive(view, service, plan),

@@ -4,12 +4,12 @@
 //! moving while it has a task made for the move that is not up and the one it takes over from; nothing else is
 //! remembered.
 
-use super::Plan;
 use super::restart::{ground, policy};
 use super::slots::{Ground, Slot, SlotKey};
 use super::task::{create, desire, successor};
 use super::update::is_under_way;
 use super::version::is_current;
+use super::{Plan, sidecars};
 use crate::model::*;
 use crate::store::View;
 use rand::RngCore;
@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 /// Whether a task on a node it must leave goes on serving there until another has come up elsewhere.
 pub(super) fn stays_until_moved(view: &View, service: &Service, task: &Task) -> bool {
-    service.moves_start_first()
+    view.moves_start_first(service)
         && serves(task)
         && task.spec.at_most_one.is_none()
         && task.network_of.is_none()
@@ -49,13 +49,14 @@ pub(super) fn is_moving(view: &View, service: &Service, slot: &Slot, mover: &Tas
 /// for the sake of other nodes.
 fn is_vain(view: &View, service: &Service, old: &Task, mover: &Task) -> bool {
     let waits = mover.status.state < TaskState::Assigned && (mover.node.is_none() || !mover.status.err.is_empty());
-    waits && ground(view, service, old) == Ground::Firm
+    waits && ground(view, service, old) == Ground::Firm && !sidecars::is_outdated(view, service, old)
 }
 
 /// A task that ended on its way to take over is tried again, however often: the one it takes over from must leave.
 pub(super) fn is_to_be_retried(view: &View, service: &Service, slot: &Slot, mover: &Task) -> bool {
     moved(view, service, slot, mover)
-        .is_some_and(|old| stays_until_moved(view, service, old) && ground(view, service, old) == Ground::Leaving)
+        .filter(|old| stays_until_moved(view, service, old))
+        .is_some_and(|old| ground(view, service, old) == Ground::Leaving || sidecars::is_outdated(view, service, old))
 }
 
 pub(super) fn moves<R: RngCore>(view: &View, service: &Service, rng: &mut R, plan: &mut Plan) {
@@ -63,15 +64,10 @@ pub(super) fn moves<R: RngCore>(view: &View, service: &Service, rng: &mut R, pla
     for slot in slots.values() {
         finish(view, service, slot, plan);
     }
-    if !service.moves_start_first() {
+    if !view.moves_start_first(service) {
         return;
     }
-    let moving = slots.values().filter(|slot| slot.wanted().any(|task| is_moving(view, service, slot, task)));
-    let mut budget = match service.spec.update.as_ref().map(|update| update.parallelism) {
-        Some(0) => u64::MAX,
-        Some(parallelism) => parallelism.saturating_sub(moving.count() as u64),
-        None => 0,
-    };
+    let mut budget = budget(view, service, slots.values());
     for (key, slot) in slots.iter() {
         if plan.is_full() || budget == 0 {
             return;
@@ -80,6 +76,16 @@ pub(super) fn moves<R: RngCore>(view: &View, service: &Service, rng: &mut R, pla
             plan.add(vec![create(mover(view, service, *key, old, rng))]);
             budget -= 1;
         }
+    }
+}
+
+/// How many more moves may begin.
+pub(super) fn budget<'a>(view: &View, service: &Service, slots: impl Iterator<Item = &'a Slot>) -> u64 {
+    let moving = slots.filter(|slot| slot.wanted().any(|task| is_moving(view, service, slot, task)));
+    match service.spec.update.as_ref().map(|update| update.parallelism) {
+        Some(0) => u64::MAX,
+        Some(parallelism) => parallelism.saturating_sub(moving.count() as u64),
+        None => 0,
     }
 }
 

@@ -3,7 +3,7 @@
 //! The task's node pulls the new image first, and a task that is bound to a volume is stopped only while its node
 //! would take the replacement. Nothing here stops a task.
 
-use super::Plan;
+use super::{Plan, sidecars};
 use crate::model::{ImagePull, Node, NodeState, PullPolicy, Service, Task, TaskState};
 use crate::store::{Change, View};
 use crate::{feature, group, scheduler, spec, volume};
@@ -24,6 +24,9 @@ pub(super) enum Pull {
 
 /// Why the update must leave `old` alone for now, though other slots may go on.
 pub(super) fn blocker(view: &View, service: &Service, old: &Task) -> Option<String> {
+    if let Some(reason) = sidecars::blocker(view, service, old) {
+        return Some(reason);
+    }
     let node = view.node(old.node?).filter(|_| old.slot != 0 && volume::is_live(old))?;
     let is_kept = |claim: &volume::Claim| {
         let mounted = spec::local_volumes(old).into_iter().find(|mounted| mounted.id == claim.id);

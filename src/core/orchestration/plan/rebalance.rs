@@ -166,7 +166,7 @@ impl<'a> Census<'a> {
             filled: BTreeMap::new(),
         };
         for service in view.services() {
-            if service.moves_start_first() && !is_under_way(service) && !service.removing {
+            if view.moves_start_first(service) && !is_under_way(service) && !service.removing {
                 census.add_movable(view, board, service, now);
             } else {
                 for task in view.tasks_of_service(service.id).filter(|task| task.is_wanted()) {

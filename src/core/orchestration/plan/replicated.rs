@@ -7,7 +7,7 @@ use super::task::{added, create, desire};
 use crate::model::{Service, Task, TaskState};
 use crate::scheduler::{Candidate, rank_for_removal};
 use crate::store::View;
-use crate::volume;
+use crate::{pod, volume};
 use rand::RngCore;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -64,7 +64,8 @@ fn removal_order(view: &View, occupied: &BTreeMap<SlotKey, &Slot>) -> Vec<u64> {
     let candidates: Vec<Candidate> = occupied.iter().filter_map(|(key, slot)| candidate(*key, slot)).collect();
     let mut order = rank_for_removal(&candidates);
     let wanted = |number: &u64| occupied.get(&SlotKey::Number(*number)).into_iter().flat_map(|slot| slot.wanted());
-    if order.iter().flat_map(wanted).any(|task| volume::claims(view, task).iter().any(|claim| claim.per_slot)) {
+    let has_own = |task: &Task| volume::claims(view, task).iter().any(|claim| claim.per_slot);
+    if order.iter().flat_map(wanted).any(|task| has_own(task) || pod::members(view, task).iter().any(has_own)) {
         // Slots 1 to n keep their volumes, and scaling up again finds the others.
         order.sort_by_key(|number| Reverse(*number));
     } else {

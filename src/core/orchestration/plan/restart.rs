@@ -7,6 +7,7 @@ use super::backoff;
 use super::job;
 use super::moves;
 use super::once;
+use super::sidecars;
 use super::slots::{Ground, Slot, SlotKey};
 use super::task::{can_be_made, create, desire, end, successor};
 use super::update::Failures;
@@ -237,6 +238,9 @@ fn loss(view: &View, service: &Service, key: SlotKey, task: &Task) -> Option<Los
     if crate::maintenance::stops(view, task) {
         return Some(Loss::Node(Ground::Leaving));
     }
+    if matches!(key, SlotKey::Pod(..)) {
+        return sidecars::has_ended(view, key).then_some(Loss::Node(Ground::Leaving));
+    }
     let stays = || matches!(absence::stay(view, service, task), Some(Stay::Volume(_) | Stay::Never));
     match (ground(view, service, task), key) {
         (Ground::Firm, _) => None,
@@ -281,8 +285,9 @@ fn next<R: RngCore>(
 ) -> Option<Task> {
     let policy = &policy(view, service, old);
     match loss {
+        _ if sidecars::has_ended(view, key) => None,
         Loss::Ended => {
-            let belongs = matches!(key, SlotKey::Number(_)) || ground(view, service, old) == Ground::Firm;
+            let belongs = !matches!(key, SlotKey::Node(_)) || ground(view, service, old) == Ground::Firm;
             if !belongs || !may_restart(policy, old) {
                 return None;
             }

@@ -41,7 +41,7 @@ fn outcome(view: &View, service: &Service, now: WallTime, plan: &mut Plan) -> Op
     for (key, slot) in slots.iter().filter(|(_, slot)| !is_done(slot)) {
         let node = match key {
             SlotKey::Node(id) => view.node(*id),
-            SlotKey::Number(_) => None,
+            SlotKey::Number(_) | SlotKey::Pod(..) => None,
         };
         match node.filter(|node| node.status.state == NodeState::Down) {
             _ if !slot.has_wanted() => errors.extend(slot.newest().map(|task| error_of(view, task))),

@@ -13,6 +13,8 @@ use std::sync::Arc;
 pub(super) enum SlotKey {
     Number(u64),
     Node(NodeId),
+    /// Of a sidecar: a main task, with its [`Task::replica`].
+    Pod((u64, Option<NodeId>), TaskId),
 }
 
 /// The tasks of one slot that are not being removed, oldest first.
@@ -44,7 +46,7 @@ impl Slot {
 
 /// The slots of a service. Tasks on their way out for good, and those of earlier iterations of a job, are in none.
 pub(super) fn slots(view: &View, service: &Service) -> BTreeMap<SlotKey, Slot> {
-    by_slot(service, view.tasks_of_service(service.id))
+    by_slot(Shape::of(view, service), view.tasks_of_service(service.id))
 }
 
 /// What of a service tells in which slot its tasks are.
@@ -52,18 +54,27 @@ pub(super) fn slots(view: &View, service: &Service) -> BTreeMap<SlotKey, Slot> {
 struct Shape {
     service: ServiceId,
     is_global: bool,
+    is_sidecar: bool,
     iteration: Option<u64>,
 }
 
 impl Shape {
-    fn of(service: &Service) -> Self {
-        Self { service: service.id, is_global: service.spec.mode.is_global(), iteration: job::iteration(service) }
+    fn of(view: &View, service: &Service) -> Self {
+        Self {
+            service: service.id,
+            is_sidecar: view.main_of(service).is_some(),
+            is_global: service.spec.mode.is_global(),
+            iteration: job::iteration(service),
+        }
     }
 
     fn slot(&self, task: &Task) -> Option<SlotKey> {
         let of_this_run = self.iteration.is_none() || task.job_iteration == self.iteration;
         if task.desired >= TaskState::Remove || !of_this_run {
             return None;
+        }
+        if let Some(main) = task.network_of.filter(|_| self.is_sidecar) {
+            return Some(SlotKey::Pod(task.replica(), main));
         }
         match self.is_global {
             true => task.node.map(SlotKey::Node),
@@ -77,8 +88,7 @@ fn age(task: &Task) -> (u64, bool, TaskId) {
     (task.meta.created.index, task.is_wanted(), task.id)
 }
 
-fn by_slot<'a>(service: &Service, tasks: impl Iterator<Item = &'a Arc<Task>>) -> BTreeMap<SlotKey, Slot> {
-    let shape = Shape::of(service);
+fn by_slot<'a>(shape: Shape, tasks: impl Iterator<Item = &'a Arc<Task>>) -> BTreeMap<SlotKey, Slot> {
     let mut sorted: Vec<_> = tasks.filter_map(|task| Some((shape.slot(task)?, age(task), task))).collect();
     sorted.sort_unstable_by_key(|(key, age, _)| (*key, *age));
     let slots = sorted.chunk_by(|(one, ..), (other, ..)| one == other).map(|of_slot| {
@@ -107,7 +117,7 @@ impl Memo {
     }
 
     fn read(&mut self, view: &View, service: &Service) {
-        let shape = Shape::of(service);
+        let shape = Shape::of(view, service);
         match self.at.take().filter(|(_, known)| *known == shape) {
             Some((old, _)) if old.index() == view.index() => {}
             Some((old, _)) => {
@@ -118,7 +128,7 @@ impl Memo {
             }
             None => {
                 let tasks: Vec<Arc<Task>> = view.tasks_of_service(service.id).cloned().collect();
-                self.slots = Arc::new(by_slot(service, tasks.iter()));
+                self.slots = Arc::new(by_slot(shape, tasks.iter()));
                 self.tasks = Arc::new(tasks);
             }
         }

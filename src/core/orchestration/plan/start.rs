@@ -5,7 +5,7 @@ use super::Plan;
 use super::restart::policy;
 use super::slots::Slot;
 use super::task::desire;
-use super::{backoff, job, once};
+use super::{backoff, job, once, sidecars};
 use crate::WallTime;
 use crate::model::{NodeState, Service, Task, TaskState};
 use crate::store::View;
@@ -45,10 +45,13 @@ pub(super) fn hold(
     let longest = backoff::longest(&policy(view, service, task));
     // A delay longer than the policy's comes from a clock that was set back.
     let due = task.start_after.filter(|due| due.since(now) <= longest);
-    let before = slot.tasks.iter().filter(|other| other.id != task.id && is_stopping(view, other));
+    // The sidecar of the slot's last pod may still write to the same volume.
+    let pods = view.main_of(service).into_iter().flat_map(|_| view.tasks_of_service(service.id));
+    let before = slot.tasks.iter().chain(pods.filter(|other| other.replica() == task.replica()));
+    let before = before.filter(|other| other.id != task.id && is_stopping(view, other));
     let stopping = before.chain(job::in_the_way(view, service));
     let stops = stopping.map(|other| {
-        let patience = other.spec.container.stop_patience();
+        let patience = other.spec.container.stop_patience() + sidecars::stop_time(view, service);
         // Later only by the clock of another leader, or one that was set back: what stops is waited for all the same.
         let until = (task.meta.created.wall + patience).min(now + patience);
         (until, Hold::Stopping(Arc::clone(other)))

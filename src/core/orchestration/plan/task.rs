@@ -21,12 +21,14 @@ pub(super) fn fresh<R: RngCore>(
     desired: TaskState,
     rng: &mut R,
 ) -> Task {
-    let (number, node) = match slot {
-        SlotKey::Number(number) => (number, None),
-        SlotKey::Node(node) => (0, Some(node)),
+    let ((number, node), network_of) = match slot {
+        SlotKey::Number(number) => ((number, None), None),
+        SlotKey::Node(node) => ((0, Some(node)), None),
+        SlotKey::Pod(replica, main) => (replica, Some(main)),
     };
     Task {
         node,
+        network_of,
         spec_version: service.spec_version,
         service_name: service.spec.name.clone(),
         service_labels: service.spec.labels.clone(),

@@ -10,6 +10,7 @@ use super::given_up::{ended_for_good, left_behind};
 use super::moves;
 use super::preflight::{self, PULL_AHEAD, Pull};
 use super::restart::is_finished;
+use super::sidecars::{self, Pods};
 use super::slots::{Slot, SlotKey};
 use super::task::{create, desire, fresh};
 use super::version::{is_current, same_container};
@@ -52,6 +53,20 @@ fn is_going_on(state: UpdateState) -> bool {
 /// Slots are being replaced: not paused, not over.
 pub(super) fn is_under_way(service: &Service) -> bool {
     status(service).is_some_and(|status| is_going_on(status.state))
+}
+
+/// Whether any slot may get the present version now.
+pub(super) fn is_open(view: &View, service: &Service) -> bool {
+    let is_held = match status(service) {
+        Some(status) => is_paused(status.state) || service.canaries().is_some(),
+        None => config(service).canary > 0,
+    };
+    !is_held && service.paused.is_none() && release::awaited(view, service).is_none()
+}
+
+/// Why the update to the present version has paused.
+pub(super) fn pause_reason(service: &Service) -> Option<&str> {
+    status(service).filter(|status| is_paused(status.state)).map(|status| status.message.as_str())
 }
 
 fn is_over(state: UpdateState) -> bool {
@@ -196,7 +211,7 @@ impl<'a> Progress<'a> {
         let given_up = ended_for_good(view, service, slot).is_some();
         let brought = slot.tasks.iter().filter(|task| is_brought_in(service, task));
         let is_leaving = match key {
-            SlotKey::Number(_) => false,
+            SlotKey::Number(_) | SlotKey::Pod(..) => false,
             SlotKey::Node(id) => view.node(id).is_some_and(|node| !scheduler::fits(&service.spec.task.placement, node)),
         };
         let over_and_outdated = over_and_outdated && !is_leaving;
@@ -205,7 +220,9 @@ impl<'a> Progress<'a> {
             slot,
             is_leaving,
             is_waiting: current.is_empty() && !given_up && (!outdated.is_empty() || over_and_outdated),
-            is_coming_up: current.iter().any(|task| is_brought_in(service, task) && is_awaited(task)),
+            is_coming_up: current
+                .iter()
+                .any(|task| is_brought_in(service, task) && (is_awaited(task) || sidecars::awaits_sibling(view, task))),
             settled: brought.filter_map(|task| task.up_since.or(task.ended)).max(),
             current,
             outdated,
@@ -228,7 +245,7 @@ impl<'a> Progress<'a> {
     }
 
     /// There is nothing to keep up while the new one starts unless the old one is up.
-    fn starts_first(&self, service: &Service, config: &UpdateConfig) -> bool {
+    fn starts_first(&self, view: &View, service: &Service, config: &UpdateConfig) -> bool {
         let once =
             service.spec.task.at_most_one.is_some() || self.outdated.iter().any(|t| t.spec.at_most_one.is_some());
         config.order == UpdateOrder::StartFirst
@@ -236,7 +253,7 @@ impl<'a> Progress<'a> {
             && !self.outdated.iter().any(|task| task.spec.container.mounts.iter().any(Mount::is_image_volume))
             && !once
             && !self.is_leaving
-            && self.outdated.iter().any(|task| task.is_up())
+            && self.outdated.iter().any(|task| task.is_container_up()) && view.can_overlap(service)
     }
 
     fn is_pair(&self) -> bool {
@@ -276,13 +293,16 @@ impl<'a> Progress<'a> {
 
 pub(super) fn update<R: RngCore>(view: &View, service: &Service, now: WallTime, rng: &mut R, plan: &mut Plan) {
     let slots = plan.slots(view, service);
-    let reachable = slots.iter().filter(|(key, _)| can_be_updated(view, **key));
+    let present = || slots.iter().filter(|(key, _)| !sidecars::has_ended(view, **key));
+    let reachable = present().filter(|(key, _)| can_be_updated(view, **key));
     let progress: Vec<Progress> = reachable.map(|(key, slot)| Progress::of(view, service, *key, slot)).collect();
     for pair in &progress {
         finish(view, service, pair, plan);
     }
-    let dirty = progress.iter().filter(|slot| slot.is_waiting || slot.is_pair()).count() as u64;
     let status = status(service).cloned();
+    // New pods may have brought in all of a sidecar's new tasks, whose failures must count all the same.
+    let is_unrecorded = |slot: &Progress| status.is_none() && slot.is_coming_up && matches!(slot.key, SlotKey::Pod(..));
+    let dirty = progress.iter().filter(|slot| slot.is_waiting || slot.is_pair() || is_unrecorded(slot)).count() as u64;
     if status.as_ref().is_some_and(|status| is_paused(status.state)) {
         return;
     }
@@ -290,7 +310,7 @@ pub(super) fn update<R: RngCore>(view: &View, service: &Service, now: WallTime, 
         return plan.add(vec![rollback]);
     }
     // Of a global service: on nodes that are away.
-    let away = slots.iter().filter(|(key, _)| !can_be_updated(view, **key));
+    let away = present().filter(|(key, _)| !can_be_updated(view, **key));
     let away: Vec<Progress> = away.map(|(key, slot)| Progress::of(view, service, *key, slot)).collect();
     let held_back = service.canaries().is_some() && away.iter().any(|slot| slot.is_waiting);
     if dirty > 0 || held_back {
@@ -316,20 +336,23 @@ pub(super) fn update<R: RngCore>(view: &View, service: &Service, now: WallTime, 
     }
 }
 
-/// Rolls back an update whose tasks have never passed their health check, if that is its failure action. Otherwise the
-/// update waits for them, and goes on by itself should they pass.
+/// Rolls back an update whose tasks have never passed their health check or whose sidecars fail, if that is its failure
+/// action. Otherwise the update waits for them, and goes on by itself should they recover.
 pub fn roll_back_overdue(view: &View, service: &Service) -> Option<Change> {
     let status = status(service).filter(|status| status.state == UpdateState::Updating)?;
     service.spec.update.as_ref().filter(|config| config.failure_action == FailureAction::Rollback)?;
-    let mut tasks = view.tasks_of_service(service.id);
-    let task = tasks.find(|task| task.is_wanted() && task.status.is_overdue() && is_brought_in(service, task))?;
-    Some(halt(view, service, status.clone(), &format!("task {}: {}", task.id, task.status.err)))
+    let mut tasks = view.tasks_of_service(service.id).filter(|task| task.is_wanted() && is_brought_in(service, task));
+    let error = |task: &Task| {
+        task.status.is_overdue().then(|| task.status.err.clone()).or_else(|| sidecars::failed_beside(view, task))
+    };
+    let (task, error) = tasks.find_map(|task| Some((task.id, error(task)?)))?;
+    Some(halt(view, service, status.clone(), &format!("task {task}: {error}")))
 }
 
 /// Nobody can tell how the tasks of a global service are there.
 fn is_lost(view: &View, key: SlotKey) -> bool {
     match key {
-        SlotKey::Number(_) => false,
+        SlotKey::Number(_) | SlotKey::Pod(..) => false,
         SlotKey::Node(node) => view.node(node).is_none_or(|node| node.status.state != NodeState::Ready),
     }
 }
@@ -337,8 +360,8 @@ fn is_lost(view: &View, key: SlotKey) -> bool {
 /// Tasks of global services on nodes that are away or take nothing new wait until the node is back.
 fn can_be_updated(view: &View, key: SlotKey) -> bool {
     match key {
-        SlotKey::Number(_) => true,
-        SlotKey::Node(node) => view.node(node).is_some_and(|node| {
+        SlotKey::Number(_) | SlotKey::Pod((_, None), _) => true,
+        SlotKey::Node(node) | SlotKey::Pod((_, Some(node)), _) => view.node(node).is_some_and(|node| {
             node.status.state == NodeState::Ready && node.spec.availability == Availability::Active
         }),
     }
@@ -418,12 +441,19 @@ fn advance<R: RngCore>(
     // What a canary excludes is left alone until it is promoted.
     let held = service.canaries().is_some();
     progress.retain(|slot| slot.is_waiting && !(slot.is_leaving && held));
-    progress.sort_by_key(Progress::turn);
+    progress.sort_by_cached_key(|slot| (sidecars::serving_main(view, slot.key).is_some(), slot.turn()));
     let budget = usize::try_from(budget).unwrap_or(usize::MAX);
     let is_free = |slot: &&Progress| slot.outdated.iter().all(|old| preflight::blocker(view, service, old).is_none());
+    let mut pods = Pods::of(view, service);
+    // The update of the main service chooses its own order, and waits for these pulls.
+    for old in progress.iter().filter(|_| pods.is_some()).flat_map(|slot| &slot.outdated) {
+        if let Pull::Failed(error) = preflight::pull(view, service, old, plan) {
+            return Err(error);
+        }
+    }
     let mut next = Vec::new();
     for slot in progress.iter().filter(is_free).take(budget.saturating_add(PULL_AHEAD)) {
-        let stops_first = !slot.is_leaving && !slot.starts_first(service, &config);
+        let stops_first = !slot.is_leaving && !slot.starts_first(view, service, &config);
         let old = slot.outdated.last().filter(|_| stops_first);
         match old.map_or(Pull::NotNeeded, |old| preflight::pull(view, service, old, plan)) {
             Pull::Failed(error) => return Err(error),
@@ -435,12 +465,17 @@ fn advance<R: RngCore>(
         if plan.is_full() {
             break;
         }
-        let start_first = slot.starts_first(service, &config);
+        if let Some(changes) = pods.as_mut().and_then(|pods| pods.replace(slot.key, rng)) {
+            plan.add(changes);
+            continue;
+        }
+        let start_first = slot.starts_first(view, service, &config);
         if !start_first && !allowance.take(slot.slot.wanted().map(|task| &**task)) {
             continue;
         }
         // Of an update that was overtaken two may be there: one is kept up.
-        let keep = slot.outdated.iter().rev().find(|task| start_first && task.is_up()).map(|task| task.id);
+        let serving = slot.outdated.iter().filter(|task| start_first && task.is_container_up());
+        let keep = serving.max_by_key(|task| task.is_up()).map(|task| task.id);
         let stopped = slot.slot.wanted().filter(|task| Some(task.id) != keep);
         let mut changes: Vec<Change> = stopped.map(|task| desire(task, TaskState::Shutdown)).collect();
         if !slot.is_leaving {

@@ -7,6 +7,7 @@ use super::absence::{Stay, stay};
 use super::given_up::{given_up, left_behind};
 use super::once;
 use super::preflight;
+use super::sidecars;
 use super::slots::{SlotKey, slots};
 use super::start::{Hold, hold};
 use super::update::is_under_way;
@@ -40,7 +41,9 @@ pub fn waiting_reason(view: &View, task: &Task, now: WallTime) -> Option<String>
         TaskState::Ready if task.desired < TaskState::Running => held(view, task, now),
         TaskState::Ready => Some(at_node(task, node, "to start it")),
         TaskState::Accepted | TaskState::Preparing | TaskState::Starting => Some(at_work(task, node)),
-        TaskState::Running => Some("running, but not yet healthy or ready".to_owned()),
+        TaskState::Running => {
+            sidecars::awaited(view, task).or(Some("running, but not yet healthy or ready".to_owned()))
+        }
         // A job's is done.
         TaskState::Complete if task.job_iteration.is_some() => None,
         TaskState::Complete | TaskState::Shutdown | TaskState::Failed | TaskState::Rejected => {
@@ -185,7 +188,7 @@ fn nowhere(view: &View, service: &Service) -> Option<String> {
     let takes = |node: &&&std::sync::Arc<Node>| {
         node.status.state == NodeState::Ready && node.spec.availability == Availability::Active
     };
-    let has_task = slots(view, service).keys().any(|key| matches!(key, SlotKey::Node(_)));
+    let has_task = slots(view, service).keys().any(|key| !matches!(key, SlotKey::Number(_)));
     let away = fitting.len();
     (!has_task && fitting.iter().filter(takes).count() == 0)
         .then(|| format!("no node fits: {away} that match are down, paused or drained"))

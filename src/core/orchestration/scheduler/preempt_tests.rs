@@ -68,6 +68,7 @@ fn service(id: u128, priority: i32, once: bool) -> Service {
         awaits_client: false,
         one_shot: Default::default(),
         hostnames: Default::default(),
+        scaled_sidecars: Vec::new(),
         image_volumes: Vec::new(),
         repeated_revision: None,
     }

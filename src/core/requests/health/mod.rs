@@ -145,7 +145,7 @@ pub fn replicas(view: &View, service: &Service) -> (u64, u64) {
     let slot = |task: &Arc<Task>| (task.slot, task.node.filter(|_| task.slot == 0));
     let up: BTreeSet<_> = wanted().filter(|task| is_serving(view, task)).map(slot).collect();
     let slots = || wanted().map(slot).collect::<BTreeSet<_>>().len() as u64;
-    (up.len() as u64, service.wanted_replicas().unwrap_or_else(slots))
+    (up.len() as u64, view.wanted_replicas(service).unwrap_or_else(slots))
 }
 
 /// Restarts of the service's current tasks since their last update.
@@ -154,7 +154,10 @@ pub fn restarts(view: &View, service: &Service) -> u64 {
 }
 
 fn is_serving(view: &View, task: &Task) -> bool {
-    task.is_up() && down_node(view, task).is_none() && !has_dead_ports(view, task)
+    task.is_container_up()
+        && view.sidecars_admit(task)
+        && down_node(view, task).is_none()
+        && !has_dead_ports(view, task)
 }
 
 fn down_node<'a>(view: &'a View, task: &Task) -> Option<&'a Arc<Node>> {

@@ -125,6 +125,7 @@ pub(super) fn examine(view: &View, service: &Service, now: WallTime, found: &mut
     }
     found.problems.extend(super::placement::split_directory(view, service));
     found.problems.extend(super::placement::socket_on_worker(view, service));
+    found.problems.extend(super::placement::single_sidecar(view, service));
     found.problems.extend(lost_plugin(view, service).map(|message| Problem {
         remedy: "start the plugin there; a task on a FUSE mount then needs a restart".to_owned(),
         ..new("plugin", now, message)
@@ -163,7 +164,10 @@ fn slow_job(view: &View, service: &Service, now: WallTime) -> Option<Problem> {
 
 /// A new task does not come up beside the old one that it is to replace.
 fn stalled_update(view: &View, service: &Service, now: WallTime) -> Option<(WallTime, String)> {
-    service.update_status.as_ref().filter(|status| status.completed.is_none())?;
+    let status = service.update_status.as_ref().filter(|status| status.completed.is_none())?;
+    if let Some(failure) = crate::plan::pod_failure(view, service) {
+        return Some((status.started, format!("the update cannot go on: {failure}")));
+    }
     let is_late = |task: &Task| task.status.is_overdue() || now.since(task.meta.created.wall) >= START_TIME;
     let task = view.tasks_of_service(service.id).find(|it| it.is_wanted() && it.up_since.is_none() && is_late(it))?;
     let reason = waiting_reason(view, task, now)?;
@@ -305,8 +309,9 @@ pub fn permanent_failure(view: &View, service: &Service) -> Option<String> {
         return Some(failure);
     }
     let is_overdue = |task: &Task| task.is_wanted() && task.status.is_overdue() && is_current(view, service, task);
-    if let Some(task) = view.tasks_of_service(service.id).find(|task| is_overdue(task)) {
-        return crate::plan::roll_back_overdue(view, service).is_none().then(|| task.status.err.clone());
+    let overdue = view.tasks_of_service(service.id).find(|task| is_overdue(task)).map(|task| task.status.err.clone());
+    if let Some(failure) = overdue.or_else(|| crate::plan::pod_failure(view, service)) {
+        return crate::plan::roll_back_overdue(view, service).is_none().then_some(failure);
     }
     let is_updating = service.update_status.as_ref().is_some_and(|status| status.completed.is_none());
     if !is_updating && crate::plan::is_stopped_server(view, service) {

@@ -42,7 +42,7 @@ fn next(view: &View, task: &Task) -> Option<TaskStatus> {
     match state {
         TaskState::Ready | TaskState::Starting | TaskState::Running if task.paused => None,
         TaskState::Running if is_job => become_(TaskState::Complete),
-        TaskState::Running if task.is_up() => None,
+        TaskState::Running if task.is_container_up() => None,
         TaskState::Running | TaskState::Starting => become_(TaskState::Running),
         TaskState::Ready if task.desired < TaskState::Running => None,
         TaskState::Ready => become_(TaskState::Running),

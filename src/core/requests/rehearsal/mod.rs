@@ -357,7 +357,7 @@ fn counts(service: &Service, view: &View) -> (u64, u64) {
             count += 1;
             up += u64::from(task.is_up());
         }
-        return (up, service.wanted_replicas().unwrap_or(count));
+        return (up, view.wanted_replicas(service).unwrap_or(count));
     };
     let (mut completed, mut places) = (BTreeSet::new(), BTreeSet::new());
     for task in tasks.filter(|task| task.job_iteration == Some(job.iteration)) {

@@ -238,7 +238,8 @@ impl<'a> Tasks<'a> {
         let (service, task) = as_in_backup(self.backup, node, reported, now)?;
         let slots = self.slots.entry(service.id).or_default();
         let mut rivals = slots.get(&slot_of(&task)).cloned().unwrap_or_default();
-        let is_full = service.wanted_replicas().is_some_and(|replicas| slots.len() as u64 >= replicas);
+        let counted = self.backup.main_of(service).map_or(service, |main| main);
+        let is_full = counted.wanted_replicas().is_some_and(|replicas| slots.len() as u64 >= replicas);
         let is_taken = rivals.iter().any(|id| self.running.contains(id)) || self.running.contains(&task.id);
         if is_taken || (rivals.is_empty() && is_full) {
             return Err(Mismatch::NoSlot);
@@ -299,7 +300,7 @@ fn as_in_backup<'a>(
         paused: service.paused.is_some(),
         host_ports: reported.host_ports.clone(),
         assigned_resources: reported.assigned_resources.clone(),
-        up_since: reported.is_up().then_some(now),
+        up_since: reported.is_container_up().then_some(now),
         ..Task::new(reported.id, service.id, reported.slot, Arc::new(service.spec.task.clone()))
     };
     task.status.bound();

@@ -481,6 +481,10 @@ pub struct Service {
     /// Feature level 4.
     #[serde(default, skip_serializing_if = "super::OneShotRecord::is_empty")]
     pub one_shot: super::OneShotRecord,
+    /// The sidecars that stay in its pods although it was scaled beyond their replicas. Set by the store, from feature
+    /// level 4.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub scaled_sidecars: Vec<ServiceId>,
     /// A one-off job whose task must not start yet, because its client has not attached.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub awaits_client: bool,
@@ -595,6 +599,7 @@ impl Service {
             host_node: None,
             image_volumes: Vec::new(),
             hostnames: BTreeMap::new(),
+            scaled_sidecars: Vec::new(),
             one_shot: super::OneShotRecord::default(),
             awaits_client: false,
             removing: false,

@@ -296,7 +296,8 @@ pub struct Task {
     pub attachments: Vec<TaskAttachment>,
     /// It is on the network of its node, and has none of its own. Set by the store, with the attachments.
     pub on_host_network: bool,
-    /// The task whose network it is in, if it is not its own. Set by the store, with the attachments.
+    /// The task whose network it is in, if it is not its own. A pod's sidecar has it from its creation, any other task
+    /// once it is allocated.
     pub network_of: Option<TaskId>,
     /// Ports the service publishes in host mode, to be bound on the task's node.
     pub host_ports: Vec<PortConfig>,
@@ -353,6 +354,9 @@ pub struct Task {
     /// That of its service when the task was created.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub compose: Option<Arc<super::ComposeService>>,
+    /// Set by the store, from feature level 4.
+    #[serde(default, skip_serializing_if = "super::SidecarState::is_up")]
+    pub sidecars: super::SidecarState,
 }
 
 impl Task {
@@ -395,6 +399,7 @@ impl Task {
             slot_hostname: String::new(),
             compose: None,
             cancelled: None,
+            sidecars: super::SidecarState::Up,
         }
     }
 
@@ -415,7 +420,7 @@ impl Task {
     }
 
     /// Runs and, where it has a health check or a readiness probe, is healthy and ready.
-    pub fn is_up(&self) -> bool {
+    pub fn is_container_up(&self) -> bool {
         let container = self.status.container.as_ref();
         let healthy = match container.map(|container| container.health).unwrap_or_default() {
             Health::None | Health::Healthy => true,

@@ -1,7 +1,7 @@
 //! How one change alters a view.
 
 use super::index::{get, name_of, put, references, remove, service_of};
-use super::{Change, Conflict, Event, Object, ObjectRef, Precondition, View, hostnames, volumes};
+use super::{Change, Conflict, Event, Object, ObjectRef, Precondition, View, hostnames, pods, volumes};
 use crate::constraint::Constraint;
 use crate::model::*;
 use crate::{ConfigId, NetworkId, NodeId, SecretId, ServiceId, Stamp, TaskId, feature};
@@ -290,6 +290,16 @@ pub(super) fn change(view: &mut View, stamp: Stamp, change: &Change, events: &mu
     }
 }
 
+/// Ends a transaction whose changes had these `events`.
+pub(super) fn follow_sidecars(view: &mut View, stamp: Stamp, events: &mut Vec<Event>) {
+    for (main, state) in pods::changed_states(view, events) {
+        edit_task(view, stamp, main, events, |task| {
+            task.sidecars = state;
+            note_times(task, stamp);
+        });
+    }
+}
+
 fn adopt_hostnames(view: &mut View, stamp: Stamp, id: ServiceId, events: &mut Vec<Event>) {
     if let Some(service) = view.service(id).filter(|service| hostnames::are_kept(view, service)) {
         let adopted = hostnames::adopted(view, service);
@@ -535,6 +545,7 @@ fn replace(view: &mut View, stamp: Stamp, object: &Object, events: &mut Vec<Even
     if let (Object::Service(old), Object::Service(new)) = (&old, &mut object) {
         let begins = hostnames::are_kept(view, new) && !hostnames::are_kept(view, old);
         Arc::make_mut(new).hostnames = if begins { hostnames::adopted(view, old) } else { old.hostnames.clone() };
+        Arc::make_mut(new).scaled_sidecars = pods::scaled_sidecars(view, old);
     }
     // Like a volume, a host directory outlives its service, and the next deploy must find it.
     if let (Object::Service(old), Object::Service(new)) = (&old, &object)

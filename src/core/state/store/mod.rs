@@ -12,6 +12,7 @@ pub mod fits;
 mod hostnames;
 pub(crate) mod images;
 mod index;
+mod pods;
 pub mod quota;
 mod routes;
 mod txn;
@@ -95,6 +96,7 @@ impl Store {
             }
             apply::change(&mut next, stamp, change, &mut events)?;
         }
+        apply::follow_sidecars(&mut next, stamp, &mut events);
         self.view = next;
         Ok(events)
     }

@@ -23,6 +23,7 @@ mod network_of;
 mod once;
 mod pause;
 mod plug;
+mod pods;
 mod priority;
 mod problems;
 mod project;

@@ -391,10 +391,12 @@ impl World {
             }
             TaskState::Ready if task.desired == TaskState::Running => fine(TaskState::Running),
             TaskState::Running => match fate {
-                Fate::ReadyAfter(after) if !task.is_up() && self.now.since(task.status.timestamp) >= after => {
+                Fate::ReadyAfter(after)
+                    if !task.is_container_up() && self.now.since(task.status.timestamp) >= after =>
+                {
                     fine(TaskState::Running)
                 }
-                Fate::Runs if !task.is_up() => fine(TaskState::Running),
+                Fate::Runs if !task.is_container_up() => fine(TaskState::Running),
                 Fate::FailsAfter(after) if up_for >= after => Some((TaskState::Failed, "exit code 1".into())),
                 Fate::CompletesAfter(after) if up_for >= after => fine(TaskState::Complete),
                 Fate::Runs
@@ -433,7 +435,7 @@ impl World {
             }
             match self.fate_of(task) {
                 Fate::FailsAfter(after) | Fate::CompletesAfter(after) => task.up_since.map(|up| up + after),
-                Fate::ReadyAfter(after) => (!task.is_up()).then_some(task.status.timestamp + after),
+                Fate::ReadyAfter(after) => (!task.is_container_up()).then_some(task.status.timestamp + after),
                 Fate::Runs | Fate::NeverHealthy | Fate::Rejected | Fate::CannotStart => None,
             }
         };

@@ -1,0 +1,172 @@
+//! Pods from feature level 4: `web` with the sidecar `proxy`.
+
+use super::compose::{deploy, service};
+use super::release::{after, problems};
+use super::volumes::mount;
+use super::world::*;
+use crate::ServiceId;
+use crate::audit::audit_settled;
+use crate::fabric::receives;
+use crate::health::permanent_failure;
+use crate::model::{UpdateOrder::*, *};
+use crate::store::View;
+use std::time::Duration;
+
+const LONG: Duration = Duration::from_secs(90);
+
+fn sidecar(image: &str) -> ServiceSpec {
+    let mut spec = after("web", DependencyCondition::Healthy, service(image, ServiceRole::Server));
+    spec.task.network_of = "web".to_owned();
+    spec
+}
+
+fn pod(order: UpdateOrder, replicas: u64, [web, proxy]: [u8; 2]) -> [ServiceSpec; 2] {
+    let (update, mode) =
+        (Some(UpdateConfig { order, ..UpdateConfig::default() }), ServiceMode::Replicated { replicas });
+    [
+        ServiceSpec { update, mode, ..service(&format!("web:{web}"), ServiceRole::Server) },
+        sidecar(&format!("proxy:{proxy}")),
+    ]
+}
+
+fn receivers(view: &View) -> Vec<&Task> {
+    view.tasks().filter(|task| task.service_name == "web" && receives(view, task)).map(|task| &**task).collect()
+}
+
+/// From now on some pod must always get traffic, and none whose sidecars are not all up.
+fn serving<const N: usize>(specs: [ServiceSpec; N]) -> (World, [ServiceId; N]) {
+    let mut world = World::upgraded(3);
+    world.stop_time = Duration::from_secs(2);
+    (1..4).for_each(|version| world.fate(&format!("proxy:{version}"), Fate::ReadyAfter(Duration::from_secs(3))));
+    let ids = deploy(&mut world, specs);
+    world.pass(LONG);
+    world.watch = Some(Box::new(|view| {
+        assert!(!receivers(view).is_empty(), "no pod serves");
+        for main in receivers(view) {
+            let up = view.tasks().filter(|it| it.network_of == Some(main.id) && it.is_wanted() && it.is_up());
+            assert_eq!(up.count(), N - 1, "{} has traffic without its sidecars", main.name());
+        }
+    }));
+    (world, ids)
+}
+
+fn assert_runs(world: &mut World, ids: [ServiceId; 2], replicas: u64, versions: [u8; 2]) {
+    world.pass(LONG);
+    for (id, version) in ids.into_iter().zip(versions) {
+        let images: Vec<_> = world.running(id).iter().map(|task| task.spec.container.image.clone()).collect();
+        let service = world.service(id);
+        assert_eq!(images, vec![format!("{}:{version}", service.spec.name); replicas as usize]);
+        assert!(service.update_status.as_ref().is_none_or(|it| it.completed.is_some()), "{:?}", service.update_status);
+    }
+    assert_eq!((audit_settled(&world.view()), problems(world)), (vec![], vec![]));
+}
+
+#[test]
+fn a_pod_serves_through_updates_rollbacks_scaling_and_a_drain() {
+    for (order, replicas) in [(StartFirst, 1), (StartFirst, 2), (StopFirst, 2)] {
+        let (mut world, ids) = serving(pod(order, replicas, [1, 1]));
+        for versions in [[2, 1], [2, 2], [3, 3]] {
+            deploy(&mut world, pod(order, replicas, versions));
+            assert_runs(&mut world, ids, replicas, versions);
+        }
+        ids.into_iter().for_each(|id| world.rollback(id));
+        assert_runs(&mut world, ids, replicas, [2, 2]);
+        for replicas in [4, replicas] {
+            world.update(ids[0], |spec| spec.mode = ServiceMode::Replicated { replicas });
+            assert_runs(&mut world, ids, replicas, [2, 2]);
+        }
+        let node = world.running(ids[0])[0].node.unwrap().0;
+        world.edit_node(node, |node| node.spec.availability = Availability::Drain);
+        assert_runs(&mut world, ids, replicas, [2, 2]);
+        assert!(!world.spread(ids[1]).contains_key(&node));
+    }
+}
+
+#[test]
+fn two_sidecars_are_updated_in_one_pod_at_a_time() {
+    let specs = |version| {
+        let [web, proxy] = pod(StopFirst, 2, [1, version]);
+        [web, proxy, sidecar(&format!("logs:{version}"))]
+    };
+    let (mut world, [_, proxy, logs]) = serving(specs(1));
+    deploy(&mut world, specs(2));
+    assert_runs(&mut world, [proxy, logs], 2, [2, 2]);
+}
+
+#[test]
+fn a_bad_sidecar_fails_the_release_and_the_old_pod_serves_until_it_is_fixed() {
+    for (order, fate, web) in
+        [(StopFirst, Fate::Rejected, 2), (StartFirst, Fate::CannotStart, 2), (StartFirst, Fate::CannotStart, 1)]
+    {
+        let (mut world, ids) = serving(pod(order, 1, [1, 1]));
+        let old = world.only(ids[0]).id;
+        world.fate("proxy:2", fate);
+        deploy(&mut world, pod(order, 1, [web, 2]));
+        world.pass(LONG);
+        assert_eq!(receivers(&world.view())[0].id, old);
+        assert_eq!(world.update_state(ids[1]).unwrap().0, UpdateState::Paused);
+        assert!(permanent_failure(&world.view(), &world.service(ids[0])).unwrap().contains("proxy"));
+        world.watch.take_if(|_| order == StopFirst);
+        deploy(&mut world, pod(order, 1, [web, 3]));
+        assert_runs(&mut world, ids, 1, [web, 3]);
+    }
+}
+
+#[test]
+fn a_sidecar_that_is_down_everywhere_is_reported_and_does_not_take_the_service_offline() {
+    let (mut world, _) = serving(pod(StopFirst, 2, [1, 1]));
+    world.fate("logs:1", Fate::Rejected);
+    world.create(sidecar("logs:1"));
+    world.pass(LONG);
+    assert_eq!((receivers(&world.view()).len(), problems(&world).len()), (2, 1));
+}
+
+#[test]
+fn the_data_of_a_sidecar_never_has_two_writers() {
+    let specs = |replicas, versions| {
+        let [web, mut proxy] = pod(StartFirst, replicas, versions);
+        proxy.task.container.mounts.push(mount("state"));
+        [web, proxy]
+    };
+    let (mut world, ids) = serving(specs(1, [1, 1]));
+    world.watch = Some(Box::new(move |view| {
+        assert!(view.tasks_of_service(ids[1]).filter(|task| task.status.state == TaskState::Running).count() <= 1);
+    }));
+    for versions in [[2, 1], [2, 2]] {
+        deploy(&mut world, specs(1, versions));
+        assert_runs(&mut world, ids, 1, versions);
+    }
+    deploy(&mut world, specs(2, [2, 2]));
+    world.pass(LONG);
+    assert!(problems(&world).concat().contains("only 1 of the 2 tasks of web"), "{:?}", problems(&world));
+}
+
+#[test]
+fn the_sidecar_of_a_job_ends_with_it() {
+    let [mut web, proxy] = pod(StopFirst, 1, [1, 1]);
+    (web.mode, web.update, web.compose) =
+        (ServiceMode::ReplicatedJob { max_concurrent: 1, total_completions: 2 }, None, None);
+    let mut world = World::upgraded(2);
+    world.fate("web:1", Fate::CompletesAfter(Duration::from_secs(5)));
+    let ids = deploy(&mut world, [web, proxy]);
+    assert_runs(&mut world, ids, 0, [1, 1]);
+    assert_eq!(world.tasks(ids[1]).iter().filter(|task| task.up_since.is_some()).count(), 2);
+}
+
+#[test]
+fn an_upgrade_restarts_no_pod_and_a_stack_file_s_smaller_count_stays() {
+    for (replicas, scaled) in [(2, 4), (1, 1)] {
+        let mut world = World::new(2);
+        let mut proxy = replicated("proxy", "proxy:1", replicas);
+        proxy.task.network_of = "web".to_owned();
+        let ids = [world.create(replicated("web", "web:1", 2)), world.create(proxy)];
+        world.pass(LONG);
+        let before = ids.map(|id| world.tasks(id));
+        (1..=2).for_each(|node| world.upgrade(node));
+        world.pass(LONG);
+        assert_eq!(ids.map(|id| world.tasks(id)), before);
+        world.update(ids[0], |spec| spec.mode = ServiceMode::Replicated { replicas: 4 });
+        world.pass(LONG);
+        assert_eq!((world.running(ids[1]).len(), receivers(&world.view()).len()), (scaled, 4));
+    }
+}
