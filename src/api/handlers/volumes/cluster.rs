@@ -37,7 +37,8 @@ pub fn write(view: &View, volume: &Volume) -> Value {
         };
         json!({ "NodeID": moving.to.to_string(), "Node": view.node_name(moving.to), "Phase": phase, "Snapshot": moving.restore.as_ref().map(|it| &it.snapshot) })
     });
-    let users = volume::users(view, &volume.name).filter(|task| task.is_wanted());
+    let binds = !swarm_core::plan::is_about_to_be_released(view, volume.id);
+    let users = volume::users(view, &volume.name).filter(|task| binds && task.is_wanted());
     let bound = users.filter(|task| volume::claims(view, task).iter().any(|claim| claim.id == volume.id));
     json!({
         "Name": volume.name,

@@ -48,6 +48,7 @@ pub use rebalance::{BUDGET_TIME, Budget, ROUND_MOVES_MAX, Shift, even_out, rebal
 pub(crate) use sidecars::failure as pod_failure;
 pub use slots::Memo;
 pub use stacks::{bereft_stacks, reap_stacks};
+pub use unwritten::is_about_to_be_released;
 pub(crate) use update::roll_back_overdue;
 pub use version::is_current;
 pub use volumes::{follow_disks, reap_volumes, touched_volumes};

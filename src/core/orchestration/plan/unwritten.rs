@@ -6,13 +6,23 @@
 use super::Plan;
 use super::rebalance::follower;
 use crate::model::{Availability, Service, Task, Volume};
-use crate::store::View;
+use crate::store::{ObjectRef, View};
 use crate::{NodeId, VolumeId, WallTime, control, copies, scheduler, volume};
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) fn release(view: &View, service: &Service, now: WallTime, plan: &mut Plan) {
+    let released = due(view, service);
+    plan.add(released.iter().flat_map(|it| control::volume::give_up(view, it, now).changes).collect());
+}
+
+/// Whether the leader's next step releases the volume, so that it keeps no task on its node.
+pub fn is_about_to_be_released(view: &View, volume: VolumeId) -> bool {
+    view.users(ObjectRef::Volume(volume)).any(|service| due(view, service).iter().any(|it| it.id == volume))
+}
+
+fn due<'a>(view: &'a View, service: &Service) -> Vec<&'a Volume> {
     if service.spec.task.container.files.is_empty() {
-        return;
+        return Vec::new();
     }
     for task in view.tasks_of_service(service.id).filter(|task| task.is_wanted()) {
         let is_waiting = task.node.is_none();
@@ -43,9 +53,10 @@ pub(super) fn release(view: &View, service: &Service, now: WallTime, plan: &mut 
         };
         let released: Vec<&Volume> = unwritten.into_values().filter(is_in_the_way).collect();
         if !released.is_empty() {
-            return plan.add(released.iter().flat_map(|it| control::volume::give_up(view, it, now).changes).collect());
+            return released;
         }
     }
+    Vec::new()
 }
 
 fn records<'a>(view: &'a View, task: &'a Task) -> impl Iterator<Item = &'a Volume> {
