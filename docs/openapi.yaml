@@ -2796,6 +2796,7 @@ definitions:
           SharesPid: {type: boolean, description: With the task of NetworkOf}
           SharesIpc: {type: boolean, description: With the task of NetworkOf}
           Unmasked: {type: boolean, description: No masked or read-only paths in /proc and /sys}
+          WritableCgroups: {type: boolean, description: The container may create cgroups below its own}
           UsernsMode: {type: string, enum: [host, auto], description: With auto each task has its own user namespace}
           AppArmorProfile: {type: string}
           CpuShares: {type: integer}

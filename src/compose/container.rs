@@ -66,7 +66,7 @@ pub(crate) fn container(context: &mut Context<'_>, service: &str, node: &Node, p
         apparmor_profile: security.apparmor_profile,
         privileged: flag(node, "privileged"),
         shm_size_bytes: shm_size(context, node, path),
-        host: host::access(context, node, path, security.unmasked),
+        host: host::access(context, node, path, (security.unmasked, security.writable_cgroups)),
         runtime: text(node, "runtime"),
         pre_start: host::init_containers(context, node, path),
         post_start: host::hooks(context, node, path, "post_start"),

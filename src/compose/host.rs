@@ -18,9 +18,15 @@ pub(crate) struct Security {
     pub seccomp_profile: String,
     pub apparmor_profile: String,
     pub unmasked: bool,
+    pub writable_cgroups: bool,
 }
 
-pub(crate) fn access(context: &mut Context<'_>, node: &Node, path: &str, unmasked: bool) -> HostAccess {
+pub(crate) fn access(
+    context: &mut Context<'_>,
+    node: &Node,
+    path: &str,
+    (unmasked, writable_cgroups): (bool, bool),
+) -> HostAccess {
     HostAccess {
         devices: devices(context, node, path),
         device_rules: texts(node, "device_cgroup_rules"),
@@ -29,6 +35,7 @@ pub(crate) fn access(context: &mut Context<'_>, node: &Node, path: &str, unmaske
         uts: namespace(context, node, path, "uts"),
         cgroup: cgroup(context, node, path),
         unmasked,
+        writable_cgroups,
         userns: userns(context, node, path),
         shares_pid: shares(node, "pid"),
         shares_ipc: shares(node, "ipc"),
@@ -150,6 +157,10 @@ pub(crate) fn security(context: &mut Context<'_>, node: &Node, path: &str) -> Se
         let refusal = match (name, value) {
             ("no-new-privileges", "" | "true" | "false") => {
                 out.no_new_privileges = value != "false";
+                continue;
+            }
+            ("writable-cgroups", "" | "true" | "false") => {
+                out.writable_cgroups = value != "false";
                 continue;
             }
             ("seccomp" | "apparmor", "") => "the profile is missing",

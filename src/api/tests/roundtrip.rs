@@ -287,6 +287,7 @@ fn host() -> impl Strategy<Value = (HostAccess, Vec<Hook>, PullPolicy)> {
             unmasked,
             userns,
             shares_ipc: false,
+            writable_cgroups: unmasked,
             shares_pid: false,
         },
     );

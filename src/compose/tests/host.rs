@@ -82,6 +82,10 @@ fn security_options_are_taken_or_refused_by_name() {
     let written = "security_opt: [no-new-privileges, 'seccomp:unconfined', systempaths=unconfined, 'label:disable']";
     let container = task(written).container;
     assert!(container.no_new_privileges && container.host.unmasked);
+    assert!(
+        !container.host.writable_cgroups
+            && task("security_opt: [writable-cgroups=true]").container.host.writable_cgroups
+    );
     assert_eq!(container.seccomp, Seccomp::Unconfined);
     assert!(!task("security_opt: ['no-new-privileges:false', apparmor=unconfined]").container.no_new_privileges);
     let container = task("security_opt: ['seccomp:./seccomp.json', apparmor=web]").container;

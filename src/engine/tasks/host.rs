@@ -86,6 +86,7 @@ pub(super) fn give(task: &Task, spec: &mut ContainerSpec) {
         cgroup: access.cgroup.map(|of| of == Namespace::Host),
     };
     spec.no_shm = access.ipc == IpcMode::None;
+    spec.writable_cgroups = access.writable_cgroups.then_some(true);
     if access.unmasked {
         (spec.masked_paths, spec.readonly_paths) = (Some(Vec::new()), Some(Vec::new()));
     }

@@ -668,6 +668,9 @@ pub struct HostAccess {
     /// Feature level 3.
     #[prost(bool, tag = "141")]
     pub shares_ipc: bool,
+    /// Feature level 4.
+    #[prost(bool, tag = "160")]
+    pub writable_cgroups: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Hook {

@@ -90,6 +90,7 @@ fn container(text: &str, number: u64) -> ContainerSpec {
             unmasked: true,
             userns: UsernsMode::Auto,
             shares_ipc: false,
+            writable_cgroups: true,
             shares_pid: false,
         },
         post_start: vec![hook(text)],

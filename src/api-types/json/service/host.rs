@@ -39,6 +39,7 @@ pub(super) fn read_host(object: &mut Object, task: &mut TaskSpec) -> Read<()> {
         uts: host.word("UTSMode", &NAMESPACES)?,
         cgroup: host.word("CgroupnsMode", &CGROUPS)?,
         unmasked: host.bool("Unmasked")?,
+        writable_cgroups: host.bool("WritableCgroups")?,
         userns: host.word("UsernsMode", &UsernsMode::NAMES)?,
         shares_pid: host.bool("SharesPid")?,
         shares_ipc: host.bool("SharesIpc")?,
@@ -99,6 +100,7 @@ pub(super) fn write_host(fields: Fields, task: &TaskSpec) -> Fields {
         .filled("UTSMode", other(word_of(&NAMESPACES, &access.uts), access.uts == Namespace::Private))
         .filled("CgroupnsMode", word_of(&CGROUPS, &access.cgroup))
         .filled("Unmasked", access.unmasked)
+        .filled("WritableCgroups", access.writable_cgroups)
         .filled("UsernsMode", word_of(&UsernsMode::NAMES, &access.userns))
         .filled("AppArmorProfile", named_profile(container))
         .filled("CpuShares", resources.cpu_shares)

@@ -98,6 +98,7 @@ pub(super) fn read_access(host: &mut Object) -> Read<HostAccess> {
         unmasked: masked,
         userns: host.word("UsernsMode", &UsernsMode::NAMES)?,
         shares_ipc: false,
+        writable_cgroups: false,
         shares_pid: false,
     })
 }

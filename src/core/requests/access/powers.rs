@@ -170,11 +170,22 @@ fn check_container(view: &View, scope: &Scope, container: &ContainerSpec) -> Res
 
 /// Whether a container has nothing of its host.
 fn is_apart(host: &HostAccess) -> bool {
-    let HostAccess { devices, device_rules, pid, ipc, uts, cgroup, unmasked, userns: _, shares_pid: _, shares_ipc: _ } =
-        host;
+    let HostAccess {
+        devices,
+        device_rules,
+        pid,
+        ipc,
+        uts,
+        cgroup,
+        unmasked,
+        writable_cgroups,
+        userns: _,
+        shares_pid: _,
+        shares_ipc: _,
+    } = host;
     let has_devices = !(devices.is_empty() && device_rules.is_empty());
     let of_host = [Some(*pid), Some(*uts), *cgroup].contains(&Some(Namespace::Host)) || *ipc == IpcMode::Host;
-    !(has_devices || of_host || *unmasked)
+    !(has_devices || of_host || *unmasked || *writable_cgroups)
 }
 
 fn check_mount(view: &View, scope: &Scope, source: &MountSource) -> Result<(), Denied> {

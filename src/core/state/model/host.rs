@@ -25,6 +25,9 @@ pub struct HostAccess {
     /// Likewise for IPC.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub shares_ipc: bool,
+    /// It may create cgroups below its own, as systemd does. Feature level 4.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub writable_cgroups: bool,
 }
 
 /// API `HostConfig.UsernsMode`.

@@ -14,6 +14,7 @@ pub(super) fn userns(at: &str, container: &ContainerSpec) -> Result<(), Refusal>
     };
     let conflicts = [
         (container.privileged, "privileged mode"),
+        (access.writable_cgroups, "writable cgroups"),
         (access.pid == Namespace::Host, "the host's PID namespace"),
         (access.ipc == IpcMode::Host, "the host's IPC namespace"),
         (access.uts == Namespace::Host, "the host's UTS namespace"),

@@ -149,6 +149,9 @@ pub fn service(view: &View, spec: &ServiceSpec, id: ServiceId) -> Result<(), Ref
     if spec.task.autonomous || spec.endpoint.balance == crate::model::Balance::Nearest {
         feature::require_level(view, 3, "Swarm.Autonomous or the balance \"nearest\"")?;
     }
+    if spec.task.container.host.writable_cgroups {
+        feature::require_level(view, 4, "Swarm.Host.WritableCgroups")?;
+    }
     if spec.deadline.is_some() {
         feature::require_level(view, 4, "Swarm.Deadline")?;
     }
