@@ -232,6 +232,11 @@ volumes:
         let moved =
             wait_for("it has moved", SOON, || cluster.running(1, "s_app").into_iter().find(|task| task.node != from));
         assert_eq!(sh(&cluster, &moved.container, "cat /files/greeting /files/farewell"), "first\nlast\n");
+        words(&cluster, "service update --force --no-resolve-image rclone_plugin");
+        let restarted = wait_for("its user is restarted", SOON, || {
+            cluster.running(1, "s_app").into_iter().find(|task| task.container != moved.container)
+        });
+        assert_eq!(sh(&cluster, &restarted.container, "cat /files/greeting"), "first\n");
         let plugin = cluster.wait_running(1, "rclone_plugin", 1, SOON).remove(0);
 
         for host in 1..=2 {

@@ -1,14 +1,15 @@
 //! What became of a container, told only when it is certain: who hears that a task has ended may start another over
 //! the same volumes.
 
-use super::{Notes, container_id, exited};
-use node::agent::engine::Found;
+use super::{LocalEngine, Notes, container_id, exited};
+use node::agent::engine::{Engine as _, Found};
 use node::agent::probing;
 use node::error::chain;
 use runtime::Containers;
 use runtime::container::{Error, Status};
 use runtime::shim::Exit;
 use std::time::Duration;
+use swarm_core::TaskId;
 use swarm_core::backoff::Backoff;
 use swarm_core::model::Task;
 use swarm_core::worker::has_run;
@@ -18,6 +19,8 @@ use tokio::time::sleep;
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(10));
 /// Looks at a container whose shim gives no answer, before it is taken for running.
 const LOOKS_MAX: u32 = 3;
+/// The stop grace period of a task that has lost a volume.
+const DISCONNECTED_GRACE: Duration = Duration::from_secs(10);
 
 /// Lets the program run. On an error it does not.
 pub(super) async fn start(containers: &Containers, id: &str) -> Result<(), Error> {
@@ -48,6 +51,27 @@ pub(super) async fn end_of(containers: &Containers, id: &str) -> Exit {
         }
         tracing::warn!(container = id, error = %chain(&error), "failed to wait for the container; retrying");
         sleep(backoff.next_delay()).await;
+    }
+}
+
+/// As [`end_of`], but a task whose volume plugin has restarted is stopped first, since only a new one gets a new mount.
+pub(super) async fn end_of_task(engine: &LocalEngine, task: TaskId) -> Exit {
+    let (containers, id, holder) = (&engine.containers, container_id(task), task.to_string());
+    let lost = tokio::select! {
+        exit = end_of(containers, &id) => return exit,
+        lost = engine.volumes.disconnected(&holder) => lost,
+    };
+    match lost {
+        Ok(volume) => {
+            tracing::warn!(%task, volume, "stopping a task whose volume plugin has ended");
+            engine.stop(task, DISCONNECTED_GRACE).await;
+            let error = Some(format!("volume {volume} was disconnected, because its plugin ended"));
+            Exit { error, ..end_of(containers, &id).await }
+        }
+        Err(error) => {
+            tracing::warn!(%task, error = %chain(&error), "cannot watch the task's plugin volumes");
+            end_of(containers, &id).await
+        }
     }
 }
 

@@ -290,7 +290,7 @@ impl Engine for LocalEngine {
         let engine = self.clone();
         Box::pin(async move {
             let id = container_id(task);
-            let exit = exit::end_of(&engine.containers, &id).await;
+            let exit = exit::end_of_task(&engine, task).await;
             if exit.oom_killed {
                 engine.tell("oom", &id, &[]);
             }

@@ -9,6 +9,7 @@ use nix::mount::MsFlags;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{IpAddr, ToSocketAddrs};
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 use std::sync::{Arc, PoisonError};
 use tokio::sync::Mutex;
@@ -100,6 +101,28 @@ impl Volumes {
             result = result.and(self.release_unheld(&volume).await);
         }
         result
+    }
+
+    /// Returns the name of a plugin's volume of this holder once its FUSE server is gone. Such a mount never recovers.
+    pub async fn disconnected(&self, holder: &str) -> Result<String> {
+        const POLL_INTERVAL: std::time::Duration = std::time::Duration::from_secs(2);
+        let mut mounts = Vec::new();
+        for (name, _) in self.holders()?.into_iter().filter(|(_, holders)| holders.contains(holder)) {
+            let volume = self.read(&name)?;
+            if volume.plugin().is_some() {
+                // A handle stays with the holder's mount, even if the next task has mounted the path again.
+                let handle = std::fs::File::options().read(true).custom_flags(libc::O_PATH).open(&volume.mountpoint);
+                mounts.push((name, std::sync::Arc::new(handle.map_err(failed("open", &volume.mountpoint))?)));
+            }
+        }
+        for (name, handle) in mounts.into_iter().cycle() {
+            tokio::time::sleep(POLL_INTERVAL).await;
+            let error = tokio::task::spawn_blocking(move || nix::sys::statfs::fstatfs(&*handle).err()).await;
+            if matches!(error, Ok(Some(nix::errno::Errno::ENOTCONN))) {
+                return Ok(name);
+            }
+        }
+        std::future::pending().await
     }
 
     /// Every volume with options that is held, and by whom: also by who has no container yet.
