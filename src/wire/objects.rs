@@ -313,7 +313,7 @@ message!(Task => pb::Task {
     id, service, slot, node, spec_version, service_name, service_labels, desired, attachments, host_ports,
     start_after, job_iteration, origin, up_since, ended, ended_index, assigned_resources, preempted_by, on_host_network,
     network_of, paused, revivable, pull, restricted_image, preferred_node, wake_port, volumes, reserved, proposal,
-    slot_hostname, compose, cancelled;
+    slot_hostname, compose, cancelled, placed_on_manager;
     meta, spec, status, restarts; sidecars
 });
 enumeration!(SidecarState => pb::SidecarState { Up, Down, Unready });

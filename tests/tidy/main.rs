@@ -316,7 +316,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
     ("location", &["spec"]),
     ("logging", &["template", "units"]),
     ("maintenance", &["consensus", "controller", "plan", "scheduler", "store", "volume"]),
-    ("managers", &["consensus", "dispatch", "location", "maintenance", "spec", "store", "units"]),
+    ("managers", &["consensus", "dispatch", "group", "location", "maintenance", "spec", "store", "units"]),
     ("membership", &["path"]),
     ("monitor", &["canary", "controller", "dispatch", "feature", "health", "notify", "store", "trust"]),
     ("notify", &["backoff", "controller", "health", "monitor", "store"]),

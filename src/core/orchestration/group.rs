@@ -1,7 +1,8 @@
 //! Placement groups: the services of a Compose project that share something on a disk, directly or through others.
 //! Under Compose they have one host, and here they need one node.
 
-use crate::model::{Mount, MountSource, PublishMode, Service, ServiceSpec, is_docker_socket, stack_of};
+use crate::NodeId;
+use crate::model::*;
 use crate::spec::{host_paths, is_singleton, placed_sources, volume_ids};
 use crate::store::View;
 use std::path::Path;
@@ -69,6 +70,24 @@ pub fn of<'a>(view: &'a View, service: &'a Arc<Service>) -> Vec<&'a Arc<Service>
 pub fn needs_manager(spec: &ServiceSpec) -> bool {
     let is_socket = |mount: &Mount| matches!(&mount.source, MountSource::Bind { path, .. } if is_docker_socket(path));
     spec.compose.is_some() && !spec.mode.is_global() && spec.task.container.mounts.iter().any(is_socket)
+}
+
+/// Whether the task has lost sight of its project because `node` was demoted, and is to follow the managers. A
+/// replacement that finds no room on one stays on its worker. Clients know a host port by its node, so that stays too.
+pub fn has_lost_manager(service: &Service, task: &Task, node: &Node) -> bool {
+    task.placed_on_manager
+        && node.spec.role == NodeRole::Worker
+        && needs_manager(&service.spec)
+        && service.spec.task.placement.constraints.is_empty()
+        && service.spec.task.restart.condition != RestartCondition::None
+        && task.host_ports.is_empty()
+        && !task.on_host_network
+}
+
+/// Whether a task on the node would lose sight of its project if the node became a worker.
+pub fn has_socket_user(view: &View, node: NodeId) -> bool {
+    let mut wanted = view.tasks_of_node(node).filter(|task| task.is_wanted());
+    wanted.any(|task| view.service(task.service).is_some_and(|service| needs_manager(&service.spec)))
 }
 
 /// Whether the change sends a service to the managers, whose socket controls the cluster.

@@ -1712,6 +1712,9 @@ pub struct Task {
     /// Feature level 4.
     #[prost(enumeration = "SidecarState", optional, tag = "163")]
     pub sidecars: ::core::option::Option<i32>,
+    /// Feature level 4.
+    #[prost(bool, tag = "164")]
+    pub placed_on_manager: bool,
 }
 /// --- container without a service ---
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -29,6 +29,8 @@ pub(super) struct Facts<'a> {
     pub is_stable: bool,
     /// How long it has been as healthy or unhealthy as it is.
     pub unchanged_for: Duration,
+    /// It is a manager, and runs a service that watches its project through the Docker socket.
+    pub has_socket_user: bool,
 }
 
 /// Why a node's role changes.
@@ -204,7 +206,14 @@ impl<'a> Group<'a> {
     fn demotion(&self) -> Option<Decision> {
         let worst = self.voters.iter().max_by_key(|node| {
             let trouble = (node.is_lost, !node.is_healthy, node.is_away, !node.is_eligible());
-            (trouble, self.in_zone_of(node), !node.is_leader, Reverse(node.unchanged_for), node.node.id)
+            (
+                trouble,
+                self.in_zone_of(node),
+                !node.has_socket_user,
+                !node.is_leader,
+                Reverse(node.unchanged_for),
+                node.node.id,
+            )
         })?;
         let voters = self.voters.len();
         // Four voters tolerate no more failures than three, so one that has to go needs no replacement.

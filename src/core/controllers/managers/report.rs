@@ -49,6 +49,7 @@ pub fn problem(view: &View, replicating: &BTreeSet<NodeId>) -> Option<String> {
                 is_lost: !is_healthy && !is_away && node.raft.is_some_and(|member| member.voter),
                 is_stable: is_healthy,
                 unchanged_for: Duration::ZERO,
+                has_socket_user: node.raft.is_some() && crate::group::has_socket_user(view, node.id),
             }
         })
         .collect();

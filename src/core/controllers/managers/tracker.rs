@@ -115,6 +115,7 @@ impl Tracker {
             is_lost: !history.is_healthy && unchanged_for >= lost_after,
             is_stable: history.is_healthy && unchanged_for >= stable_after,
             unchanged_for,
+            has_socket_user: member.is_some() && crate::group::has_socket_user(view, node.id),
         })
     }
 }

@@ -15,7 +15,7 @@ use super::version::is_current;
 use crate::model::*;
 use crate::scheduler;
 use crate::store::View;
-use crate::{WallTime, dependency, volume};
+use crate::{WallTime, dependency, group, volume};
 use rand::RngCore;
 use std::sync::Arc;
 
@@ -106,7 +106,8 @@ fn must_leave(view: &View, service: &Service, task: &Task, node: &Node) -> bool 
         true => &service.spec.task.placement,
         false => &task.spec.placement,
     };
-    match node.spec.availability == Availability::Drain || !scheduler::fits(placement, node) {
+    let is_unfit = !scheduler::fits(placement, node) || group::has_lost_manager(service, task, node);
+    match node.spec.availability == Availability::Drain || is_unfit {
         // It could start nowhere else, so it runs until its volume is moved or released.
         true => !volume::is_anchored(view, task) && !serves_volumes(view, task, node),
         false => volume::is_misplaced(view, task) && volume::anchor(view, task).is_none(),

@@ -7,7 +7,7 @@ use super::Plan;
 use super::rebalance::follower;
 use crate::model::{Availability, Service, Task, Volume};
 use crate::store::{ObjectRef, View};
-use crate::{NodeId, VolumeId, WallTime, control, copies, scheduler, volume};
+use crate::{NodeId, VolumeId, WallTime, control, copies, group, scheduler, volume};
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) fn release(view: &View, service: &Service, now: WallTime, plan: &mut Plan) {
@@ -30,6 +30,7 @@ fn due<'a>(view: &'a View, service: &Service) -> Vec<&'a Volume> {
             view.node(record.node).is_none_or(|node| {
                 view.is_node_lost(node.id)
                     || node.spec.availability == Availability::Drain
+                    || group::has_lost_manager(service, task, node)
                     || node.spec.availability == Availability::Pause && is_waiting
                     || !scheduler::fits(&follower(service, task).spec.placement, node)
             })

@@ -357,6 +357,9 @@ pub struct Task {
     /// Set by the store, from feature level 4.
     #[serde(default, skip_serializing_if = "super::SidecarState::is_up")]
     pub sidecars: super::SidecarState,
+    /// It is a project's task, and its node was a manager when it was placed. Set by the store.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub placed_on_manager: bool,
 }
 
 impl Task {
@@ -399,6 +402,7 @@ impl Task {
             slot_hostname: String::new(),
             compose: None,
             cancelled: None,
+            placed_on_manager: false,
             sidecars: super::SidecarState::Up,
         }
     }

@@ -149,10 +149,12 @@ pub(super) fn change(view: &mut View, stamp: Stamp, change: &Change, events: &mu
             if node.is_some_and(|id| !takes(view, id, *task)) {
                 return Ok(());
             }
+            let is_manager = node.and_then(|id| view.node(id)).is_some_and(|node| node.spec.role == NodeRole::Manager);
             let expected = node.zip(view.task(*task)).map(|(node, task)| volumes::expected(view, task, node));
             edit_task(view, stamp, *task, events, |task| {
                 if task.status.state == TaskState::Pending && node.is_some() {
                     task.volumes = expected.unwrap_or_default();
+                    task.placed_on_manager = is_manager && task.compose.is_some();
                     task.assigned_resources.clone_from(resources);
                     task.reserved.clone_from(reserved);
                 }

@@ -86,16 +86,20 @@ fn a_project_s_data_shares_a_node_but_the_members_of_a_database_and_stateless_re
 }
 
 #[test]
-fn a_user_of_the_docker_socket_starts_on_a_manager_and_is_reported_on_a_worker() {
+fn a_user_of_the_docker_socket_follows_the_managers_and_is_reported_on_a_worker() {
     let mut world = World::upgraded(3);
     world.edit_node(3, |node| node.spec.role = NodeRole::Manager);
     let [proxy, _] = deploy(&mut world, [mounting("proxy", 1, &["/var/run/docker.sock:ro"]), mounting("web", 3, &[])]);
     assert_eq!((nodes(&mut world, &[proxy]), problems(&world)), (vec![3], vec![]));
     world.edit_node(2, |node| node.spec.role = NodeRole::Manager);
     world.edit_node(3, |node| node.spec.role = NodeRole::Worker);
-    assert_eq!(problems(&world), ["it runs on the worker host3, whose Docker socket does not show web"]);
-    world.update(proxy, |spec| spec.task.force_update += 1);
     assert_eq!((nodes(&mut world, &[proxy]), problems(&world)), (vec![2], vec![]));
+    deploy(&mut world, [mounting("proxy", 1, &["/var/run/docker.sock:ro", "acme"])]);
+    world.pass(MINUTE);
+    world.edit_node(3, |node| node.spec.role = NodeRole::Manager);
+    world.edit_node(2, |node| node.spec.role = NodeRole::Worker);
+    assert_eq!(nodes(&mut world, &[proxy]), [2]);
+    assert_eq!(problems(&world), ["it runs on the worker host2, whose Docker socket does not show web"]);
 }
 
 #[test]
