@@ -283,7 +283,7 @@ impl ListItem for ContentVersion {}
 message!(Service => pb::Service {
     id, previous_spec, spec_version, previous_spec_version, update_status, job, history, scaled, removing,
     revision, paused, host_node, token_images, held, image_volumes, awaits_client, repeated_revision,
-    hostnames, scaled_sidecars;
+    hostnames, scaled_sidecars, path_nodes;
     meta, spec, spec_written, endpoint; runs, one_shot
 });
 

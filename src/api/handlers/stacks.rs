@@ -7,6 +7,7 @@
 //! With `?dryRun=1` nothing is written, and what would come of it is told.
 
 pub mod file;
+pub mod host_paths;
 pub mod removal;
 
 use crate::backend::SubmitError;
@@ -201,9 +202,10 @@ async fn decide_and_admit(
     let decide = |pins: &Admitted| decide(begin()?, pins, &mut || call.ports.cluster.random());
     let first = decide(&Admitted::default())?;
     let admitted = image_policy::admit(call, view, &first.0.txns).await?;
-    let (deployed, warnings) = if admitted.has_pins() { decide(&admitted)? } else { first };
+    let (mut deployed, warnings) = if admitted.has_pins() { decide(&admitted)? } else { first };
+    let of_paths = host_paths::locate(call, view, &mut deployed).await;
     let of_data = swarm_core::control::data_warnings(view, &deployed.txns);
-    Ok((deployed, warnings, [admitted.warnings, of_data].concat()))
+    Ok((deployed, warnings, [admitted.warnings, of_data, of_paths].concat()))
 }
 
 /// Decides on a fresh snapshot and writes; when others wrote some of it in between, decides again. Whoever deployed the

@@ -93,6 +93,11 @@ impl Elsewhere {
         Self { node, name, path: "/overlay".to_owned() }
     }
 
+    /// What a node has at some paths.
+    pub fn host_paths(node: NodeId, name: String) -> Self {
+        Self { node, name, path: "/host-paths".to_owned() }
+    }
+
     /// The metrics of a node.
     pub fn metrics(node: NodeId, name: String) -> Self {
         Self { node, name, path: "/metrics/node".to_owned() }

@@ -184,6 +184,7 @@ pub static ROUTES: &[Route] = routes! { |call, server, name|
     GET    "tasks/*/usage"             Read(Stacks),   Never     => usage::of_task(call, &server.usage, name);
     GET    "containers/*/usage"        Read(Stacks),   Container => usage::of_container(call, &server.usage, name);
     GET    "node-usage/*"              Full,           Internal  => usage::serve(call, &server.usage, name);
+    GET    "host-paths"                Full,           Internal  => stacks::host_paths::serve(call);
 
     GET    "schedulers/*"              Read(Cluster),  Never     => schedulers::inspect(call, name);
     POST   "schedulers/*/bindings"     Write(Cluster), Never     => schedulers::bind(call, name);

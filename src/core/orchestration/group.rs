@@ -8,16 +8,23 @@ use crate::store::View;
 use std::path::Path;
 use std::sync::Arc;
 
+/// Whether it is placed with its project. One that asks to be spread has storage that its nodes share, or no need of it.
+pub fn can_join(service: &Service) -> bool {
+    let (spec, placement) = (&service.spec, &service.spec.task.placement);
+    let has_host_port = spec.endpoint.ports.iter().any(|port| port.mode == PublishMode::Host);
+    let is_spread =
+        !is_singleton(spec) && (has_host_port || placement.max_replicas_per_node > 0 || !placement.spread.is_empty());
+    spec.compose.is_some() && !service.removing && !spec.mode.is_global() && !is_spread
+}
+
+/// [`Service::path_nodes`], as far as they still apply.
+pub fn path_nodes(service: &Service) -> &[NodeId] {
+    let applies = || can_join(service) && host_paths(&service.spec.task.container).next().is_some();
+    if !service.path_nodes.is_empty() && applies() { &service.path_nodes } else { &[] }
+}
+
 /// The services of the project that could be on one node, `service` among them. None if it could not. O(services).
 pub fn project<'a>(view: &'a View, service: &'a Service) -> impl Iterator<Item = &'a Arc<Service>> {
-    // One that asks to be spread has storage that its nodes share, or no need of it.
-    let can_join = |it: &Service| {
-        let placement = &it.spec.task.placement;
-        let has_host_port = it.spec.endpoint.ports.iter().any(|port| port.mode == PublishMode::Host);
-        let is_spread = !is_singleton(&it.spec)
-            && (has_host_port || placement.max_replicas_per_node > 0 || !placement.spread.is_empty());
-        it.spec.compose.is_some() && !it.removing && !it.spec.mode.is_global() && !is_spread
-    };
     let all = can_join(service).then(|| view.services()).into_iter().flatten();
     all.filter(move |other| can_join(other) && stack_of(&other.spec.labels) == stack_of(&service.spec.labels))
 }

@@ -124,8 +124,8 @@ pub fn anchor(view: &View, task: &Task) -> Option<Claim> {
 }
 
 /// The node that the task must return to, because its one-replica service has written to a host directory there, or
-/// another of its project has to one that it mounts. `None` if the task's constraints rule the node out. Without
-/// `keep_data`, also if the node is lost or drained.
+/// another of its project has to one that it mounts, or no other node has that directory. `None` if the task's
+/// constraints rule the node out. Without `keep_data`, also if the node is lost or drained.
 pub fn host_node(view: &View, task: &Task) -> Option<NodeId> {
     let service = view.service(task.service).filter(|_| !task.spec.container.mounts.is_empty())?;
     let recorded = |service: &Service| service.host_node.filter(|_| is_singleton(&service.spec));
@@ -137,6 +137,7 @@ pub fn host_node(view: &View, task: &Task) -> Option<NodeId> {
         group::writers(view, service)
             .filter(|(it, _)| it.spec.task.container.keep_data)
             .find_map(|(it, _)| recorded(it))
+            .or(if let [only] = group::path_nodes(service) { Some(*only) } else { None })
             .filter(has_own_volumes)
     };
     // A migration belongs where its database is now, wherever it ran last.

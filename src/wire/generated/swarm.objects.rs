@@ -1451,6 +1451,9 @@ pub struct Service {
     /// Feature level 4.
     #[prost(bytes = "vec", repeated, tag = "162")]
     pub scaled_sidecars: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+    /// Feature level 4.
+    #[prost(bytes = "vec", repeated, tag = "163")]
+    pub path_nodes: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
 }
 /// --- stack ---
 /// `own` is there when the network is the stack's.

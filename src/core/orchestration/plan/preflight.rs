@@ -37,7 +37,9 @@ pub(super) fn blocker(view: &View, service: &Service, old: &Task) -> Option<Stri
         return Some(volume::waiting_for(view, &claim.name, node.id, obstacle));
     }
     if let Some(host) = volume::host_anchor(view, old)
-        && (spec::writes_host_directory(&service.spec.task.container) || group::writers(view, service).next().is_some())
+        && (spec::writes_host_directory(&service.spec.task.container)
+            || group::writers(view, service).next().is_some()
+            || !group::path_nodes(service).is_empty())
         && let Some(obstacle) = volume::obstacle(view, host)
     {
         return Some(format!("waiting for its host directory on {}, which {obstacle}", view.node_name(host)));

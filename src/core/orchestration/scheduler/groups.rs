@@ -1,6 +1,7 @@
 //! Chooses the node for a task of a Compose project that has no data of its own yet.
 
 use super::demand::fits;
+use super::nodes::NodeInfo;
 use super::place::takes;
 use super::table::NodeTable;
 use super::volumes::Binding;
@@ -24,7 +25,9 @@ impl<'a> Groups<'a> {
     pub fn concerns(&mut self, view: &'a View, task: &Task) -> bool {
         let Some(service) = view.service(task.service).filter(|it| it.spec.compose.is_some()) else { return false };
         let members = self.members.entry(service.id).or_insert_with(|| group::of(view, service));
-        group::needs_manager(&service.spec) || members.iter().any(|member| group::is_bound(member))
+        group::needs_manager(&service.spec)
+            || !group::path_nodes(service).is_empty()
+            || members.iter().any(|member| group::is_bound(member))
     }
 
     pub fn note(&mut self, task: &Task, node: NodeId) {
@@ -41,7 +44,11 @@ impl<'a> Groups<'a> {
         let volumes = tasks().flat_map(|task| volume::claims(view, task)).filter_map(|claim| view.volume(claim.id));
         let data = volumes.map(|record| record.node).chain(services.iter().filter_map(|service| service.host_node));
         let placed = services.iter().filter_map(|service| self.placed.get(&service.id).copied());
-        data.chain(placed).chain(tasks().filter(|task| volume::is_live(task)).filter_map(|task| task.node)).collect()
+        let found = services.iter().map(|service| group::path_nodes(service)).filter(|nodes| nodes.len() == 1);
+        data.chain(found.flatten().copied())
+            .chain(placed)
+            .chain(tasks().filter(|task| volume::is_live(task)).filter_map(|task| task.node))
+            .collect()
     }
 
     /// The node that another member has taken. The task waits for room there, since elsewhere it would split the group.
@@ -68,8 +75,10 @@ impl<'a> Groups<'a> {
         }
         let whole = as_whole(task, members);
         let mut known = self.nodes_of(view, &others).into_iter().chain(task.preferred_node);
-        known.find(|id| nodes.get(*id).is_some_and(|info| takes(info, &whole))).or_else(|| {
-            let open = (whole.spec != task.spec).then(|| nodes.all())?.filter(|info| takes(info, &whole));
+        let limits: Vec<_> = members.iter().map(|it| group::path_nodes(it)).filter(|nodes| !nodes.is_empty()).collect();
+        let suits = |info: &NodeInfo| limits.iter().all(|nodes| nodes.contains(&info.id())) && takes(info, &whole);
+        known.find(|id| nodes.get(*id).is_some_and(suits)).or_else(|| {
+            let open = (whole.spec != task.spec || !limits.is_empty()).then(|| nodes.all())?.filter(|info| suits(info));
             open.min_by_key(|info| (info.of_service(task.service), info.tasks(), info.id())).map(|info| info.id())
         })
     }

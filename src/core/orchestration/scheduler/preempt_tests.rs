@@ -69,6 +69,7 @@ fn service(id: u128, priority: i32, once: bool) -> Service {
         one_shot: Default::default(),
         hostnames: Default::default(),
         scaled_sidecars: Vec::new(),
+        path_nodes: Vec::new(),
         image_volumes: Vec::new(),
         repeated_revision: None,
     }

@@ -54,3 +54,14 @@ pub(super) fn single_sidecar(view: &View, service: &Service) -> Option<Problem> 
     let remedy = format!("give it {replicas} replicas if they can share that data, or give {name} one replica");
     Some(problem_of(view, service, "sidecar", main.spec_written.wall, message, remedy))
 }
+
+/// A task runs on a node that lacked one of its host paths. A constraint says that this is meant.
+pub(super) fn missing_path(view: &View, service: &Service) -> Option<Problem> {
+    let nodes = Some(group::path_nodes(service)).filter(|_| service.spec.task.placement.constraints.is_empty())?;
+    let there = view.node_name(*nodes.first()?);
+    let task = running(view, service).find(|task| task.node.is_some_and(|node| !nodes.contains(&node)))?;
+    let here = view.node_name(task.node?);
+    let message = format!("it runs on {here}, but a path that it mounts was found on {there}");
+    let remedy = format!("copy that path to {here}, then give the service the constraint node.hostname=={here}");
+    Some(problem_of(view, service, "directory", task.meta.created.wall, message, remedy))
+}

@@ -123,7 +123,9 @@ pub(super) fn examine(view: &View, service: &Service, now: WallTime, found: &mut
     if let Some((since, message)) = running().find_map(|task| Some((task.meta.created.wall, conflict_warning(task)?))) {
         found.problems.push(new("files", since, message));
     }
-    found.problems.extend(super::placement::split_directory(view, service));
+    found.problems.extend(
+        super::placement::split_directory(view, service).or_else(|| super::placement::missing_path(view, service)),
+    );
     found.problems.extend(super::placement::socket_on_worker(view, service));
     found.problems.extend(super::placement::single_sidecar(view, service));
     found.problems.extend(lost_plugin(view, service).map(|message| Problem {

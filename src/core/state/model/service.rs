@@ -485,6 +485,9 @@ pub struct Service {
     /// level 4.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub scaled_sidecars: Vec<ServiceId>,
+    /// The nodes that had its host paths when a deploy added those. Empty if all had them, or none. Feature level 4.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub path_nodes: Vec<crate::NodeId>,
     /// A one-off job whose task must not start yet, because its client has not attached.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub awaits_client: bool,
@@ -600,6 +603,7 @@ impl Service {
             image_volumes: Vec::new(),
             hostnames: BTreeMap::new(),
             scaled_sidecars: Vec::new(),
+            path_nodes: Vec::new(),
             one_shot: super::OneShotRecord::default(),
             awaits_client: false,
             removing: false,

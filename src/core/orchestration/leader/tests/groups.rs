@@ -4,8 +4,9 @@ use super::compose::{deploy, service};
 use super::release::problems;
 use super::volumes::mount;
 use super::world::*;
-use crate::ServiceId;
+use crate::control::{Deployment, PathContent};
 use crate::model::*;
+use crate::{NodeId, ServiceId, StackId};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -127,4 +128,34 @@ fn a_token_s_deploy_does_not_send_a_socket_user_to_a_manager() {
         crate::control::Deployment::begin(&world.view(), "shop", None, world.now).unwrap().inheriting_backups();
     by_token.services(vec![proxy], &mut || 9).unwrap();
     assert_eq!(by_token.view().service_by_name("proxy").unwrap().spec.compose, None);
+}
+
+#[test]
+fn a_group_starts_on_the_node_that_has_its_host_path() {
+    use PathContent::{Absent, Data, EmptyDirectory};
+    let cases: [(&[PathContent], &[u128], &str); 5] = [
+        (&[Absent, EmptyDirectory, Data], &[3], ""),
+        (&[Absent, EmptyDirectory, Absent], &[2], ""),
+        (&[Data, Data, Data], &[1, 2, 3], ""),
+        (&[Absent, Data, Data], &[2, 3], "/srv/pg has data on host2 and host3"),
+        (&[Absent, Absent], &[1, 2, 3], "cannot tell whether host3 has /srv/pg"),
+    ];
+    for (contents, allowed, warning) in cases {
+        let mut world = World::upgraded(3);
+        let specs = vec![
+            mounting("app", 1, &["run"]),
+            mounting("db", 1, &["/srv/pg", "run"]),
+            mounting("dump", 2, &["/srv/pg:ro"]),
+        ];
+        let (mut deployment, mut ids) = (Deployment::begin(&world.view(), "shop", None, world.now).unwrap(), 1..);
+        deployment.services(specs, &mut || ids.next().unwrap()).unwrap();
+        let mut deployed = deployment.finish("", StackId(1)).unwrap();
+        let answers =
+            (1..).zip(contents).map(|(node, content)| (NodeId(node), [("/srv/pg".to_owned(), *content)].into()));
+        let warnings = deployed.locate_paths(&world.view(), &answers.collect()).concat();
+        assert_eq!(warnings.split(',').next(), Some(warning));
+        deployed.txns.iter().for_each(|txn| world.apply(txn));
+        let used = nodes(&mut world, &[1, 2, 3].map(ServiceId));
+        assert!(used.len() == 1 && allowed.contains(&used[0]) && problems(&world).is_empty(), "{contents:?}: {used:?}");
+    }
 }

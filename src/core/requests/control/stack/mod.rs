@@ -7,11 +7,13 @@
 
 mod handover;
 mod history;
+mod host_paths;
 mod preview;
 mod removal;
 mod restore;
 
 pub use history::find_stack;
+pub use host_paths::{PathContent, PathContents};
 pub use removal::{StackPart, remove_stack_parts, stack_parts};
 
 use super::service::{HISTORY_BYTES_MAX, bound_history_to, spec_bytes};

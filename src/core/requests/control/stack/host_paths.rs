@@ -1,0 +1,93 @@
+//! Finds the node that already has the host paths of a project, such as the `/srv/postgres` of its time under Compose.
+
+use super::Deployed;
+use crate::model::{Service, ServiceSpec};
+use crate::store::{Change, Object, View};
+use crate::{NodeId, group, scheduler, spec};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// What a node has at a path.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum PathContent {
+    Absent,
+    EmptyDirectory,
+    Data,
+}
+
+/// One node's answer. A path that it could not read is missing.
+pub type PathContents = BTreeMap<String, PathContent>;
+
+/// With whether each is read-only, so that the written ones come first.
+fn paths(spec: &ServiceSpec) -> BTreeSet<(bool, String)> {
+    spec::host_paths(&spec.task.container).map(|(mount, path)| (mount.read_only, path)).collect()
+}
+
+/// Asking again later would find what the service itself has left on the nodes that it happened to run on.
+fn has_new_paths(view: &View, service: &Service) -> bool {
+    group::can_join(service) && view.service(service.id).is_none_or(|old| paths(&old.spec) != paths(&service.spec))
+}
+
+impl Deployed {
+    fn with_new_paths(&mut self, view: &View) -> impl Iterator<Item = &mut Arc<Service>> {
+        let written = self.txns.iter_mut().flat_map(|txn| &mut txn.changes).filter_map(|change| match change {
+            Change::Create(Object::Service(service)) | Change::Replace(Object::Service(service)) => Some(service),
+            _other => None,
+        });
+        written.filter(|service| has_new_paths(view, service))
+    }
+
+    /// The paths to ask the nodes about for [`Self::locate_paths`].
+    pub fn new_paths(&mut self, view: &View) -> BTreeSet<String> {
+        self.with_new_paths(view).flat_map(|service| paths(&service.spec)).map(|(_, path)| path).collect()
+    }
+
+    /// Records [`Service::path_nodes`], and returns warnings where the answers leave doubt.
+    pub fn locate_paths(&mut self, view: &View, answers: &BTreeMap<NodeId, PathContents>) -> Vec<String> {
+        let mut warnings = BTreeSet::new();
+        for service in self.with_new_paths(view) {
+            Arc::make_mut(service).path_nodes = locate(view, &service.spec, answers, &mut warnings);
+        }
+        warnings.into_iter().collect()
+    }
+}
+
+fn locate(
+    view: &View,
+    spec: &ServiceSpec,
+    answers: &BTreeMap<NodeId, PathContents>,
+    warnings: &mut BTreeSet<String>,
+) -> Vec<NodeId> {
+    const REMEDY: &str = "to choose the host, add the constraint node.hostname==NAME";
+    let all: Vec<NodeId> =
+        view.nodes().filter(|it| scheduler::fits(&spec.task.placement, it)).map(|it| it.id).collect();
+    let mut chosen: Vec<NodeId> = Vec::new();
+    for (is_read_only, path) in paths(spec).into_iter().filter(|_| all.len() > 1) {
+        let content = |node: &NodeId| answers.get(node)?.get(&path).copied();
+        let best = all.iter().filter_map(content).max();
+        let silent = all.iter().find(|node| content(node).is_none() && best != Some(PathContent::Data));
+        warnings.extend(silent.map(|node| {
+            format!(
+                "cannot tell whether {} has {path}, which is empty or absent elsewhere; {REMEDY}",
+                view.node_name(*node)
+            )
+        }));
+        if all.iter().filter_map(content).min() == best {
+            continue;
+        }
+        let having: Vec<NodeId> = all.iter().copied().filter(|node| content(node) == best).collect();
+        let names = having.iter().take(3).map(|node| view.node_name(*node)).collect::<Vec<_>>().join(" and ");
+        let both: Vec<NodeId> = having.into_iter().filter(|node| chosen.is_empty() || chosen.contains(node)).collect();
+        if both.is_empty() {
+            warnings.insert(format!("{path} is on {names}, but another path of {} is not; copy it there", spec.name));
+            continue;
+        }
+        if both.len() > 1 && !is_read_only && best == Some(PathContent::Data) && spec::is_singleton(spec) {
+            warnings.insert(format!("{path} has data on {names}, and only one copy is used; {REMEDY}"));
+        }
+        tracing::info!(service = spec.name, path, nodes = names, "only some nodes have a host path");
+        chosen = both;
+    }
+    chosen
+}
