@@ -41,7 +41,7 @@ pub enum Found {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Filter {
     All,
-    /// Neither databases nor what git ignores, except for env files.
+    /// Neither databases nor what git ignores.
     NotIgnored,
     Tracked,
 }
@@ -186,7 +186,7 @@ pub struct Contents {
     pub missed: Vec<String>,
     /// Those of `missed` that are left out only because git ignores them.
     pub optional: Vec<String>,
-    /// Env files and accepted paths that are packed although git ignores them, unless they are empty. Also relative.
+    /// Accepted paths that are packed although git ignores them, unless they are empty. Also relative.
     pub ignored: Vec<String>,
     /// Some entry belongs to another user or group than the checkout.
     pub has_owners: bool,
@@ -305,7 +305,8 @@ impl Packer<'_> {
         let passes = match filter {
             Filter::All => true,
             Filter::NotIgnored if meta.is_dir() => !repository.matches(path, true)? && !is_database(path),
-            Filter::NotIgnored => is_env_file(path, meta) || !repository.matches(path, false)?,
+            // Leaving out an empty env file would change what an earlier release has uploaded, and restart its service.
+            Filter::NotIgnored => is_env_file(path, meta) && meta.len() == 0 || !repository.matches(path, false)?,
             Filter::Tracked => false,
         };
         // A container may have closed its data directory, in which git tracks only a placeholder.

@@ -206,10 +206,13 @@ fn the_plan_says_what_nested_mounts_do_not_share() {
 }
 
 #[test]
-fn a_checkout_without_a_deployed_env_file_is_rejected() {
+fn an_ignored_env_file_is_uploaded_only_once_accepted_and_must_then_be_there() {
     let project = Project::with(&[("app/main.py", ""), ("app/.env", "A=1"), (".gitignore", ".env")]);
     let yaml = "services: {web: {image: x, volumes: ['./app:/app:ro']}}";
-    let deployed = as_deployed(&project.plan(yaml, &Deployed::default()).unwrap().0);
+    let (mut stack, plan) = project.plan(yaml, &Deployed::default()).unwrap();
+    assert!(plan.warnings[0].contains("./app is uploaded without .env") && plan.undecided.contains("./app/.env"));
+    stack.services[0].spec.labels.insert(LABEL_IGNORED_FILES.to_owned(), r#"["./app/.env"]"#.to_owned());
+    let deployed = as_deployed(&project.plan(yaml, &as_deployed(&stack)).unwrap().0);
     fs::remove_file(project.0.path().join("app/.env")).unwrap();
     assert!(project.plan(yaml, &deployed).unwrap_err().to_string().contains("./app lacks ./app/.env, which git"));
     project.write("app/.env", "");
