@@ -18,20 +18,26 @@ pub async fn ask(client: &Client, image: &str) -> Option<Pinned> {
 /// As [`ask`]. If a service [runs this tag by digest](is_pinned) already, no answer is an error: the tag may have moved,
 /// and the nodes would go on with the old image. `option` is the one with which the user can skip the look-up.
 pub async fn ask_again(client: &Client, image: &str, was_pinned: bool, option: &str) -> Result<Option<Pinned>> {
+    Ok(resolve(client, image, was_pinned, option).await?.inspect_err(|error| warn(image, error)).ok())
+}
+
+/// `images` could not be pinned.
+pub fn warn(images: &str, error: &CliError) {
+    eprintln!("cannot pin {images} to a digest, so nodes may run different versions of it: {error}");
+}
+
+/// As [`ask_again`], but leaves the warning to the caller.
+pub async fn resolve(client: &Client, image: &str, was_pinned: bool, option: &str) -> Result<Result<Pinned>> {
     let headers = registry_auth::auth_header(image).await;
     let found = client.get_with_headers(&format!("/distribution/{}/json", image_segment(image)), &headers).await;
     match found
         .and_then(|found| pinned(image, &found).ok_or_else(|| CliError::usage("the response contains no digest")))
     {
-        Ok(pinned) => Ok(Some(pinned)),
         Err(error) if was_pinned => Err(CliError::hinted(
             format!("cannot find out whether {image} has changed, so nothing was deployed: {error}"),
             format!("try again or log in; to go on without asking the registry, add {option}"),
         )),
-        Err(error) => {
-            eprintln!("cannot pin {image} to a digest, so nodes may run different versions of it: {error}");
-            Ok(None)
-        }
+        result => Ok(result),
     }
 }
 

@@ -71,11 +71,19 @@ impl ImageArgs {
         let option = if self.follows_policy { "pull_policy: never" } else { "--resolve-image changed" };
         let ask = |image: String| async move {
             let was_pinned = running.iter().any(|service| pin::is_pinned(service, &image));
-            let pinned = pin::ask_again(client, &image, was_pinned, option).await;
-            pinned.map(|pinned| pinned.map(|pinned| (image, pinned)))
+            pin::resolve(client, &image, was_pinned, option).await.map(|pinned| (image, pinned))
         };
         let found = futures_util::future::try_join_all(images.into_iter().map(ask)).await?;
-        let found: BTreeMap<String, Pinned> = found.into_iter().flatten().collect();
+        let failed: Vec<_> = found.iter().filter_map(|(image, result)| Some((image, result.as_ref().err()?))).collect();
+        match &failed[..] {
+            // Many failures have one cause as a rule, such as a registry that cannot be reached.
+            [(first, error), others @ ..] if self.follows_policy && others.len() > 2 => {
+                pin::warn(&format!("{first} (and {} more)", others.len()), error)
+            }
+            all => all.iter().for_each(|(image, error)| pin::warn(image, error)),
+        }
+        let found: BTreeMap<String, Pinned> =
+            found.into_iter().filter_map(|(image, it)| Some((image, it.ok()?))).collect();
         for spec in list_mut(body, "/Services") {
             if let Some(pinned) = wanted(spec, &known).and_then(|image| found.get(&image)) {
                 pinned.put_in_stack(spec);
