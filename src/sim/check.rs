@@ -26,6 +26,7 @@ pub const FENCED: &str = "what a leader decided is applied in its own term or no
 pub const COUNTED: &str = "a replacement carries on the count of restarts";
 pub const ATTEMPTS: &str = "a slot is restarted no more often than its policy allows";
 pub const DATA_FOLLOWS: &str = "no task starts without the data that its slot last wrote";
+pub const WITH_GROUP: &str = "a task that may run with its project's host directory is placed there";
 pub const ONE_WRITER: &str = "a volume is used on one host, and by one task of a slot unless its update starts first";
 pub const STARTS_ONCE: &str = "a task's container starts once, on the task's node, and when it is to run";
 pub const ONE_BY_ONE: &str = "a slot comes to have two tasks only where one starts before the other stops";
@@ -287,7 +288,12 @@ impl Checks {
             }
             Source::Statuses => new.desired == old.desired && (state == was || self.was_said(new) || lease_passed),
             // A user pauses, unpauses or proposes a node, and changes nothing else.
-            Source::User => Task { paused: new.paused, proposal: new.proposal, meta: new.meta, ..old.clone() } == *new,
+            // The store derives `sidecars`, also when a user adds or removes one.
+            Source::User => {
+                let Task { paused, proposal, sidecars, meta, .. } = *new;
+                let up_since = old.up_since.or(new.up_since.filter(|_| sidecars != old.sidecars));
+                Task { paused, proposal, sidecars, up_since, meta, ..old.clone() } == *new
+            }
             Source::Controller | Source::Members | Source::Scaling | Source::Barrier | Source::Certificate => false,
         };
         if !right {
@@ -382,6 +388,9 @@ impl Checks {
         for change in changes() {
             let Change::TaskAssigned { task: id, node: Some(node), .. } = change else { continue };
             let Some(task) = made.get(id).copied().or_else(|| view.task(*id)) else { continue };
+            if crate::places::directory_node(view, task).is_some_and(|home| home != *node) {
+                self.fail(WITH_GROUP, format!("task {id} on node {node}"));
+            }
             let fits = view.node(*node).is_some_and(|node| may_have(node, task));
             if !fits {
                 let constraints = &task.spec.placement.constraints;

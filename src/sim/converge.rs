@@ -403,8 +403,18 @@ fn is_running_or_told(view: &View, task: &Task) -> bool {
     // What it says has to be so.
     let wrongly = task.status.state == TaskState::Pending && has_room(view, &at_its_volume(view, task));
     let wrongly = wrongly && !waits_for_other_volume(view, task);
-    let wrongly =
-        wrongly && !swarm_core::pod::members(view, task).iter().any(|it| !volume::claims(view, it).is_empty());
+    let pod = swarm_core::pod::members(view, task);
+    let has_room_on = |node| {
+        has_room(view, &Task { node: Some(node), ..task.clone() })
+            && at_its_volume(view, task).node.is_none_or(|own| own == node)
+    };
+    let wrongly = wrongly && pod.iter().chain([task]).filter_map(|it| volume::host_node(view, it)).all(has_room_on);
+    // The rest of its group may have taken a node that has no room for it.
+    let group = view.service(task.service).map(|service| swarm_core::group::of(view, service)).unwrap_or_default();
+    let mut taken =
+        group.iter().filter(|_| group.len() > 1).flat_map(|it| view.tasks_of_service(it.id)).filter_map(|it| it.node);
+    let wrongly = wrongly && taken.all(has_room_on);
+    let wrongly = wrongly && !pod.iter().any(|it| !volume::claims(view, it).is_empty());
     let wrongly = if task.spec.placement.scheduler.is_empty() { wrongly } else { task.proposal.is_some() };
     let told = task.status.state < TaskState::Assigned && !task.status.err.is_empty() && !wrongly;
     // One that must be alone stays prepared while one of another version may start as soon as it has a place.

@@ -58,3 +58,15 @@ fn binds(task: &Task, port: &PortConfig) -> bool {
             && meet(bound.host_ip, port.host_ip)
     })
 }
+
+/// Where the shared host directory was written, if nothing in the task's spec sends it elsewhere.
+pub fn directory_node(view: &View, task: &Task) -> Option<swarm_core::NodeId> {
+    let mounts =
+        |spec: &TaskSpec, read_only| spec.container.mounts.contains(&crate::volumes::host_directory(read_only));
+    let is_free = |spec: &TaskSpec| spec.placement == Placement::default() && spec.network_of.is_empty();
+    let own = view.service(task.service).filter(|it| is_free(&it.spec.task) && is_free(&task.spec))?;
+    let writer =
+        view.services().find(|it| !it.removing && mounts(&it.spec.task, false) && it.wanted_replicas() == Some(1))?;
+    let is_user = mounts(&task.spec, own.id != writer.id);
+    writer.host_node.filter(|_| is_user && own.spec.endpoint.ports.iter().all(|port| port.mode != PublishMode::Host))
+}

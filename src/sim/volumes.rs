@@ -24,9 +24,20 @@ pub fn mount(name: &str) -> Mount {
     Mount { target: TARGET.to_owned(), source, read_only: false }
 }
 
-/// Gives some of the service names a volume: one of their own, one that two share, or one for each slot.
+/// A mount of the one host path that services share.
+pub fn host_directory(read_only: bool) -> Mount {
+    let source = MountSource::Bind { path: "/srv/media".to_owned(), propagation: String::new(), create: true };
+    Mount { target: "/media".to_owned(), source, read_only }
+}
+
+/// Gives some of the service names a volume: one of their own, one that two share, or one for each slot. Some services
+/// of the project share a host directory.
 pub fn add_volume(spec: &mut ServiceSpec) {
     let name = match spec.name.as_str() {
+        "s6" | "s8" | "s10" if spec.compose.is_some() && matches!(spec.mode, ServiceMode::Replicated { .. }) => {
+            spec.task.container.keep_data = true;
+            return spec.task.container.mounts.push(host_directory(spec.name != "s6"));
+        }
         "s0" | "s1" => format!("{}-data", spec.name),
         "s2" | "s3" => "shared".to_owned(),
         "s4" | "s5" => format!("{}-{SLOT}", spec.name),
@@ -47,6 +58,7 @@ fn source(container: &ContainerSpec) -> Option<&str> {
 /// Whether all tasks of the service would mount the same watched volume, so that it must not be scaled up.
 pub fn is_database(spec: &ServiceSpec) -> bool {
     source(&spec.task.container).is_some_and(|name| !name.contains(SLOT))
+        || spec.task.container.mounts.contains(&host_directory(false))
 }
 
 fn volume_of(task: &Task) -> Option<String> {

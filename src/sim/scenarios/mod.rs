@@ -70,6 +70,8 @@ pub const ALL: &[Scenario] = &[
     disks::RESTORED_ELSEWHERE,
     pods::ROOM_FOR_SIDECARS,
     pods::GROUP_OUTLASTS_LEADER,
+    pods::POD_IS_UPDATED_WHOLE,
+    pods::GROUP_WAITS_FOR_ITS_HOST,
 ];
 
 #[cfg(test)]

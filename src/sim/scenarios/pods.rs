@@ -75,3 +75,73 @@ pub const GROUP_OUTLASTS_LEADER: Scenario = Scenario {
         ]
     },
 };
+
+fn in_project(name: &str, replicas: u64) -> ServiceSpec {
+    let mut spec = reserving(name, replicas, 0);
+    spec.compose = Some(ComposeService { name: name.to_owned(), ..ComposeService::default() }.into());
+    spec.task.container.keep_data = true;
+    spec
+}
+
+fn change(name: &'static str, edit: fn(&mut ServiceSpec)) -> Step {
+    wish(format!("update {name}"), move |asked| {
+        let service = asked.view.service_by_name(name).ok_or_else(|| control::Refusal::NotFound(name.to_owned()))?;
+        let mut spec = ServiceSpec::clone(&service.spec);
+        edit(&mut spec);
+        control::update_service(asked.view, service.id, service.meta.version, spec, asked.now)
+    })
+}
+
+pub const POD_IS_UPDATED_WHOLE: Scenario = Scenario {
+    name: "a-pod-is-updated-whole-by-the-next-leader",
+    story: "A pod starts first when its sidecar changes. The leader is lost halfway, and its successor finishes the update.",
+    managers: 3,
+    workers: 1,
+    script: || {
+        let (mut app, mut sidecar) = (in_project("app", 3), in_project("sidecar", 1));
+        app.update = Some(UpdateConfig { order: UpdateOrder::StartFirst, ..UpdateConfig::default() });
+        "app".clone_into(&mut sidecar.task.network_of);
+        vec![
+            until("the cluster has level 4", |view| feature::level(view) >= 4),
+            create(sidecar),
+            create(app),
+            until("the pods are up", |view| all(view, "app", Task::is_up)),
+            change("sidecar", |spec| "runs:2".clone_into(&mut spec.task.container.image)),
+            until("a new pod starts", |view| view.tasks().any(|task| task.origin == TaskOrigin::Move)),
+            lose_leader(),
+            until("all are new", |view| {
+                all(view, "app", Task::is_up) && all(view, "sidecar", |task| task.spec_version == 2)
+            }),
+            give_back(),
+        ]
+    },
+};
+
+pub const GROUP_WAITS_FOR_ITS_HOST: Scenario = Scenario {
+    name: "a-project-waits-for-the-host-of-its-directory",
+    story: "A writer and two readers of one host directory were spread over three nodes. They now share one, and wait \
+            for it while it is down.",
+    managers: 3,
+    workers: 1,
+    script: || {
+        let [writer, reader] = [("writer", 1), ("reader", 2)].map(|(name, replicas)| {
+            let mut spec = in_project(name, replicas);
+            spec.task.container.mounts.push(crate::volumes::host_directory(replicas > 1));
+            spec
+        });
+        let home = |view: &View| view.service_by_name("writer")?.host_node;
+        let is_together = move |view: &View| {
+            ["writer", "reader"].iter().all(|name| all(view, name, |task| task.is_up() && task.node == home(view)))
+        };
+        vec![
+            until("the cluster has level 4", |view| feature::level(view) >= 4),
+            create(writer),
+            create(reader),
+            until("they run together", is_together),
+            lose("their host", home),
+            until("the readers wait", |view| all(view, "reader", |task| task.status.err.contains("host directory"))),
+            give_back(),
+            until("they run together again", is_together),
+        ]
+    },
+};
