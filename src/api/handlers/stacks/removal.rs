@@ -8,12 +8,17 @@ use crate::handlers::services::WRITE_TRIES;
 use crate::server::error::ApiError;
 use crate::server::request::{Call, Outcome, empty};
 use axum::http::StatusCode;
+use std::time::Duration;
 use swarm_core::audit_log::BATCH_MAX;
 use swarm_core::control::{self, StackPart};
-use swarm_core::store::Conflict;
+use swarm_core::store::{Conflict, ObjectRef, View};
+use tokio::time::Instant;
 
 /// The most objects that the error message names.
 const NAMED_MAX: usize = 10;
+/// After this, the services that are left stop together.
+const ORDER_TIMEOUT: Duration = Duration::from_secs(25);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 pub async fn remove(call: Call, name: &str) -> Outcome {
     if dry_run::is_wanted(&call) {
@@ -31,9 +36,15 @@ pub async fn remove(call: Call, name: &str) -> Outcome {
         swarm_core::access::check_backups_go_on(&view, &call.scope, &txn).map_err(|denied| ApiError::bad(denied.0))?;
     }
     let mut failures = Vec::new();
-    for parts in &groups {
-        failures.extend(remove_group(&call, parts).await?);
+    let ([mut services, rest], deadline) = (groups, Instant::now() + ORDER_TIMEOUT);
+    while !services.is_empty() {
+        let next = control::next_to_remove(&view, &mut services);
+        failures.extend(remove_group(&call, &next).await?);
+        while !services.is_empty() && Instant::now() < deadline && is_stopping(&call.view().await?, &next) {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
     }
+    failures.extend(remove_group(&call, &rest).await?);
     if failures.is_empty() {
         return empty(StatusCode::NO_CONTENT);
     }
@@ -44,6 +55,12 @@ pub async fn remove(call: Call, name: &str) -> Outcome {
         StatusCode::CONFLICT,
         format!("stack {name} was not removed completely: {}", failures.join("; ")),
     ))
+}
+
+fn is_stopping(view: &View, services: &[StackPart]) -> bool {
+    services
+        .iter()
+        .any(|part| matches!(part.object, ObjectRef::Service(id) if view.service(id).is_some_and(|it| it.removing)))
 }
 
 /// Returns a message for each part that stays. A transaction has at most as many objects as it can carry audit records.

@@ -50,7 +50,7 @@ pub use run::{cancel_run, run_job};
 pub use service::{create_service, remove_service, update_service};
 pub use stack::{
     Deed, Deployed, Deployment, Done, PathContent, PathContents, Refused, StackPart, find_stack, forget_stack,
-    remove_stack_parts, stack_parts,
+    next_to_remove, remove_stack_parts, stack_parts,
 };
 
 pub use crate::spec::Refusal;

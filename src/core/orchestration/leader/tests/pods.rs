@@ -170,3 +170,12 @@ fn an_upgrade_restarts_no_pod_and_a_stack_file_s_smaller_count_stays() {
         assert_eq!((world.running(ids[1]).len(), receivers(&world.view()).len()), (scaled, 4));
     }
 }
+
+#[test]
+fn a_project_is_removed_from_its_dependents_down_and_a_pod_as_one() {
+    let (mut world, [web, proxy]) = (World::upgraded(1), pod(StopFirst, 1, [1, 1]));
+    deploy(&mut world, [service("db:1", ServiceRole::Server), after("db", DependencyCondition::Started, web), proxy]);
+    let [mut left, _] = crate::control::stack_parts(&world.view(), "shop");
+    assert_eq!(crate::control::next_to_remove(&world.view(), &mut left).len(), 2);
+    assert_eq!(left[0].name, "db");
+}

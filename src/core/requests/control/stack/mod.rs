@@ -14,7 +14,7 @@ mod restore;
 
 pub use history::find_stack;
 pub use host_paths::{PathContent, PathContents};
-pub use removal::{StackPart, remove_stack_parts, stack_parts};
+pub use removal::{StackPart, next_to_remove, remove_stack_parts, stack_parts};
 
 use super::service::{HISTORY_BYTES_MAX, bound_history_to, spec_bytes};
 use super::{ContentWish, Refusal, txn};

@@ -27,6 +27,20 @@ pub fn stack_parts(view: &View, stack: &str) -> [Vec<StackPart>; 2] {
     [services.collect(), secrets.chain(configs).chain(networks).collect()]
 }
 
+/// Takes those of the stack's `services` that none of the others depends on, so that an application can still reach its
+/// database while it stops. A pod goes as one. Only the services of a Compose project have an order.
+pub fn next_to_remove(view: &View, services: &mut Vec<StackPart>) -> Vec<StackPart> {
+    let pod = |name: &str| view.service_by_name(name).map(|service| view.main_of(service).unwrap_or(service).id);
+    let specs = services.iter().filter_map(|part| Some(&view.service_by_name(&part.name)?.spec));
+    let mut needed = std::collections::BTreeSet::new();
+    for spec in specs.filter(|spec| spec.compose.is_some()) {
+        needed.extend(spec.depends_on.iter().map(|it| pod(&it.service)).filter(|other| *other != pod(&spec.name)));
+    }
+    let free: Vec<StackPart> = services.extract_if(.., |part| !needed.contains(&pod(&part.name))).collect();
+    // Two pods may depend on each other through their sidecars.
+    if free.is_empty() { std::mem::take(services) } else { free }
+}
+
 /// The transaction that removes `parts`, which are of one group of [`stack_parts`], and those that it has to leave, with
 /// the reason. A part that is gone already is in neither.
 pub fn remove_stack_parts<'a>(
