@@ -287,3 +287,15 @@ fn a_setup_container_that_has_completed_counts_as_healthy() {
     world.pass(2 * MINUTE);
     assert_eq!(images(&world, web), ["web:1"]);
 }
+
+#[test]
+fn a_deploy_starts_a_service_that_has_failed_and_is_not_restarted() {
+    let (mut world, mut spec) = (World::upgraded(1), service("app:1", ServiceRole::Undeclared));
+    spec.task.restart.condition = RestartCondition::None;
+    for (fate, running) in [(Fate::CannotStart, 0), (Fate::Runs, 1)] {
+        world.fate("app:1", fate);
+        let [app] = deploy(&mut world, [spec.clone()]);
+        world.pass(MINUTE);
+        assert_eq!(world.running(app).len(), running);
+    }
+}

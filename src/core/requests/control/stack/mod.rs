@@ -402,10 +402,8 @@ impl Deployment {
             spec.compose = None;
         }
         // The deploy could not succeed without another attempt.
-        let must_complete =
-            self.awaited.contains(&name) || spec.role() == Some(ServiceRole::OneShot) && !spec.mode.is_job();
-        if must_complete && crate::dependency::release::has_failed(&view, old)
-            || crate::plan::is_stopped_server(&view, old)
+        let must_run = self.awaited.contains(&name) || spec.compose.is_some() && !spec.mode.is_job();
+        if must_run && crate::dependency::release::has_failed(&view, old) || crate::plan::is_stopped_server(&view, old)
         {
             spec.task.force_update = old.spec.task.force_update + 1;
         }
