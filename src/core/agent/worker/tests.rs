@@ -705,3 +705,14 @@ fn a_health_check_has_no_effect_on_a_one_shot() {
     assert!(out.commands.is_empty() && out.statuses.is_empty());
     assert!(Task { status: bench.worker.statuses().remove(0).1, ..Task::clone(&task(1, TaskState::Running)) }.is_up());
 }
+
+#[test]
+fn an_unhealthy_task_of_a_project_runs_on_if_nothing_would_replace_it() {
+    let mut bench = checked_in_a_project(ServiceRole::Server);
+    let mut task = Task::clone(&bench.worker.tasks[&TaskId(1)].task);
+    Arc::make_mut(&mut task.spec).restart.condition = crate::model::RestartCondition::None;
+    bench.assign(&Arc::new(task));
+    bench.see(1, Observation::Health(Health::Healthy, String::new()));
+    let out = bench.see(1, Observation::Health(Health::Unhealthy, "refused".to_owned()));
+    assert!(out.statuses[0].1.is_overdue() && out.commands.is_empty() && bench.worker.draining().is_empty(), "{out:?}");
+}

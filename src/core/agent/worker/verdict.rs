@@ -2,7 +2,7 @@
 //! what is unhealthy or not alive is stopped, for managers to replace.
 
 use super::{Effects, Managed, Phase, Worker};
-use crate::model::{Health, TaskState, TaskStatus};
+use crate::model::{Health, RestartCondition, TaskState, TaskStatus};
 use crate::{Mono, TaskId, WallTime};
 
 /// What is said of a task whose first readiness probe has not ended.
@@ -92,6 +92,14 @@ impl Worker {
             // It may be halfway through a first migration, which a replacement would only begin again.
             Health::Unhealthy if has_never_passed && managed.task.compose.is_some() => {
                 let reason = format!("it runs, but has never passed its health check: {words}");
+                self.report(wall, id, TaskState::Running, "started", reason, out);
+            }
+            // Nothing would take its place. It counts as not yet healthy until the check passes again.
+            Health::Unhealthy
+                if managed.task.compose.is_some() && managed.task.spec.restart.condition == RestartCondition::None =>
+            {
+                managed.status.container.get_or_insert_default().health = Health::Starting;
+                let reason = format!("it fails its health check, and runs on because it is never restarted: {words}");
                 self.report(wall, id, TaskState::Running, "started", reason, out);
             }
             Health::Healthy => {
