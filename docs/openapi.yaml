@@ -2728,6 +2728,8 @@ definitions:
         properties:
           Service: {type: string, description: The service's key in the file}
           ContainerName: {type: string}
+          ExposedPorts: {type: array, items: {type: string}, description: Such as 80/tcp}
+          VolumesFrom: {type: array, items: {type: string}, description: Names of services}
           Role: {type: string, enum: [undeclared, server, one-shot]}
           Mounts:
             type: array

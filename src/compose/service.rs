@@ -144,12 +144,35 @@ fn compose_service(context: &mut Context<'_>, entry: &Entry, deploy_path: &str) 
         context.report.warn(role?.pos, &path, "ignored; only \"swarm deploy\" uses it");
         return None;
     }
+    let lenders = texts(&entry.node, "volumes_from");
+    let lenders = lenders.iter().filter_map(|item| item.split(':').next()).take(ComposeService::LIST_MAX);
     Some(ComposeService {
+        volumes_from: lenders.map(|key| context.service_name(key)).collect(),
+        exposed: exposed_ports(&entry.node),
         name: entry.key.clone(),
         mounts: Vec::new(),
         container_name: text(&entry.node, "container_name"),
         role: word(context, role, &path, &ServiceRole::NAMES[1..]),
     })
+}
+
+/// The first ports of `expose` and `ports`, as Docker lists them for a container.
+fn exposed_ports(service: &Node) -> Vec<String> {
+    let published = service.get("ports").map_or(&[][..], Node::items).iter();
+    let published =
+        published.filter_map(|port| Some(format!("{}/{}", count(Some(port), "target")?, text(port, "protocol"))));
+    let mut all = Vec::new();
+    for written in texts(service, "expose").into_iter().chain(published).take(ComposeService::LIST_MAX) {
+        let (range, protocol) = written.split_once('/').unwrap_or((&written, ""));
+        let protocol = ["udp", "sctp"].into_iter().find(|known| *known == protocol).unwrap_or("tcp");
+        let (first, last) = range.split_once('-').unwrap_or((range, range));
+        if let (Ok(first), Ok(last)) = (first.parse::<u16>(), last.parse::<u16>()) {
+            all.extend(
+                (first..=last).take(ComposeService::LIST_MAX - all.len()).map(|port| format!("{port}/{protocol}")),
+            );
+        }
+    }
+    all
 }
 
 /// `true`, or for how long a task may go on without word of the managers.

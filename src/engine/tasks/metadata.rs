@@ -109,6 +109,12 @@ impl NetworkNote {
     }
 }
 
+/// Those of the image, and then those of the Compose file.
+fn exposed_ports(task: &Task, of_image: &[String]) -> Vec<String> {
+    let own: std::collections::BTreeSet<&String> = task.compose.iter().flat_map(|compose| &compose.exposed).collect();
+    of_image.iter().chain(own.into_iter().filter(|port| !of_image.contains(port))).cloned().collect()
+}
+
 impl Notes {
     /// Of a container that is being made.
     pub(crate) fn new(task: &Task, image: &Image, attached: &AttachSpec) -> Self {
@@ -140,7 +146,7 @@ impl Notes {
             stdin_once: task.spec.one_off.is_some() && !task.spec.container.tty,
             ports: attached.host_ports.clone(),
             entrypoint_words: super::spec::entrypoint(task, image).len(),
-            exposed: image.config.exposed_ports.clone(),
+            exposed: exposed_ports(task, &image.config.exposed_ports),
             declared_volumes: image.config.volumes.clone(),
             checked: probing::merge(task.spec.container.health_check.as_ref(), image.config.healthcheck.clone()),
             stop_grace_s: task

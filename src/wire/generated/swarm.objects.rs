@@ -848,6 +848,10 @@ pub struct ComposeService {
     pub role: i32,
     #[prost(message, repeated, tag = "4")]
     pub mounts: ::prost::alloc::vec::Vec<ProjectMount>,
+    #[prost(string, repeated, tag = "5")]
+    pub exposed: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "6")]
+    pub volumes_from: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// --- service ---
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -253,6 +253,8 @@ fn service(text: &str, number: u64) -> Service {
         compose: Some(Arc::new(ComposeService {
             name: text.into(),
             container_name: "db".into(),
+            exposed: vec!["80/tcp".into()],
+            volumes_from: vec![text.into()],
             role: ServiceRole::OneShot,
             mounts: vec![ProjectMount {
                 source: text.into(),

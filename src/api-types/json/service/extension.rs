@@ -66,6 +66,8 @@ fn read_compose(mut object: Object) -> Read<ComposeService> {
     let compose = ComposeService {
         name: object.string("Service")?,
         container_name: object.string("ContainerName")?,
+        exposed: object.strings("ExposedPorts")?,
+        volumes_from: object.strings("VolumesFrom")?,
         role: object.word("Role", &ServiceRole::NAMES)?,
         mounts: object.objects("Mounts")?.into_iter().map(read_project_mount).collect::<Read<_>>()?,
     };
@@ -91,8 +93,11 @@ fn write_project_mount(ProjectMount { source, target, choice, uid, gid, mode }: 
     fields.filled("UID", *uid).filled("GID", *gid).filled("Mode", *mode).into()
 }
 
-fn write_compose(ComposeService { name, container_name, role, mounts }: &ComposeService) -> Value {
+fn write_compose(
+    ComposeService { name, container_name, role, mounts, exposed, volumes_from }: &ComposeService,
+) -> Value {
     let fields = Fields::new().set("Service", name).filled("ContainerName", container_name);
+    let fields = fields.filled("ExposedPorts", exposed).filled("VolumesFrom", volumes_from);
     let mounts: Vec<Value> = mounts.iter().map(write_project_mount).collect();
     fields.set("Role", word_of(&ServiceRole::NAMES, role)).filled("Mounts", mounts).into()
 }

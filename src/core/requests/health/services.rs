@@ -50,6 +50,7 @@ fn see_tasks(service: &Service) -> String {
 /// Returns whether a service that is no job has all its replicas, and keeps them.
 pub(super) fn examine(view: &View, service: &Service, now: WallTime, found: &mut Findings) -> bool {
     let new = |code, since, message| problem_of(view, service, code, since, message, see_tasks(service));
+    found.problems.extend(super::placement::unshared_volume(view, service));
     if let Some(since) = service.paused {
         let remedy = format!("run \"swarm service unpause {}\"", service.spec.name);
         found

@@ -55,9 +55,15 @@ pub struct ComposeService {
     pub container_name: String,
     pub role: ServiceRole,
     pub mounts: Vec<ProjectMount>,
+    /// The ports of `expose`, such as `80/tcp`. Proxies that watch the Docker socket choose among them.
+    pub exposed: Vec<String>,
+    /// The services of `volumes_from`, by their names in the cluster.
+    pub volumes_from: Vec<String>,
 }
 
 impl ComposeService {
+    /// Entries of [`Self::exposed`], and of [`Self::volumes_from`].
+    pub const LIST_MAX: usize = 100;
     /// For a deploy that goes on without it.
     pub const UNSUPPORTED: &'static str = "warning: some nodes run an earlier release, so hostnames, health checks and \
         depends_on behave as under \"swarm stack deploy\"; upgrade all nodes and deploy again";

@@ -1,7 +1,7 @@
 //! Validates a service's identity in its Compose project.
 
 use super::{Refusal, invalid};
-use crate::model::{ServiceRole, ServiceSpec};
+use crate::model::{ComposeService, ServiceRole, ServiceSpec};
 
 /// Of a DNS name.
 const NAME_BYTES_MAX: usize = 253;
@@ -14,6 +14,12 @@ pub(super) fn check(spec: &ServiceSpec) -> Result<(), Refusal> {
         // They are written to /etc/hosts.
         if name.len() > NAME_BYTES_MAX || name.contains(|c: char| c.is_whitespace() || c.is_control()) {
             return invalid(format!("Swarm.Compose.{field}: must be at most {NAME_BYTES_MAX} bytes, without spaces"));
+        }
+    }
+    for (field, list) in [("ExposedPorts", &compose.exposed), ("VolumesFrom", &compose.volumes_from)] {
+        let most = ComposeService::LIST_MAX;
+        if list.len() > most || list.iter().any(|entry| entry.len() > NAME_BYTES_MAX) {
+            return invalid(format!("Swarm.Compose.{field}: at most {most} entries of {NAME_BYTES_MAX} bytes"));
         }
     }
     let mounts = || compose.mounts.iter();

@@ -9,6 +9,9 @@ use swarm_core::spec::writes_host_directory;
 
 /// Called when the mounts from the project are settled.
 pub fn apply(stack: &mut Stack) {
+    for network in &mut stack.networks {
+        network.labels.insert("com.docker.compose.project".to_owned(), stack.name.clone());
+    }
     let dependencies = stack.services.iter().flat_map(|service| &service.spec.depends_on);
     let awaited = dependencies.filter(|dependency| dependency.condition == DependencyCondition::Completed);
     let awaited: BTreeSet<String> = awaited.map(|dependency| dependency.service.clone()).collect();
