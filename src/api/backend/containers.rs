@@ -412,6 +412,11 @@ pub trait Containers: Send + Sync + 'static {
     /// Stops such a container as [`Self::stop`] does if it runs, and starts it.
     fn restart<'a>(&'a self, id: &'a str, signal: &'a str, timeout_s: Option<i64>) -> Answer<'a, ()>;
 
+    /// Announces that a task's container is stopped in order to restart it. Fails if it would stay stopped.
+    fn expect_restart(&self, _id: &str) -> Result<(), Failure> {
+        Ok(())
+    }
+
     /// Gives such a container another name.
     fn rename<'a>(&'a self, id: &'a str, name: String) -> Answer<'a, ()>;
 

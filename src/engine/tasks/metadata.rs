@@ -55,6 +55,9 @@ pub struct Notes {
     pub entrypoint_words: usize,
     /// `80/tcp`, of the image.
     pub exposed: Vec<String>,
+    /// Of a project's task.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restart: Option<swarm_core::model::RestartCondition>,
     /// Paths that the image declares a volume for.
     pub declared_volumes: Vec<String>,
     /// The health check that is made, of task and image together.
@@ -134,6 +137,7 @@ impl Notes {
         Self {
             name: String::new(),
             aliases: task.container_aliases(),
+            restart: task.compose.as_ref().map(|_| task.spec.restart.condition),
             image: task.spec.container.image.clone(),
             image_id: image.id.as_str().to_owned(),
             health: image.config.healthcheck.clone(),

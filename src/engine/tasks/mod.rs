@@ -23,6 +23,7 @@ mod pod;
 mod prepare;
 mod probe;
 mod project;
+mod restart;
 mod secrets;
 mod shutdown;
 pub(crate) mod spec;
@@ -290,7 +291,8 @@ impl Engine for LocalEngine {
         let engine = self.clone();
         Box::pin(async move {
             let id = container_id(task);
-            let exit = exit::end_of_task(&engine, task).await;
+            let mut exit = exit::end_of_task(&engine, task).await;
+            exit.error = exit.error.or(engine.take_restart(&id));
             if exit.oom_killed {
                 engine.tell("oom", &id, &[]);
             }

@@ -79,6 +79,7 @@ pub async fn restart(call: Call, id: &str) -> Outcome {
         );
         return Err(ApiError::new(StatusCode::CONFLICT, message));
     }
+    local.expect_restart(&container.id)?;
     let stopped = async move {
         local.stop(&container.id, &signal, timeout_s).await?;
         ["stop", "restart"].into_iter().for_each(|action| local.tell(&container.id, action, &[]));

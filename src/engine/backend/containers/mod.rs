@@ -77,6 +77,10 @@ impl Containers for BoundLocal {
         Box::pin(async move { self.standalone.start_one(id).await.map_err(standalone::failure) })
     }
 
+    fn expect_restart(&self, id: &str) -> Result<(), Failure> {
+        self.engine.expect_restart(id)
+    }
+
     fn restart<'a>(&'a self, id: &'a str, signal: &'a str, timeout_s: Option<i64>) -> Answer<'a, ()> {
         Box::pin(standalone::restart(self, id, signal, timeout_s))
     }
