@@ -538,7 +538,12 @@ fn progress(service: &Value, all: &[Value], nodes: &BTreeSet<String>) -> Progres
         progress.completed += usize::from(has_completed(task));
         progress.changed = progress.changed.max(parse_time(text(task, "/Status/Timestamp")));
         let name = if global { node.clone() } else { format!("{slot}/{wanted}") };
-        let error = text(task, "/Status/Err").to_owned();
+        let error = match (text(task, "/Status/State"), text(task, "/Status/Message")) {
+            // Otherwise the last line of a slow start would be a passing wait for the node.
+            ("starting", message) if message != "starting" && !text(service, ROLE).is_empty() => message,
+            _ => text(task, "/Status/Err"),
+        }
+        .to_owned();
         progress.facts.push(format!("{name} {} {}", text(task, "/Status/State"), text(task, "/Status/Message")));
         progress.places.insert(name, (text(task, "/Status/State").to_owned(), error));
     }
@@ -562,7 +567,12 @@ fn snapshot<'a>(
     let has_completed = progress.completed > 0 && progress.completed >= progress.wanted;
     let is_updating = text(service, "/UpdateStatus/State") == "updating" && !has_completed;
     let is_reached = |state: &&str| progress.places.values().any(|(reached, _)| reached == state);
-    let errors = progress.places.iter().map(|(slot, (_, error))| (slot.as_str(), error.as_str()));
+    let is_passing = |state: &str| matches!(state, "assigned" | "ready") && !text(service, ROLE).is_empty();
+    let errors = progress
+        .places
+        .iter()
+        .filter(|(_, (state, _))| !is_passing(state))
+        .map(|(slot, (_, error))| (slot.as_str(), error.as_str()));
     Snapshot {
         name: text(service, "/Spec/Name"),
         is_job: mode(service).ends_with("job"),
