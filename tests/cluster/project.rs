@@ -331,3 +331,55 @@ fn a_task_outlives_a_slow_start_and_comes_back_under_its_names() {
         assert_eq!(listed(filter), laptop.task("peer").container, "{filter}");
     }
 }
+
+mod long {
+    use super::*;
+    use crate::harness::wrk::Wrk;
+
+    /// `app` listens only on loopback, so every request needs the proxy, which is slow to start.
+    const POD: &str = "
+services:
+  app:
+    image: app:1
+    command: sh -c \"trap 'sleep 0.5; wget -qO- 127.0.0.1 && echo last request passed; exit' TERM; httpd -p 127.0.0.1:9000 -h /www; sleep 1d & wait\"
+    environment: [APP]
+    ports: ['8080:80']
+    deploy: {replicas: $REPLICAS, update_config: {order: $ORDER, monitor: 1s}}
+  proxy:
+    image: app:1
+    init: true
+    command: sh -c 'sleep 1; exec nc -ll -p 80 -e nc 127.0.0.1 9000'
+    environment: [PROXY]
+    network_mode: service:app
+    deploy: {update_config: {monitor: 1s}, x-readiness: {test: 'tcp://:80', interval: 1s}}
+";
+
+    #[test]
+    #[ignore = "long"]
+    fn a_pod_loses_no_request_in_updates_a_rollback_scaling_and_a_drain() {
+        prereq::require!("wrk");
+        let cluster = Cluster::up("pod-load", 3);
+        let laptop = Laptop::new(&cluster);
+        upload_images(&laptop);
+        laptop.write("compose.yaml", POD);
+        for (order, replicas) in [("start-first", 1), ("stop-first", 2)] {
+            laptop.write(".env", &format!("ORDER={order}\nREPLICAS={replicas}\n"));
+            laptop.sh("swarm deploy");
+            let load = Wrk::start(&cluster.client_namespace(), &format!("http://{}:8080/", cluster.host(1).address));
+            laptop.sh(
+                "APP=2 swarm deploy; APP=2 PROXY=2 swarm deploy; APP=3 PROXY=3 swarm deploy; swarm stack rollback shop",
+            );
+            laptop.sh("swarm service scale shop_app=4");
+            assert_eq!(cluster.running(1, "shop_proxy").len(), 4);
+            laptop.sh(&format!("swarm service scale shop_app={replicas}"));
+            let node = cluster.wait_running(1, "shop_app", replicas, SOON).remove(0).node;
+            laptop.sh(&format!(
+                "swarm node update --availability drain {node}; swarm node update --availability active {node}"
+            ));
+            wait_until("all pods are up", SOON, || laptop.try_sh("swarm status").status.success());
+            load.stop().assert_no_failures();
+            let logs = laptop.sh("swarm service logs shop_app 2>&1");
+            assert!(logs.contains("last request passed") && !logs.contains("refused"), "{logs}");
+        }
+    }
+}

@@ -97,9 +97,7 @@ pub const TRAITS: &[Trait] = &[
         it.shows("db", "/tmp/seen-job", it.release.code);
     }),
     of("sidecar", None, |it, _| {
-        let replicas = it.replicas();
-        let sidecar = it.service("sidecar", "serve");
-        (sidecar["network_mode"], sidecar["deploy"]["replicas"]) = (json!("service:web"), json!(replicas));
+        it.service("sidecar", "serve")["network_mode"] = json!("service:web");
         it.append("sidecar", "PORT", "81");
         it.append("web", "PEERS", "127.0.0.1:81");
         it.compose["volumes"]["pod"] = json!({ "x-scratch": true });
