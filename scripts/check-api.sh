@@ -32,6 +32,9 @@ for old in "$work/$release"/*.json; do
         --baseline-rustdoc "$old" --current-rustdoc "$work/current/$crate" 2>&1) || true
     [[ $report = *' checks: '* ]] || { echo "$report" >&2; exit 1; }
     broken=$(awk '/^--- / { shown = $2 == "failure" && $3 ~ /function|method|(module|struct|enum|trait)_missing/ } shown' <<< "$report")
+    # The tool does not follow a re-export from another crate, and reports the item as missing.
+    moved=$(grep -oP '"use":\{"source":"swarm_core::[^"]*","name":"\K\w+' "$work/current/$crate" | paste -sd '|') || true
+    grep -vE "::($moved), previously in file" <<< "$broken" | grep -E '\.rs:[0-9]+' > /dev/null || broken=
     echo "check-api: ${crate%.json}: ${broken:-ok}"
     [ -z "$broken" ] || failed=1
 done
