@@ -98,7 +98,10 @@ const RESTRICTED: &[(&str, &str)] = &[
         "pull_policy",
         "`daily`, `weekly` and `every_*` mean `always` for `swarm deploy`; `stack deploy` rejects them. `build` [builds](images.md#building) at every deploy.",
     ),
-    ("security_opt", "[Seccomp and AppArmor profiles](security.md#container-isolation), but no SELinux labels."),
+    (
+        "security_opt",
+        "[Seccomp and AppArmor profiles](security.md#container-isolation), and `writable-cgroups=true` for systemd, but no SELinux labels.",
+    ),
     ("logging.driver", "One of the [log drivers](daemon.md#log-drivers)."),
     ("volumes[].type", "Only `volume`, `bind` and `tmpfs`."),
     ("depends_on.<name>.restart", "`true` is ignored with a warning."),
