@@ -435,8 +435,8 @@ mod attributes {
 
 #[test]
 fn exposed_ports_and_volumes_from_are_recorded() {
-    let yaml =
-        "services: {a: {image: x, expose: [80, 53-54/udp], ports: ['1:2'], volumes_from: ['b:ro']}, b: {image: x}}";
+    let yaml = "{services: {a: {image: x, expose: [80, 53-54/udp], ports: ['1:2'], volumes_from: ['b:ro']}, \
+         b: {image: x, volumes: ['data:/data']}}, volumes: {data: {}}}";
     let (stack, _) = Project::with(&[]).plan(yaml, &Deployed::default()).unwrap();
     let compose = stack.services[0].spec.compose.as_ref().unwrap();
     assert_eq!(compose.exposed, ["80/tcp", "53/udp", "54/udp", "2/tcp"]);
