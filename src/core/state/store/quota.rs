@@ -5,7 +5,7 @@
 
 use crate::ServiceId;
 use crate::constraint::Constraint;
-use crate::model::{ServiceMode, ServiceSpec, StackQuota, stack_of};
+use crate::model::{ServiceMode, ServiceRole, ServiceSpec, StackQuota, stack_of};
 use crate::spec::Refusal;
 use crate::store::View;
 
@@ -22,25 +22,28 @@ pub struct Usage {
 
 impl Usage {
     pub fn of_stack(view: &View, stack: &str) -> Self {
-        Self::without(view, stack, None)
+        Self::with(view, stack, None)
     }
 
-    fn without(view: &View, stack: &str, service: Option<ServiceId>) -> Self {
-        let others = view.services().filter(|it| !it.removing && Some(it.id) != service);
-        others
-            .filter(|it| stack_of(&it.spec.labels) == Some(stack))
-            .fold(Self::default(), |sum, it| sum.plus(view, &it.spec))
+    /// As if the service in `changed` had that spec.
+    fn with(view: &View, stack: &str, changed: Option<(ServiceId, &ServiceSpec)>) -> Self {
+        let others = view.services().filter(|it| !it.removing && changed.is_none_or(|(id, _)| id != it.id));
+        let own = others.filter(|it| stack_of(&it.spec.labels) == Some(stack));
+        let specs: Vec<(ServiceId, &ServiceSpec)> = own.map(|it| (it.id, &*it.spec)).chain(changed).collect();
+        specs.iter().fold(Self::default(), |sum, (id, spec)| {
+            let declared = most_tasks(view, spec);
+            // A sidecar scales with its main service, whatever its own count says.
+            let follows = || {
+                spec.role().is_some_and(|role| role != ServiceRole::OneShot)
+                    || view.service(*id).is_some_and(|it| view.intended_main(it).is_some())
+            };
+            let main = (!spec.task.network_of.is_empty() && declared > 0 && follows())
+                .then(|| specs.iter().find(|(_, other)| other.name == spec.task.network_of));
+            sum.plus(main.flatten().map_or(declared, |(_, main)| most_tasks(view, main).max(declared)), spec)
+        })
     }
 
-    fn plus(self, view: &View, spec: &ServiceSpec) -> Self {
-        let tasks = match spec.mode {
-            ServiceMode::Replicated { replicas } => spec.autoscale.as_ref().map_or(replicas, |autoscale| autoscale.max),
-            ServiceMode::ReplicatedJob { max_concurrent, total_completions } => max_concurrent.min(total_completions),
-            ServiceMode::Global | ServiceMode::GlobalJob => {
-                let constraints = Constraint::parse_all(&spec.task.placement.constraints).unwrap_or_default();
-                view.nodes().filter(|node| constraints.iter().all(|it| it.matches(node))).count() as u64
-            }
-        };
+    fn plus(self, tasks: u64, spec: &ServiceSpec) -> Self {
         let limits = &spec.task.resources;
         let add = |sum: u64, each: i64| sum.saturating_add(tasks.saturating_mul(each.max(0).unsigned_abs()));
         Self {
@@ -76,11 +79,22 @@ impl Usage {
     }
 }
 
+fn most_tasks(view: &View, spec: &ServiceSpec) -> u64 {
+    match spec.mode {
+        ServiceMode::Replicated { replicas } => spec.autoscale.as_ref().map_or(replicas, |autoscale| autoscale.max),
+        ServiceMode::ReplicatedJob { max_concurrent, total_completions } => max_concurrent.min(total_completions),
+        ServiceMode::Global | ServiceMode::GlobalJob => {
+            let constraints = Constraint::parse_all(&spec.task.placement.constraints).unwrap_or_default();
+            view.nodes().filter(|node| constraints.iter().all(|it| it.matches(node))).count() as u64
+        }
+    }
+}
+
 /// Rejects `spec` as that of the service `id` if it takes its stack above the quota. O(services) where there is one.
 pub fn check(view: &View, spec: &ServiceSpec, id: ServiceId) -> Result<(), Refusal> {
     let mut quotas = view.cluster().into_iter().flat_map(|cluster| &cluster.quotas);
     let Some(quota) = quotas.find(|quota| stack_of(&spec.labels) == Some(&quota.stack)) else { return Ok(()) };
-    let after = Usage::without(view, &quota.stack, Some(id)).plus(view, spec);
+    let after = Usage::with(view, &quota.stack, Some((id, spec)));
     match after.excess(quota, &Usage::of_stack(view, &quota.stack)) {
         Some(excess) => Err(Refusal::Forbidden(format!(
             "stack {} would exceed its quota with {excess}; ask for less, or have an administrator run \"swarm stack \

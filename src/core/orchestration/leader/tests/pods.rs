@@ -179,3 +179,14 @@ fn a_project_is_removed_from_its_dependents_down_and_a_pod_as_one() {
     assert_eq!(crate::control::next_to_remove(&world.view(), &mut left).len(), 2);
     assert_eq!(left[0].name, "db");
 }
+
+#[test]
+fn a_quota_counts_a_sidecar_in_every_pod() {
+    let (mut world, [web, _]) = serving(pod(StopFirst, 2, [1, 1]));
+    let quota = StackQuota { stack: "shop".into(), tasks: 6, nano_cpus: 0, memory_bytes: 0 };
+    world.apply(&crate::control::set_quota(&world.view(), quota, world.now).unwrap());
+    for (replicas, is_allowed) in [(3, true), (4, false)] {
+        let spec = ServiceSpec { mode: ServiceMode::Replicated { replicas }, ..(*world.service(web).spec).clone() };
+        assert_eq!(crate::store::quota::check(&world.view(), &spec, web).is_ok(), is_allowed);
+    }
+}
