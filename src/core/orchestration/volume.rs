@@ -164,7 +164,14 @@ pub fn host_anchor(view: &View, task: &Task) -> Option<NodeId> {
 
 /// Whether a volume or a host directory keeps the task on its node, so that stopping it would only take its service down.
 pub fn is_anchored(view: &View, task: &Task) -> bool {
-    anchor(view, task).is_some() || is_live(task) && host_anchor(view, task).is_some_and(|node| task.node == Some(node))
+    let is_here = |node: Option<NodeId>| node.is_some() && node == task.node;
+    anchor(view, task).is_some()
+        || is_live(task) && (is_here(host_anchor(view, task)) || is_here(sidecar_anchor(view, task)))
+}
+
+/// The [`host_anchor`] of one of the task's sidecars.
+pub fn sidecar_anchor(view: &View, task: &Task) -> Option<NodeId> {
+    pod::members(view, task).iter().find_map(|member| host_anchor(view, member))
 }
 
 pub(crate) fn meets_constraints(task: &Task, node: &Node) -> bool {
@@ -179,7 +186,9 @@ fn allows(placement: &Placement, node: &Node) -> bool {
 /// Whether moving the task would separate it from data that the cluster knows of.
 pub fn stays_with_data(view: &View, task: &Task) -> bool {
     !claims(view, task).is_empty()
-        || pod::members(view, task).iter().any(|member| !claims(view, member).is_empty())
+        || pod::members(view, task)
+            .iter()
+            .any(|member| !claims(view, member).is_empty() || host_node(view, member).is_some())
         || host_node(view, task).is_some()
         || placed_volumes(task).any(|one| view.volume(one.id).is_some_and(|record| Some(record.node) == task.node))
 }

@@ -36,10 +36,13 @@ pub(super) fn blocker(view: &View, service: &Service, old: &Task) -> Option<Stri
         let obstacle = volume::obstacle(view, node.id).or_else(|| misfit(view, service, old, node))?;
         return Some(volume::waiting_for(view, &claim.name, node.id, obstacle));
     }
-    if let Some(host) = volume::host_anchor(view, old)
-        && (spec::writes_host_directory(&service.spec.task.container)
+    let is_still_bound = |_: &crate::NodeId| {
+        spec::writes_host_directory(&service.spec.task.container)
             || group::writers(view, service).next().is_some()
-            || !group::path_nodes(service).is_empty())
+            || !group::path_nodes(service).is_empty()
+    };
+    if let Some(host) =
+        volume::host_anchor(view, old).filter(is_still_bound).or_else(|| volume::sidecar_anchor(view, old))
         && let Some(obstacle) = volume::obstacle(view, host)
     {
         return Some(format!("waiting for its host directory on {}, which {obstacle}", view.node_name(host)));

@@ -45,9 +45,12 @@ pub(super) fn hold(
     let longest = backoff::longest(&policy(view, service, task));
     // A delay longer than the policy's comes from a clock that was set back.
     let due = task.start_after.filter(|due| due.since(now) <= longest);
-    // The sidecar of the slot's last pod may still write to the same volume.
-    let pods = view.main_of(service).into_iter().flat_map(|_| view.tasks_of_service(service.id));
-    let before = slot.tasks.iter().chain(pods.filter(|other| other.replica() == task.replica()));
+    // The sidecar of an earlier pod may still write to the same volume. The pods of a job differ in their slots.
+    let pods = view.main_of(service).into_iter().flat_map(|main| {
+        let has_data = !view.can_overlap(main);
+        view.tasks_of_service(service.id).filter(move |other| other.replica() == task.replica() || has_data)
+    });
+    let before = slot.tasks.iter().chain(pods);
     let before = before.filter(|other| other.id != task.id && is_stopping(view, other));
     let stopping = before.chain(job::in_the_way(view, service));
     let stops = stopping.map(|other| {

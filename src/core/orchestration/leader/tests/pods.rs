@@ -190,3 +190,20 @@ fn a_quota_counts_a_sidecar_in_every_pod() {
         assert_eq!(crate::store::quota::check(&world.view(), &spec, web).is_ok(), is_allowed);
     }
 }
+
+#[test]
+fn a_drain_leaves_a_pod_with_the_host_directory_of_its_sidecar() {
+    let specs = |version| {
+        let [web, mut proxy] = pod(StopFirst, 1, [version, 1]);
+        let source = MountSource::Bind { path: "/srv/state".into(), propagation: String::new(), create: true };
+        proxy.task.container.mounts.push(Mount { source, ..mount("state") });
+        proxy.task.container.keep_data = true;
+        [web, proxy]
+    };
+    let (mut world, [web, _]) = serving(specs(1));
+    let old = world.only(web);
+    world.edit_node(old.node.unwrap().0, |node| node.spec.availability = Availability::Drain);
+    deploy(&mut world, specs(2));
+    world.pass(LONG);
+    assert_eq!(world.only(web).id, old.id);
+}
