@@ -340,7 +340,7 @@ impl Watched {
         for task in view.tasks_of_service(service.id).filter(|task| carries(task)) {
             let old = self.up.get(&task.id).is_some_and(|since| now.since(*since) >= self.window);
             match self.tasks.get(&task.id).and_then(|series| series.means(now, self.window)) {
-                _ if !old || !task.is_up() => figures.fresh += 1,
+                _ if !old || !view.is_serving(task) => figures.fresh += 1,
                 None => figures.silent += 1,
                 Some([nano_cpus, memory_bytes]) => {
                     figures.measured += 1;

@@ -342,7 +342,9 @@ fn affected_tasks(view: &View, delta: &Delta) -> BTreeSet<TaskId> {
     let siblings = flipped.into_iter().filter_map(stays).filter(|task| task.can_serve_unchecked());
     // A pod whose sidecar is down has traffic only while no other is up.
     let mains = view.sidecars().filter_map(|sidecar| view.main_of(sidecar));
-    let mains = mains.filter(|main| delta.tasks.iter().flat_map(Changed::both).any(|task| task.service == main.id));
+    let mains = mains.filter(|main| {
+        !delta.nodes.is_empty() || delta.tasks.iter().flat_map(Changed::both).any(|task| task.service == main.id)
+    });
     let pods = mains.flat_map(|main| view.tasks_of_service(main.id)).filter(|task| !task.sidecars.is_up());
     of_services.chain(of_nodes).chain(siblings).chain(pods).map(|task| task.id).chain(changed.iter().copied()).collect()
 }

@@ -16,7 +16,7 @@ type Replica = (u64, Option<NodeId>);
 pub fn serving(view: &View, service: ServiceId) -> impl Iterator<Item = &Task> {
     let is_ready = |id: NodeId| view.node(id).is_some_and(|node| node.status.state == NodeState::Ready);
     let tasks = view.tasks_of_service(service).map(|task| &**task);
-    tasks.filter(move |task| task.is_wanted() && task.is_up() && task.node.is_some_and(is_ready))
+    tasks.filter(move |task| task.is_wanted() && view.is_serving(task) && task.node.is_some_and(is_ready))
 }
 
 /// Counts the replicas that are up while tasks are chosen to stop.
@@ -35,7 +35,9 @@ impl Allowance {
         let replica = |task: &Task| (task.id, (task.slot, task.node.filter(|_| task.slot == 0)));
         let up: BTreeMap<TaskId, Replica> = serving(view, service.id).map(replica).collect();
         let is_unsure = |task: &Task| {
-            task.is_up() && !up.contains_key(&task.id) && task.node.is_some_and(|node| !view.is_node_lost(node))
+            view.is_serving(task)
+                && !up.contains_key(&task.id)
+                && task.node.is_some_and(|node| !view.is_node_lost(node))
         };
         let unsure = view.tasks_of_service(service.id).filter(|task| is_unsure(task)).map(|task| task.id).collect();
         Self { minimum, up, unsure }

@@ -18,15 +18,15 @@ use std::sync::Arc;
 /// Whether a task on a node it must leave goes on serving there until another has come up elsewhere.
 pub(super) fn stays_until_moved(view: &View, service: &Service, task: &Task) -> bool {
     view.moves_start_first(service)
-        && serves(task)
+        && serves(view, task)
         && task.spec.at_most_one.is_none()
         && task.network_of.is_none()
         && policy(view, service, task).condition != RestartCondition::None
 }
 
 /// It came up and runs. One that is not ready for a while is still all that the slot has.
-fn serves(task: &Task) -> bool {
-    task.is_up() || task.status.state == TaskState::Running && task.up_since.is_some()
+fn serves(view: &View, task: &Task) -> bool {
+    view.is_serving(task) || task.status.state == TaskState::Running && task.up_since.is_some()
 }
 
 /// What `mover` takes over from, as long as both are wanted.
@@ -42,7 +42,7 @@ fn moved<'a>(view: &View, service: &Service, slot: &'a Slot, mover: &Task) -> Op
 /// Comes up to take over from a task that still serves, and is not in vain.
 pub(super) fn is_moving(view: &View, service: &Service, slot: &Slot, mover: &Task) -> bool {
     moved(view, service, slot, mover)
-        .is_some_and(|old| serves(old) && !mover.is_up() && !is_vain(view, service, old, mover))
+        .is_some_and(|old| serves(view, old) && !mover.is_up() && !is_vain(view, service, old, mover))
 }
 
 /// The old one may stay after all, and the new one found no place yet. Where it has one, the move goes on: it may be
@@ -93,7 +93,9 @@ pub(super) fn budget<'a>(view: &View, service: &Service, slots: impl Iterator<It
 fn finish(view: &View, service: &Service, slot: &Slot, plan: &mut Plan) {
     for mover in slot.wanted() {
         let Some(old) = moved(view, service, slot, mover) else { continue };
-        if mover.is_up() {
+        // A sidecar that is down in every pod must not hold up a drain.
+        let is_no_worse = || ground(view, service, old) == Ground::Leaving && view.is_serving(mover);
+        if mover.is_up() || is_no_worse() {
             plan.add(vec![desire(old, TaskState::Shutdown)]);
         } else if is_vain(view, service, old, mover) {
             plan.add(vec![desire(mover, TaskState::Shutdown)]);

@@ -75,13 +75,19 @@ impl View {
 
     /// Whether the task's sidecars let it have traffic. A broken log shipper must not take a whole database offline.
     pub fn sidecars_admit(&self, task: &Task) -> bool {
-        let serves = |other: &Arc<Task>| other.is_wanted() && other.is_up();
+        let serves = |other: &Arc<Task>| {
+            other.is_wanted() && other.is_up() && other.node.is_some_and(|id| !self.is_node_lost(id))
+        };
         match task.sidecars {
             SidecarState::Up => true,
-            // Requests that wake a service are held, so they may as well wait.
-            SidecarState::Down => task.wake_port.is_none() && !self.tasks_of_service(task.service).any(serves),
+            SidecarState::Down => !self.tasks_of_service(task.service).any(serves),
             SidecarState::Unready => false,
         }
+    }
+
+    /// Whether the task is up, or has traffic because no pod of its service has all its sidecars.
+    pub fn is_serving(&self, task: &Task) -> bool {
+        task.is_container_up() && self.sidecars_admit(task)
     }
 
     /// How one sidecar stands in the pod of `main`.
@@ -93,9 +99,13 @@ impl View {
             return SidecarState::Up;
         }
         let verdict = newest.filter(|it| it.is_wanted()).and_then(|it| it.status.container.as_ref()?.ready);
+        // Requests that wake a service are held, so they may as well wait for the sidecar's first attempt.
+        let is_awaited = main.wake_port.is_some()
+            && newest
+                .is_none_or(|it| it.restarts.total == 0 && !it.status.state.is_terminal() && !it.status.is_overdue());
         // A sidecar that is added to running pods starts in all of them at once, and must not take them all out.
         let is_unready = match main.up_since {
-            None => sidecar.spec.task.container.readiness.is_some() && verdict != Some(true),
+            None => is_awaited || sidecar.spec.task.container.readiness.is_some() && verdict != Some(true),
             Some(_) => verdict == Some(false) && newest.is_some_and(|task| task.up_since.is_some()),
         };
         if is_unready { SidecarState::Unready } else { SidecarState::Down }

@@ -207,3 +207,19 @@ fn a_drain_leaves_a_pod_with_the_host_directory_of_its_sidecar() {
     world.pass(LONG);
     assert_eq!(world.only(web).id, old.id);
 }
+
+#[test]
+fn pods_with_a_broken_sidecar_serve_through_drains() {
+    for (order, replicas, min_available) in [(StartFirst, 1, None), (StopFirst, 2, Some(1))] {
+        let (mut world, [web, proxy]) = (World::upgraded(3), pod(order, replicas, [1, 1]));
+        world.fate("proxy:1", Fate::Rejected);
+        let [web, _] = deploy(&mut world, [ServiceSpec { min_available, ..web }, proxy]);
+        world.pass(LONG);
+        world.watch = Some(Box::new(|view| assert!(!receivers(view).is_empty(), "no pod serves")));
+        world.fate("web:1", Fate::ReadyAfter(Duration::from_secs(3)));
+        let drained: Vec<u128> = world.spread(web).into_keys().collect();
+        drained.iter().for_each(|id| world.edit_node(*id, |node| node.spec.availability = Availability::Drain));
+        world.pass(LONG);
+        assert!(world.spread(web).keys().all(|node| !drained.contains(node)), "{order:?}");
+    }
+}
