@@ -110,7 +110,7 @@ pub(super) fn awaits_sibling(view: &View, task: &Task) -> bool {
 
 /// Why its pod keeps an update from replacing `old`, which is a main task or a sidecar.
 pub(super) fn blocker(view: &View, service: &Service, old: &Task) -> Option<String> {
-    let Some(main_service) = view.main_of(service) else { return missing_image(view, old) };
+    let Some(main_service) = view.main_of(service) else { return missing_image(view, service, old) };
     let main = view.task(old.network_of?).filter(|main| main.is_up())?;
     let is_updating = is_under_way(main_service) && main_service.canaries().is_none();
     if (is_updating || pause_reason(main_service).is_some()) && !is_current(view, main_service, main) {
@@ -125,11 +125,13 @@ pub(super) fn blocker(view: &View, service: &Service, old: &Task) -> Option<Stri
 }
 
 /// The next pod would need the new image of a sidecar, which the node of `main` does not have.
-fn missing_image(view: &View, main: &Task) -> Option<String> {
+fn missing_image(view: &View, service: &Service, main: &Task) -> Option<String> {
     members(view, main).filter(|(sidecar, task)| !is_current(view, sidecar, task)).find_map(|(sidecar, task)| {
+        // A later change of the main service alone goes on with the old sidecar.
+        let is_needed = is_open(view, sidecar) || sidecar.spec_written.index >= service.spec_written.index;
         // The sidecar's own update asks for the pull.
         match preflight::pull(view, sidecar, task, &mut Plan::default()) {
-            Pull::Failed(error) => Some(error),
+            Pull::Failed(error) => is_needed.then_some(error),
             Pull::Pending if is_open(view, sidecar) => Some(format!("pulling the image of {}", sidecar.spec.name)),
             Pull::Pending | Pull::Done | Pull::NotNeeded => None,
         }
@@ -181,6 +183,18 @@ pub(super) fn stop_time(view: &View, service: &Service) -> Duration {
     others.map(|other| other.spec.task.container.stop_patience()).max().unwrap_or_default()
 }
 
+/// Whether the exit of a sidecar in a new pod counts against its update. It does not while the main process may not
+/// listen yet. `None` for other tasks.
+pub(super) fn is_update_failure(view: &View, service: &Service, task: &Task) -> Option<bool> {
+    view.main_of(service)?;
+    let main = view.task(task.network_of?).filter(|main| main.up_since.is_none() && !main.sidecars.is_up())?;
+    Some(main.is_container_up() || has_no_prospect(view, service, task))
+}
+
+fn has_no_prospect(view: &View, sidecar: &Service, ended: &Task) -> bool {
+    ended.restarts.in_a_row >= RESTARTS_TOLERATED || !may_restart(&policy(view, sidecar, ended), ended)
+}
+
 /// The sidecars that keep the pod of `main` from being up.
 fn missing<'a>(view: &'a View, main: &'a Task) -> impl Iterator<Item = &'a Arc<Service>> {
     let service = view.service(main.service).filter(|_| !main.sidecars.is_up());
@@ -197,9 +211,7 @@ pub(super) fn awaited(view: &View, main: &Task) -> Option<String> {
 pub(super) fn failed_beside(view: &View, main: &Task) -> Option<String> {
     missing(view, main).find_map(|sidecar| {
         let has_failed = |task: &&Arc<Task>| match task.status.state {
-            TaskState::Failed | TaskState::Rejected => {
-                task.restarts.in_a_row >= RESTARTS_TOLERATED || !may_restart(&policy(view, sidecar, task), task)
-            }
+            TaskState::Failed | TaskState::Rejected => has_no_prospect(view, sidecar, task),
             _ => task.is_wanted() && task.status.is_overdue(),
         };
         let task =

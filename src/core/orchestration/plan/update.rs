@@ -115,7 +115,8 @@ impl Failures {
         let monitored =
             self.canaries.is_some() || task.up_since.is_none_or(|up| is_within(up, ended, self.config.monitor));
         let has_succeeded = service.spec.has_succeeded(task);
-        if task.origin != TaskOrigin::Update || has_succeeded || !monitored || !is_current(view, service, task) {
+        let counts = sidecars::is_update_failure(view, service, task).unwrap_or(task.origin == TaskOrigin::Update);
+        if !counts || has_succeeded || !monitored || !is_current(view, service, task) {
             return;
         }
         status.failures += 1;

@@ -223,3 +223,27 @@ fn pods_with_a_broken_sidecar_serve_through_drains() {
         assert!(world.spread(web).keys().all(|node| !drained.contains(node)), "{order:?}");
     }
 }
+
+#[test]
+fn a_sidecar_may_exit_while_its_main_process_starts() {
+    let (mut world, ids) = serving(pod(StartFirst, 1, [1, 1]));
+    world.fate("web:2", Fate::ReadyAfter(Duration::from_secs(20)));
+    world.fate("proxy:2", Fate::CannotStart);
+    let [web, proxy] = pod(StartFirst, 1, [2, 2]);
+    deploy(&mut world, [web, ServiceSpec { depends_on: Vec::new(), ..proxy }]);
+    world.pass(Duration::from_secs(2));
+    assert!(world.tasks(ids[1]).iter().any(|task| task.status.state == TaskState::Failed));
+    world.fate("proxy:2", Fate::Runs);
+    assert_runs(&mut world, ids, 1, [2, 2]);
+}
+
+#[test]
+fn a_sidecar_s_missing_image_does_not_hold_a_later_update_of_the_main_service() {
+    let (mut world, [web, _]) = serving(pod(StartFirst, 1, [1, 1]));
+    world.fate("proxy:2", Fate::Rejected);
+    deploy(&mut world, pod(StartFirst, 1, [1, 2]));
+    world.pass(LONG);
+    world.update(web, |spec| spec.task.container.image = "web:2".into());
+    world.pass(LONG);
+    assert_eq!(world.only(web).spec.container.image, "web:2");
+}
