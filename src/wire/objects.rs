@@ -280,6 +280,7 @@ impl Wire for ContentVersion {
     }
 }
 impl ListItem for ContentVersion {}
+message!(PathNodes => pb::PathNodes { paths, nodes });
 message!(Service => pb::Service {
     id, previous_spec, spec_version, previous_spec_version, update_status, job, history, scaled, removing,
     revision, paused, host_node, token_images, held, image_volumes, awaits_client, repeated_revision,

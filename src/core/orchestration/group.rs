@@ -17,10 +17,11 @@ pub fn can_join(service: &Service) -> bool {
     spec.compose.is_some() && !service.removing && !spec.mode.is_global() && !is_spread
 }
 
-/// [`Service::path_nodes`], as far as they still apply.
+/// The nodes of [`Service::path_nodes`] for the paths that it mounts now.
 pub fn path_nodes(service: &Service) -> &[NodeId] {
-    let applies = || can_join(service) && host_paths(&service.spec.task.container).next().is_some();
-    if !service.path_nodes.is_empty() && applies() { &service.path_nodes } else { &[] }
+    let is_mounted = |path: &String| host_paths(&service.spec.task.container).any(|(_, other)| other == *path);
+    let applying = service.path_nodes.iter().filter(|it| can_join(service) && it.paths.iter().all(is_mounted));
+    applying.max_by_key(|it| it.paths.len()).map_or(&[], |it| &it.nodes)
 }
 
 /// The services of the project that could be on one node, `service` among them. None if it could not. O(services).

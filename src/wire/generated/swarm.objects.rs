@@ -1456,8 +1456,15 @@ pub struct Service {
     #[prost(bytes = "vec", repeated, tag = "162")]
     pub scaled_sidecars: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
     /// Feature level 4.
-    #[prost(bytes = "vec", repeated, tag = "163")]
-    pub path_nodes: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+    #[prost(message, repeated, tag = "163")]
+    pub path_nodes: ::prost::alloc::vec::Vec<PathNodes>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PathNodes {
+    #[prost(string, repeated, tag = "1")]
+    pub paths: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(bytes = "vec", repeated, tag = "2")]
+    pub nodes: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
 }
 /// --- stack ---
 /// `own` is there when the network is the stack's.

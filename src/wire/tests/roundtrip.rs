@@ -326,7 +326,7 @@ fn service(text: &str, number: u64) -> Service {
         one_shot: OneShotRecord { skipped: Some(5), unfinished: vec![6] },
         hostnames: [("1".into(), text.into())].into(),
         scaled_sidecars: vec![ServiceId(7)],
-        path_nodes: vec![NodeId(8)],
+        path_nodes: vec![PathNodes { paths: vec!["/srv".into()], nodes: vec![NodeId(8)] }],
         image_volumes: vec!["/data".into()],
         repeated_revision: None,
     }

@@ -61,6 +61,14 @@ pub struct ComposeService {
     pub volumes_from: Vec<String>,
 }
 
+/// The host paths of one version of a service, and the nodes that had them when it was deployed.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PathNodes {
+    pub paths: Vec<String>,
+    /// Empty if all nodes had the paths, or none.
+    pub nodes: Vec<crate::NodeId>,
+}
+
 impl ComposeService {
     /// Entries of [`Self::exposed`], and of [`Self::volumes_from`].
     pub const LIST_MAX: usize = 100;

@@ -485,9 +485,9 @@ pub struct Service {
     /// level 4.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub scaled_sidecars: Vec<ServiceId>,
-    /// The nodes that had its host paths when a deploy added those. Empty if all had them, or none. Feature level 4.
+    /// Where deploys found its host paths, oldest first. A rollback needs the earlier ones. Feature level 4.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub path_nodes: Vec<crate::NodeId>,
+    pub path_nodes: Vec<super::PathNodes>,
     /// A one-off job whose task must not start yet, because its client has not attached.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub awaits_client: bool,

@@ -159,3 +159,35 @@ fn a_group_starts_on_the_node_that_has_its_host_path() {
         assert!(used.len() == 1 && allowed.contains(&used[0]) && problems(&world).is_empty(), "{contents:?}: {used:?}");
     }
 }
+
+/// Deploys a service that mounts `path`, which only `node` has. Returns the warnings.
+fn deploy_with_path(world: &mut World, path: &str, node: u128) -> String {
+    let mut deployment = Deployment::begin(&world.view(), "shop", None, world.now).unwrap();
+    deployment.services(vec![mounting("db", 1, &[path])], &mut || 1).unwrap();
+    let mut deployed = deployment.finish("", StackId(1)).unwrap();
+    let content = |id| if id == node { PathContent::Data } else { PathContent::Absent };
+    let answers = (1..=3).map(|id| (NodeId(id), [(path.replace(":ro", ""), content(id))].into()));
+    let warnings = deployed.locate_paths(&world.view(), &answers.collect()).concat();
+    deployed.txns.iter().for_each(|txn| world.apply(txn));
+    world.pass(MINUTE);
+    warnings
+}
+
+#[test]
+fn a_rollback_returns_to_the_node_of_the_earlier_path() {
+    let mut world = World::upgraded(3);
+    for (path, node) in [("/srv/a:ro", 2), ("/srv/b:ro", 3)] {
+        deploy_with_path(&mut world, path, node);
+        assert_eq!(nodes(&mut world, &[ServiceId(1)]), [node]);
+    }
+    world.rollback(ServiceId(1));
+    assert_eq!(nodes(&mut world, &[ServiceId(1)]), [2]);
+}
+
+#[test]
+fn a_writer_that_cannot_follow_its_new_path_is_named() {
+    let mut world = World::upgraded(3);
+    assert_eq!(deploy_with_path(&mut world, "/srv/a", 2), "");
+    let warning = deploy_with_path(&mut world, "/srv/b", 3);
+    assert!(warning.starts_with("db stays on host2, although its new host path is on host3"), "{warning}");
+}

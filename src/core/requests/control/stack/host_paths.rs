@@ -1,12 +1,16 @@
 //! Finds the node that already has the host paths of a project, such as the `/srv/postgres` of its time under Compose.
 
 use super::Deployed;
-use crate::model::{Service, ServiceSpec};
+use crate::model::{PathNodes, Service, ServiceSpec};
 use crate::store::{Change, Object, View};
 use crate::{NodeId, group, scheduler, spec};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+
+const REMEDY: &str = "to choose the host, add the constraint node.hostname==NAME";
+/// How many sets of paths a service remembers.
+const PATH_SETS_MAX: usize = 10;
 
 /// What a node has at a path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -47,7 +51,22 @@ impl Deployed {
     pub fn locate_paths(&mut self, view: &View, answers: &BTreeMap<NodeId, PathContents>) -> Vec<String> {
         let mut warnings = BTreeSet::new();
         for service in self.with_new_paths(view) {
-            Arc::make_mut(service).path_nodes = locate(view, &service.spec, answers, &mut warnings);
+            let nodes = locate(view, &service.spec, answers, &mut warnings);
+            let stays =
+                |id: &NodeId| view.node(*id).is_some_and(|it| scheduler::fits(&service.spec.task.placement, it));
+            if let Some(home) = service.host_node.filter(|home| !nodes.contains(home) && stays(home))
+                && let Some(there) = nodes.first().filter(|_| spec::writes_host_directory(&service.spec.task.container))
+            {
+                let (name, home, there) = (&service.spec.name, view.node_name(home), view.node_name(*there));
+                warnings.insert(format!("{name} stays on {home}, although its new host path is on {there}; {REMEDY}"));
+            }
+            let paths: Vec<String> = paths(&service.spec).into_iter().map(|(_, path)| path).collect();
+            if !paths.is_empty() {
+                let known = &mut Arc::make_mut(service).path_nodes;
+                known.retain(|it| it.paths != paths);
+                known.push(PathNodes { paths, nodes });
+                known.drain(..known.len().saturating_sub(PATH_SETS_MAX));
+            }
         }
         warnings.into_iter().collect()
     }
@@ -59,7 +78,6 @@ fn locate(
     answers: &BTreeMap<NodeId, PathContents>,
     warnings: &mut BTreeSet<String>,
 ) -> Vec<NodeId> {
-    const REMEDY: &str = "to choose the host, add the constraint node.hostname==NAME";
     let all: Vec<NodeId> =
         view.nodes().filter(|it| scheduler::fits(&spec.task.placement, it)).map(|it| it.id).collect();
     let mut chosen: Vec<NodeId> = Vec::new();
