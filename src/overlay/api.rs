@@ -65,6 +65,9 @@ pub struct AttachSpec {
     /// Further names of its own addresses in /etc/hosts.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub own_names: Vec<String>,
+    /// Published TCP ports lead to the address of its hostname, as under Compose.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub publishes_hostname: bool,
     /// What it is found by on its networks beside what the node's state says: for containers that no manager knows of.
     #[serde(default)]
     pub names: BTreeMap<NetworkId, Vec<String>>,

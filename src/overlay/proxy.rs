@@ -37,16 +37,25 @@ pub(crate) fn sources(family: Family) -> String {
 
 /// The rules of a task's namespace that deliver the proxies' connections to the address of its hostname, on which some
 /// servers listen alone. Empty if that is its address on the ingress network.
-pub(crate) fn delivery(legs: &[Leg]) -> String {
+///
+/// `with_clients` adds the connections to published ports, as far as their replies take the default route back.
+pub(crate) fn delivery(legs: &[Leg], with_clients: bool) -> String {
     let rules = |family| {
         let ingress = legs.iter().find(|leg| leg.net.ingress)?;
         let (asked, own) = (ingress.addr(family)?, legs.iter().find(|leg| !leg.net.ingress)?.addr(family)?);
         let gateways = ingress.net.subnets.iter().filter(|it| it.family() == family).map(|it| it.gateway.to_string());
         let (gateways, (ip, _)) = (gateways.collect::<Vec<_>>().join(", "), words(family));
+        let others = || legs.iter().filter(|leg| !leg.net.ingress);
+        let sources = if with_clients && ingress.default.contains(&family) && !others().any(|leg| leg.net.is_routed()) {
+            let subnets = others().flat_map(|leg| &leg.net.subnets).filter(|it| it.family() == family);
+            subnets.map(|it| format!("{ip} saddr != {}", it.net)).collect::<Vec<_>>().join(" ")
+        } else {
+            format!("{ip} saddr {{ {gateways} }}")
+        };
         // Only SYNs: conntrack takes a connection that is older than these rules for a new one.
         Some(format!(
             "{}table {ip} {DELIVERY_TABLE} {{\nchain prerouting {{\ntype nat hook prerouting priority dstnat\n\
-             {ip} saddr {{ {gateways} }} {ip} daddr {asked} tcp flags & (syn | ack) == syn dnat to {own}\n}}\n}}\n",
+             {sources} {ip} daddr {asked} tcp flags & (syn | ack) == syn dnat to {own}\n}}\n}}\n",
             no_table(family, DELIVERY_TABLE)
         ))
     };

@@ -293,7 +293,7 @@ x-common: &common {image: 'app:1', stop_grace_period: 0s, deploy: {update_config
 services:
   web:
     <<: *common
-    command: sh -c \"trap 'exit 0' TERM; httpd -f -p 8080 -h /site & wait\"
+    command: sh -c \"trap 'exit 0' TERM; httpd -f -p $$(hostname -i):8080 -h /site & wait\"
     ports: ['8080:8080']
     volumes: ['./site:/site']
     healthcheck: {test: 'wget -qO- web:8080/migrated', interval: 1s, retries: 2}
@@ -314,6 +314,11 @@ fn a_task_outlives_a_slow_start_and_comes_back_under_its_names() {
     let answers =
         |name: &str| laptop.try_sh(&format!("swarm exec friend timeout 3 wget -qO- {name}:8080")).stdout == b"one";
     wait_until("the only task gets traffic", SOON, || answers("web"));
+    for host in &cluster.hosts {
+        wait_until("the port is published", SOON, || {
+            get(host.address, 8080, "/").is_ok_and(|page| page.text() == "one")
+        });
+    }
     assert_eq!(laptop.exec("web", "grep -w web /etc/hosts | cut -f1"), laptop.exec("web", "hostname -i"));
 
     laptop.exec("web", "echo > /site/migrated; rm /site/install");

@@ -218,6 +218,7 @@ fn attachment(task: &Task, given: &Contents) -> AttachSpec {
         dns: task.spec.container.dns.clone(),
         extra_hosts: task.spec.container.hosts.clone(),
         own_names: task.own_names(),
+        publishes_hostname: task.compose.is_some() && !may_change_routes(task),
         // Its names are in the node's state.
         ..AttachSpec::default()
     }
@@ -228,4 +229,11 @@ fn file(dir: &Path, name: &str, text: &str) -> Result<Mount, EngineError> {
     std::fs::write(&source, text).map_err(|error| EngineError(format!("cannot write {name}: {error}")))?;
     let kind = MountKind::Bind { source, propagation: Propagation::Rprivate };
     Ok(Mount { target: Path::new("/etc").join(name), kind, read_only: false })
+}
+
+/// A VPN keeps replies out of its tunnel by their source address, so that address must stay the published one.
+fn may_change_routes(task: &Task) -> bool {
+    let container = &task.spec.container;
+    let mut added = container.cap_add.iter().map(|name| name.to_ascii_uppercase());
+    container.privileged || added.any(|name| name == "ALL" || name.ends_with("NET_ADMIN"))
 }

@@ -26,10 +26,13 @@ impl Manager {
                 .ok()
                 .and_then(|task| state.services.get(&state.endpoints.get(&task)?.service));
             let path = self.names.task_netns(id);
-            if service.is_some_and(|service| !service.routing.is_empty()) && Netns::exists(&path) {
+            let spec = &attachment.record.spec;
+            let with_clients = spec.publishes_hostname && spec.networks.values().any(|network| network.ingress);
+            if (with_clients || service.is_some_and(|service| !service.routing.is_empty())) && Netns::exists(&path) {
                 let legs = attachment.record.legs();
-                let applied =
-                    legs.and_then(|legs| nft::apply(&Netns::At(path), "the routes of a task", &delivery(&legs)));
+                let applied = legs.and_then(|legs| {
+                    nft::apply(&Netns::At(path), "the routes of a task", &delivery(&legs, with_clients))
+                });
                 attachment.has_delivery = applied.is_ok();
                 errors.extend(applied.err());
             }
