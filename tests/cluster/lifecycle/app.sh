@@ -50,7 +50,7 @@ case $1 in
     serve)
         [ -z "${BROKEN-}" ] || exit 1
         [ ! -d /pod ] || echo here > "/pod/$ROLE"
-        httpd -f -p "${PORT-80}" -h /www & wait $! ;;
+        httpd -f -p "${LISTEN_ON_NAME:+$(hostname -i):}${PORT-80}" -h /www & wait $! ;;
     migrate) trap 'exit 1' TERM; until ask db "migrate/$version"; do sleep 1; done ;;
     work) while :; do ask db "seen-$ROLE/$version" || true; sleep 1; done ;;
     once) ask db "seen-$ROLE/$version" || true ;;

@@ -74,7 +74,9 @@ impl Project {
     }
 
     pub fn can_add(&self, name: &str) -> bool {
-        !(self.has(name) || EXCLUSIVE.contains(&name) && EXCLUSIVE.iter().any(|other| self.has(other)))
+        let needed = TRAITS.iter().find(|one| one.name == name).and_then(|one| one.needs);
+        needed.is_none_or(|needed| self.has(needed) || self.can_add(needed))
+            && !(self.has(name) || EXCLUSIVE.contains(&name) && EXCLUSIVE.iter().any(|other| self.has(other)))
     }
 
     pub fn add(&mut self, name: &str) {

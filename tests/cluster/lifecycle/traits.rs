@@ -54,6 +54,12 @@ pub const TRAITS: &[Trait] = &[
         it.push("db", "volumes", format!("{}/{}:/srv", site.host_directory(), it.name));
         it.store("/srv", None, false);
     }),
+    of("shared-directory", Some("host-directory"), |it, site| {
+        if it.is_after_upgrade() {
+            it.push("web", "volumes", format!("{}/{}:/srv:ro", site.host_directory(), it.name));
+            it.append("web", "SHOW", "/srv/rows");
+        }
+    }),
     // In a second file, which only the administrator deploys.
     of("backups", Some("volume"), |it, _| {
         let policy = json!({ "x-backup": { "target": TARGET, "keep": { "daily": 14 } } });
@@ -98,6 +104,9 @@ pub const TRAITS: &[Trait] = &[
     }),
     of("sidecar", None, |it, _| {
         it.service("sidecar", "serve")["network_mode"] = json!("service:web");
+        if !it.is_after_upgrade() {
+            it.compose["services"]["sidecar"]["deploy"]["replicas"] = json!(it.replicas());
+        }
         it.append("sidecar", "PORT", "81");
         it.append("web", "PEERS", "127.0.0.1:81");
         it.compose["volumes"]["pod"] = json!({ "x-scratch": true });
@@ -114,6 +123,12 @@ pub const TRAITS: &[Trait] = &[
     of("health-check", None, |it, _| {
         let test = ["CMD", "wget", "-q", "-O", "-", "http://127.0.0.1/"];
         it.web()["healthcheck"] = json!({ "test": test, "interval": "3s", "timeout": "20s" });
+    }),
+    of("own-name", None, |it, _| {
+        if it.is_after_upgrade() {
+            it.append("web", "LISTEN_ON_NAME", "yes");
+            it.web()["healthcheck"] = json!({ "test": "wget -q -O - http://web/", "interval": "5m", "timeout": "20s" });
+        }
     }),
     of("route", None, |it, _| {
         it.push("web", "x-routes", json!({ "host": format!("{}.test", it.name), "port": 80, "tls": "off" }));
@@ -181,6 +196,11 @@ impl Checkout {
 
     pub fn replicas(&self) -> u64 {
         self.compose["services"]["web"]["deploy"]["replicas"].as_u64().unwrap_or(1)
+    }
+
+    /// A project's first version may run on the last release, so it uses nothing that is newer.
+    fn is_after_upgrade(&self) -> bool {
+        self.release.code > 1
     }
 
     fn service(&mut self, role: &str, command: &str) -> &mut Value {
