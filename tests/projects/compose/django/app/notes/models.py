@@ -1,0 +1,6 @@
+from django.db import models
+
+
+class Note(models.Model):
+    text = models.TextField(primary_key=True)
+    digest = models.TextField(null=True)

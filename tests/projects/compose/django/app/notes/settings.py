@@ -1,0 +1,17 @@
+import os
+
+SECRET_KEY = "example"
+ALLOWED_HOSTS = ["*"]
+INSTALLED_APPS = ["notes"]
+ROOT_URLCONF = "notes.urls"
+TIME_ZONE = "UTC"
+USE_I18N = False
+DATABASES = {
+    "default": {
+        "ENGINE": "django.db.backends.postgresql",
+        "HOST": "db",
+        "NAME": "postgres",
+        "USER": "postgres",
+        "PASSWORD": os.environ["POSTGRES_PASSWORD"],
+    }
+}

@@ -1,0 +1,1 @@
+../../webapps/harness/process.py
