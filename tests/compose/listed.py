@@ -1,0 +1,3 @@
+from harness.compare import Expected
+
+LISTED: list[Expected] = []
