@@ -46,7 +46,7 @@ from_debian() {
 
 build_mariadb() {
     from_debian mysql 999 mariadb-server
-    find usr/bin -type f -size +2M -not -name mariadb -not -name my_print_defaults -delete
+    find usr/bin -type f -size +2M -not -name mariadb -not -name my_print_defaults -not -name resolveip -delete
 }
 
 build_wordpress() {
@@ -59,8 +59,7 @@ build_wordpress() {
 
 build_postgres() {
     from_debian postgres 999 postgresql
-    mkdir -p usr/local/bin var
-    ln -s ../run var/run
+    mkdir -p usr/local/bin
     ln -sr usr/lib/postgresql/*/bin/* usr/local/bin
 }
 

@@ -6,7 +6,7 @@ if [ "$(id -u)" = 0 ]; then
     exec setpriv --reuid mysql --regid mysql --clear-groups "$0" "$@"
 fi
 if [ ! -d /var/lib/mysql/mysql ]; then
-    mariadb-install-db --datadir=/var/lib/mysql --skip-test-db --skip-name-resolve
+    mariadb-install-db --datadir=/var/lib/mysql --skip-test-db --force
     "$@" --bootstrap <<SQL
 FLUSH PRIVILEGES;
 CREATE DATABASE $MARIADB_DATABASE;
