@@ -292,6 +292,10 @@ fn network(context: &mut Context<'_>, name: String, node: &Node, path: &str) -> 
     for (index, item) in config.map_or(&[][..], Node::items).iter().enumerate() {
         ipam.extend(subnet(context, item, &format!("{path}[{index}]")));
     }
+    // A file may switch IPv6 off by a variable, and keep its subnet. Docker then ignores that.
+    if context.report.is_compose() && node.get("enable_ipv6").and_then(Node::as_bool) == Some(false) {
+        ipam.retain(|it| it.subnet.addr().is_ipv4());
+    }
     NetworkSpec {
         name,
         labels: context.labels(node.get("labels")),

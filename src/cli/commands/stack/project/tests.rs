@@ -442,3 +442,11 @@ fn exposed_ports_and_volumes_from_are_recorded() {
     assert_eq!(compose.exposed, ["80/tcp", "53/udp", "54/udp", "2/tcp"]);
     assert_eq!(compose.volumes_from, [stack.services[1].spec.name.as_str()]);
 }
+
+#[test]
+fn an_ipv6_subnet_is_unused_while_ipv6_is_off() {
+    let yaml = "services: {a: {image: x}}\nnetworks: {default: {enable_ipv6: false, \
+        ipam: {config: [{subnet: 172.22.1.0/24}, {subnet: 'fd4d::/64'}]}}}";
+    let (stack, _) = Project::with(&[]).plan(yaml, &Deployed::default()).unwrap();
+    assert_eq!(stack.networks[0].ipam.len(), 1);
+}
