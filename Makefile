@@ -17,7 +17,7 @@ PREFIX ?= /usr/local
 ARCH := $(shell uname -m)
 # The clients that `make dist` also builds.
 CLIENTS := macos-aarch64 macos-x86_64 windows-x86_64
-# A prebuilt binary for `install`, `dist`, `test-docker`, `test-proxy-comparison`, `test-windows`, `bench`, `bench-proxy`, `bench-metrics`, `bench-backup`, `bench-scale`, `test-vm-systemd` and `test-vm-arm64` to use instead of building one.
+# A prebuilt binary for `install`, `dist`, `test-docker`, `test-compose`, `test-proxy-comparison`, `test-windows`, `bench`, `bench-proxy`, `bench-metrics`, `bench-backup`, `bench-scale`, `test-vm-systemd` and `test-vm-arm64` to use instead of building one.
 BINARY :=
 # $(call with_binary,ARCH,PROFILE): sets the shell variable `binary`.
 with_binary = binary=$(or $(BINARY),$$(scripts/cross-build.sh $(1) $(2)));
@@ -34,7 +34,7 @@ endif
 SEEDS ?=
 # Parts of what `make bench` measures beside Docker Swarm; all when none is given.
 ONLY ?=
-# The one system that `make bench` measures (swarm or docker), and its number of rounds.
+# The one system that `make bench` or `make test-compose` runs (swarm or docker), and the former's number of rounds.
 SIDE :=
 ROUNDS :=
 # The numbers of nodes in `make bench-scale`.
@@ -137,7 +137,7 @@ test-all: ## run `make test`, then the kernel, cluster, dashboard and simulator 
 
 test-release: ## run `make check test-all` and every long target; takes hours
 	$(MAKE) --keep-going SEEDS=1000 check test-all check-api check-workflow test-upgrade test-lifecycle test-long test-log-drivers test-timers test-optimized \
-	  test-ageing test-fleet test-docker test-buildx test-compose test-proxy-comparison test-webapps test-windows test-wan chaos fuzz test-vm test-vm-arm64
+	  test-ageing test-fleet test-docker test-buildx test-compose test-proxy-comparison test-webapps test-projects test-windows test-wan chaos fuzz test-vm test-vm-arm64
 
 test-unit: test-ui test-doc ## run each crate's and the dashboard's tests, without the cluster tests
 	scripts/test.sh profile default
@@ -228,10 +228,14 @@ test-buildx: ## build stacks with buildx on Docker 28; with SWARM_BUILDKIT_ARCHI
 	$(call ignored,buildx) --no-capture
 
 .PHONY: test-compose
-test-compose: ## compare how `swarm deploy` and Docker Compose read the files in SWARM_COMPOSE_CORPUS, and generated ones
-	scripts/setup.sh test
+test-compose: ## compare how `swarm deploy` and Docker Compose read files and run projects; ONLY="names. stop.order" runs only those projects
+	scripts/setup.sh test test-docker
+ifeq ($(ONLY),)
 	$(CARGO) build --locked -p compose --example stack-config
 	python3 -B tests/corpus/compare_compose.py $(or $(SWARM_COMPOSE_CORPUS),../shared/compose-corpus)
+endif
+	$(if $(BINARY),,$(CARGO) build --locked --workspace --bin swarm)
+	$(AS_ROOT) env PYTHONPATH=tests/docker python3 -B tests/compose/main.py $(SIDE:%=--side %) $(or $(BINARY),target/debug/swarm) $(ONLY)
 
 # Debian's Python, because another one in PATH would not find python3-hpack.
 .PHONY: test-proxy-comparison
@@ -246,6 +250,13 @@ test-webapps: ## run Socket.IO, Next.js, gRPC, oauth2-proxy, HAProxy and lego wi
 	tests/webapps/setup.sh
 	$(if $(BINARY),,$(CARGO) build --locked --workspace --bin swarm)
 	$(AS_ROOT) scripts/isolate.sh python3 -B tests/webapps/main.py $(or $(BINARY),target/debug/swarm) $(ONLY)
+
+.PHONY: test-projects
+test-projects: ## take Compose projects of real software through a crash, a redeploy and a volume move; ONLY="wordpress django" selects some
+	scripts/setup.sh test-projects
+	tests/projects/setup.sh
+	$(if $(BINARY),,$(CARGO) build --locked --workspace --bin swarm)
+	$(AS_ROOT) scripts/isolate.sh python3 -B tests/projects/main.py $(or $(BINARY),target/debug/swarm) $(ONLY)
 
 .PHONY: test-windows
 test-windows: ## build the Windows client, and use it under Wine against a daemon
@@ -316,13 +327,13 @@ lint-ui: ui ## run tsc, eslint and prettier on the dashboard and its browser tes
 
 lint-scripts: ## run shellcheck on the scripts and actionlint on the workflow
 	scripts/setup.sh lint-scripts
-	shellcheck -x src/cli/commands/machine/host.sh tests/webapps/setup.sh tests/cluster/harness/bare-host.sh tests/cluster/lifecycle/app.sh compose/postgres-ha/*.sh vagrant/scenario.sh packaging/hook.sh packaging/deb/{postinst,prerm,postrm} scripts/{install,dist,check-dist,cross-build,build-client,test-windows,vm-debian}.sh scripts/vm/debian/*.sh
+	shellcheck -x src/cli/commands/machine/host.sh tests/webapps/setup.sh tests/projects/setup.sh tests/projects/images/*/usr/local/bin/*.sh tests/cluster/harness/bare-host.sh tests/cluster/lifecycle/app.sh compose/postgres-ha/*.sh vagrant/scenario.sh packaging/hook.sh packaging/deb/{postinst,prerm,postrm} scripts/{install,dist,check-dist,cross-build,build-client,test-windows,vm-debian}.sh scripts/vm/debian/*.sh
 	shellcheck -x --check-sourced .ci/run scripts/{test,isolate,low-priority,check-test-plan,check-api,check-workflow,build-release,docs}.sh
 	@if [ -x target/tools/actionlint ]; then target/tools/actionlint .github/workflows/*.yml; \
 	else echo "lint-scripts: workflow NOT checked: install actionlint or micromamba" >&2; fi
 
 lint-python: export PYTHONPATH := $(CURDIR)/target/tools/python-lint
-lint-python: ## run ruff, mypy and the unit tests of tests/docker
+lint-python: ## run ruff, mypy and the unit tests of tests/docker and tests/compose
 	scripts/setup.sh lint-python
 	$$PYTHONPATH/bin/ruff format --no-cache --quiet --diff --config tests/docker/pyproject.toml tests/docker tests/bench tests/corpus tests/proxy
 	$$PYTHONPATH/bin/ruff check --no-cache --quiet --config tests/docker/pyproject.toml --config 'src=["tests/docker"]' tests/docker tests/bench tests/corpus tests/proxy
@@ -331,6 +342,13 @@ lint-python: ## run ruff, mypy and the unit tests of tests/docker
 	$$PYTHONPATH/bin/ruff check --no-cache --quiet --config tests/docker/pyproject.toml --config 'src=["tests/webapps"]' tests/webapps
 	cd tests/webapps && python3 -m mypy --strict --cache-dir $(CURDIR)/target/mypy --no-error-summary .
 	cd tests/docker && python3 -B -m unittest --quiet test_compare
+	$$PYTHONPATH/bin/ruff format --no-cache --quiet --diff --config tests/docker/pyproject.toml tests/compose
+	$$PYTHONPATH/bin/ruff check --no-cache --quiet --config tests/docker/pyproject.toml --config 'src=["tests/compose", "tests/docker"]' tests/compose
+	cd tests/compose && MYPYPATH=../docker python3 -m mypy --strict --cache-dir $(CURDIR)/target/mypy --no-error-summary .
+	cd tests/compose && PYTHONPATH=../docker python3 -B -m unittest --quiet test_verdict
+	$$PYTHONPATH/bin/ruff format --no-cache --quiet --diff --config tests/docker/pyproject.toml tests/projects
+	$$PYTHONPATH/bin/ruff check --no-cache --quiet --config tests/docker/pyproject.toml --config 'src=["tests/projects"]' tests/projects
+	cd tests/projects && python3 -m mypy --strict --cache-dir $(CURDIR)/target/mypy --no-error-summary .
 	$$PYTHONPATH/bin/ruff format --no-cache --quiet --diff --config tests/docker/pyproject.toml compose/shop compose/scheduler
 	$$PYTHONPATH/bin/ruff check --no-cache --quiet --config tests/docker/pyproject.toml compose/shop compose/scheduler
 	python3 -m mypy --strict --cache-dir target/mypy --no-error-summary compose/shop/web/app.py compose/scheduler/gang.py

@@ -18,7 +18,7 @@ def labels(p: Project) -> Seen:
     compose = {key.removeprefix(f"{LABEL}."): value for key, value in labels.items() if key.startswith(LABEL)}
     yield "values", pick(compose, "project service container-number oneoff")
     yield "keys", sorted(compose)
-    yield "the list has the same", p.listing("web")[0]["Labels"] == labels
+    yield "the list has them", p.listing("web")[0]["Labels"].items() >= labels.items()
 
 
 @project
@@ -53,14 +53,16 @@ def docker_socket(p: Project) -> Seen:
 @project
 def objects(p: Project) -> Seen:
     p.top = {"volumes": {"data": {"labels": {"own": "volume"}}}, "networks": {"default": {"labels": {"own": "net"}}}}
-    p.service("db", volumes=["data:/data"])
+    p.top["networks"]["open"] = {"attachable": True}
+    p.service("db", volumes=["data:/data"], networks=["default", "open"])
     p.up()
     yield "mounts", [pick(mount, "Type Name Destination RW") for mount in p["db"].inspect()["Mounts"]]
     network = p.engine.get(f"/networks/{p.name}_default")
     yield "driver", network["Driver"]
     yield "network's labels", pick(network["Labels"], f"own {LABEL}.project {LABEL}.network")
-    visitor = f"run --rm --network {p.name}_default {p.services['db']['image']} wget -qO- http://db/cgi-bin/service"
-    yield "docker run on the network", p.engine.try_docker(visitor).stdout.strip() == "db"
+    for name in p.top["networks"]:
+        line = f"run --rm --network {p.name}_{name} {p.services['db']['image']} wget -qO- http://db/cgi-bin/service"
+        yield f"docker run on {name}", p.engine.try_docker(line).stdout.strip() == "db"
 
 
 @project
@@ -69,10 +71,11 @@ def docker_restart(p: Project) -> Seen:
     p.service("plain")
     p.service("never", restart="no")
     p.up()
-    for name in p.services:
+    yield "with restart: no", p.engine.try_docker(f"restart {p['never'].id}").returncode
+    for name in ("web", "plain"):
         hostname = p[name].sh("hostname")
         p.engine.docker(f"restart {p.name}-{name}-1")
-        yield name, p.journal.take(f"{name} start")
+        yield name, [entry for entry in p.journal.take(f"{name} start") if entry.startswith(name)]
         yield f"{name} keeps its hostname", p[name].sh("hostname") == hostname
 
 

@@ -16,11 +16,10 @@ def modes(p: Project) -> Seen:
 
 @project
 def umask(p: Project) -> Seen:
-    p.shell("umask 002; mkdir src; touch -d @1500000000 src/plain src/run; chmod +x src/run; chmod 775 . .git")
+    p.shell("umask 002; mkdir src; touch src/plain src/run; chmod +x src/run; chmod 775 . .git")
     p.service("web", volumes=["./src:/src:ro"])
     p.up()
     yield "modes", p["web"].sh("stat -c %a /src /src/plain /src/run | xargs")
-    yield "keeps its time", p["web"].sh("stat -c %Y /src/plain") == "1500000000"
 
 
 @project
@@ -44,43 +43,36 @@ def other_user(p: Project) -> Seen:
 
 @project
 def written_and_deleted(p: Project) -> Seen:
-    p.shell("mkdir src; echo one | tee src/installer src/settings src/code src/obsolete")
-    p.service("web", volumes=["./src:/src"], restart="always")
+    p.shell("mkdir src; echo one | tee src/installer src/settings src/code src/obsolete both")
+    p.service("web", volumes=["./src:/src", "./both:/both"], restart="always")
     p.up()
-    p["web"].sh("cd /src; rm installer; echo mine | tee settings new")
+    p["web"].sh("cd /src; rm installer; echo mine | tee settings new /both")
     p.crash("web")
     yield "after a crash", p["web"].sh("grep . /src/*")
-    p.shell("echo two > src/code; rm src/obsolete")
+    p.shell("echo two | tee src/code both; rm src/obsolete")
     p.change("web")
     p.up()
     yield "after a redeploy", p["web"].sh("grep . /src/*")
+    yield "changed on both sides", p["web"].sh("cat /both")
     yield "the checkout has the new file", (p.checkout / "src/new").exists()
 
 
 @project
 def edited(p: Project) -> Seen:
-    p.shell("mkdir conf; echo one > conf/site")
-    p.service("web", volumes=["./conf:/conf:ro"])
+    """Web servers' ETags and Python's bytecode cache detect an edit by a file's size and time."""
+    p.shell("mkdir ro rw; echo one | tee ro/page rw/page single; touch -d @1500000000 */page single")
+    p.service("web", volumes=["./ro:/ro:ro", "./rw:/rw", "./single:/single/page:ro"])
     p.service("other")
     p.up()
-    before = {name: p[name] for name in p.services}
-    p.shell("echo two > conf/site")
-    yield "before the deploy", p["web"].sh("cat /conf/site")
+    containers = {name: p[name] for name in p.services}
+    before = {name: p["web"].sh(f"stat -c %Y /{name}/page") for name in ("ro", "rw", "single")}
+    yield "time from the checkout", set(before.values()) == {"1500000000"}
+    p.shell("echo two | tee */page single")
+    yield "before the deploy", p["web"].sh("cat /ro/page")
     p.deploy(check=True)
-    yield "after the deploy", p["web"].sh("cat /conf/site")
-    yield "replaced", {name: p[name] != container for name, container in before.items()}
-
-
-@project
-def edited_twice(p: Project) -> Seen:
-    p.shell("echo first > settings")
-    p.service("web", volumes=["./settings:/etc/settings"])
-    p.up()
-    yield "written", p["web"].sh("echo container > /etc/settings; cat /etc/settings")
-    p.shell("echo checkout > settings")
-    p.change("web")
-    p.up()
-    yield "winner", p["web"].sh("cat /etc/settings")
+    yield "after the deploy", p["web"].sh("cat /*/page")
+    yield "replaced", {name: p[name] != old for name, old in containers.items()}
+    yield "new time", {name: p["web"].sh(f"stat -c %Y /{name}/page") != old for name, old in before.items()}
 
 
 @project

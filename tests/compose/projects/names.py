@@ -60,12 +60,13 @@ def siblings(p: Project) -> Seen:
 
 @project
 def aliases_and_links(p: Project) -> Seen:
-    p.service("db", networks={"default": {"aliases": ["sql", "db.corp.test"]}}, env={"BIND": "sql"})
+    p.service("db", networks={"default": {"aliases": ["sql", "db.corp.test"]}})
     p.service("web", links=["db:linked"])
     p.service("other")
     p.up()
     for name in ("sql", "db.corp.test", "linked"):
         yield name, p["web"].fetch(name)
+    yield "an alias is its own address", f"({p['db'].addresses()[0]})" in p["db"].sh("ping -c1 -W3 sql")
     yield "another service has the link", p["other"].reaches("linked")
 
 

@@ -96,10 +96,12 @@ def published(p: Project) -> Seen:
 @project
 def published_own_name(p: Project) -> Seen:
     p.service("web", ports=["8103:80"], env={"BIND": "web"})
+    p.service("vpn", ports=["8105:80"], env={"BIND": "vpn"}, cap_add=["NET_ADMIN"])
     p.up()
     yield "from itself", p["web"].fetch("web")
     yield "addresses", len(p["web"].addresses())
     yield "published", hosts_serving(p, 8103)
+    yield "with NET_ADMIN", hosts_serving(p, 8105)
 
 
 @project
