@@ -50,7 +50,7 @@ pub(super) fn normal(normal: &mut Normal<'_>, node: Node, path: &str) -> Option<
                 };
                 if let Some(restart) = member.get("restart").filter(|restart| restart.as_bool() == Some(true)) {
                     let words = "ignored; tasks are not restarted when a dependency restarts";
-                    normal.report.warn(restart.pos, &join(&here, "restart"), words);
+                    normal.report.warn_once(restart.pos, &join(&here, "restart"), words);
                 }
                 if !normal.report.is_compose() {
                     drop_defaults(&mut member);

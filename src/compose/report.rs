@@ -152,6 +152,13 @@ impl Report {
         self.warnings.extend(note.map(|note| (pos, note)));
     }
 
+    /// In a project, only the first place gets this warning.
+    pub fn warn_once(&mut self, pos: Pos, path: &str, message: &str) {
+        if !self.is_compose() || self.warnings.iter().all(|(_, note)| note.message != message) {
+            self.warn(pos, path, message);
+        }
+    }
+
     /// Whether a warning at `pos` contains `text`.
     pub fn has_warning(&self, pos: Pos, text: &str) -> bool {
         self.warnings.iter().any(|(at, note)| *at == pos && note.message.contains(text))

@@ -58,7 +58,7 @@ pub(super) static CANARY_ANALYSIS: &[Key] = &[
 pub(crate) static TLS_SECRETS: &[Key] = &[key("certificate", Text), key("key", Text)];
 
 static IPAM: &[Key] = &[
-    ignored("driver", Text, "ignored; subnets are allocated by the cluster"),
+    ignored("driver", Text, "ignored; subnets are allocated by the cluster").but_fine(&["default"]),
     merged("config", List(&Object(SUBNET)), Merge::Subnets),
     refused("options", "remove it"),
 ];

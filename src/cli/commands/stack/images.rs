@@ -74,10 +74,11 @@ impl ImageArgs {
             pin::resolve(client, &image, was_pinned, option).await.map(|pinned| (image, pinned))
         };
         let found = futures_util::future::try_join_all(images.into_iter().map(ask)).await?;
-        let failed: Vec<_> = found.iter().filter_map(|(image, result)| Some((image, result.as_ref().err()?))).collect();
+        let by_tag = found.iter().filter(|(image, _)| !self.follows_policy || !image.contains('@'));
+        let failed: Vec<_> = by_tag.filter_map(|(image, result)| Some((image, result.as_ref().err()?))).collect();
         match &failed[..] {
             // Many failures have one cause as a rule, such as a registry that cannot be reached.
-            [(first, error), others @ ..] if self.follows_policy && others.len() > 2 => {
+            [(first, error), others @ ..] if self.follows_policy && !others.is_empty() => {
                 pin::warn(&format!("{first} (and {} more)", others.len()), error)
             }
             all => all.iter().for_each(|(image, error)| pin::warn(image, error)),

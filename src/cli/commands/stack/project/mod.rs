@@ -14,6 +14,7 @@ mod mounts;
 mod summary;
 mod table;
 mod urls;
+mod warnings;
 
 use super::deploy::{self, DeployArgs};
 use super::files::{FileArgs, warn};

@@ -6,6 +6,7 @@
 use super::attributes::{Attributes, Baseline, Style};
 use super::checkout::{Bundle, Checkout, Exceptions, Filter, Found};
 use super::deployed::Deployed;
+use super::warnings::{self, abridged};
 use crate::error::{CliError, Result};
 use crate::json::{flag, text};
 use crate::units::human_size;
@@ -17,8 +18,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use swarm_core::model::*;
 
-/// Entries that the plan names as left out of one path.
-const LEFT_OUT_SHOWN: usize = 5;
 const SLUG_BYTES_MAX: usize = 80;
 
 /// One mounted path.
@@ -146,17 +145,6 @@ impl Source<'_> {
             .then(|| format!("{}: {} {problem}; {remedy}", self.first.place, self.first.name)))
     }
 
-    /// An ignored file is often a secret or generated one that the application needs.
-    fn omission(&self, missed: &[String]) -> Option<String> {
-        let LocalMount { place, name, choice, .. } = self.first;
-        (choice.is_none() && !missed.is_empty()).then(|| {
-            format!(
-                "{place}: {name} is uploaded without {}; to include what git ignores, set \"x-mounts: {{{name}: files}}\"",
-                abridged(missed)
-            )
-        })
-    }
-
     fn warning(&self, choice: MountChoice) -> Option<String> {
         let LocalMount { place, name, target, .. } = self.first;
         let looks_like_a_file =
@@ -271,6 +259,16 @@ impl Decision<'_> {
         Ok(ProjectMount { choice: *choice, uid, gid, mode, ..ProjectMount::default() })
     }
 
+    /// If these are writable files, the mount that another service lacks to see the writes through an uploaded directory.
+    fn unshared(&self, all: &[Self]) -> Option<&LocalMount> {
+        let is_uploaded = |outer: &LocalMount| {
+            all.iter().any(|it| it.source.first.name == outer.name && it.choice == MountChoice::Files)
+        };
+        let is_other = |outer: &LocalMount| self.mounts.iter().all(|own| own.service != outer.service);
+        let above = self.enclosing.iter().find(|it| it.is_free && is_uploaded(it.outer) && is_other(it.outer))?;
+        (self.choice == MountChoice::Files && self.source.is_mounted_writable).then_some(&above.nested)
+    }
+
     /// Returns the mounts that share this directory with the services that mount one above it, and a note for the plan.
     /// Fails if a new mount would hide what containers have written.
     fn nest(&self, all: &[Self], deployed: &Deployed, warnings: &mut Vec<String>) -> Result<(Vec<LocalMount>, String)> {
@@ -351,6 +349,7 @@ pub fn plan(stack: &mut Stack, checkout: &Checkout, deployed: &Deployed) -> Resu
     }
     let apart = decided.iter().filter(|decision| decision.choice != MountChoice::Files);
     let apart: Vec<&Path> = apart.map(|decision| Path::new(&decision.source.first.path)).collect();
+    let mut incomplete = Vec::new();
     let mut ignored: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
     for decision @ Decision { source, choice, reason, mounts, .. } in &decided {
         let ((added, note), volume) =
@@ -384,11 +383,13 @@ pub fn plan(stack: &mut Stack, checkout: &Checkout, deployed: &Deployed) -> Resu
                     (bundle, is_recorded) = (same, false);
                 }
                 let missed = &bundle.contents.missed;
-                plan.left_out
-                    .extend((!missed.is_empty()).then(|| format!("{} of {}", abridged(missed), source.first.name)));
+                let paths: Vec<String> = missed.iter().map(|name| format!("{prefix}{name}")).collect();
+                plan.left_out.extend((!paths.is_empty()).then(|| abridged(&paths)));
                 let optional = bundle.contents.optional.iter().filter(|_| files.is_none());
                 plan.undecided.extend(optional.map(|name| format!("{prefix}{name}")));
-                plan.warnings.extend(source.omission(&bundle.contents.missed));
+                incomplete.extend(
+                    (source.first.choice.is_none() && !missed.is_empty()).then(|| (source.first, missed.clone())),
+                );
                 let own = ignored_files(source, &bundle, deployed)?;
                 mounts.iter().for_each(|local| ignored.entry(&local.service).or_default().extend(own.clone()));
                 let described = (describe(&bundle, volume), Some([bundle.reference(), bundle.file.clone()]));
@@ -414,6 +415,9 @@ pub fn plan(stack: &mut Stack, checkout: &Checkout, deployed: &Deployed) -> Resu
         let names = ignored.get(spec.name.as_str()).filter(|names| !names.is_empty());
         spec.labels.extend(names.map(|names| (LABEL_IGNORED_FILES.to_owned(), json!(names).to_string())));
     }
+    plan.warnings.extend(warnings::omission(&incomplete));
+    plan.warnings
+        .extend(warnings::unshared_writes(&decided.iter().filter_map(|it| it.unshared(&decided)).collect::<Vec<_>>()));
     plan.warnings.extend(checkout.repository.failure().map(|error| {
         format!(
             "committed files keep this checkout's modes, and are left out if they match a .gitignore pattern, because \
@@ -470,13 +474,6 @@ fn describe(bundle: &Bundle, volume: Option<&String>) -> String {
     text.extend(volume.map(|volume| format!(", with writes kept in volume {volume}")));
     text.extend((!left_out.is_empty()).then(|| format!("; left out: {}", abridged(left_out))));
     text
-}
-
-fn abridged(paths: &[String]) -> String {
-    match paths.split_at(paths.len().min(LEFT_OUT_SHOWN)) {
-        (all, []) => all.join(", "),
-        (first, rest) => format!("{} and {} more", first.join(", "), rest.len()),
-    }
 }
 
 /// `files` are the image and the file of a [`FilesMount`].

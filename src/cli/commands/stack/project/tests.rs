@@ -203,6 +203,9 @@ fn the_plan_says_what_nested_mounts_do_not_share() {
     assert!(media.ends_with("; not what shop_a writes to /app/media"), "{media}");
     assert!(outcome(&plan("./data:/d", "./data/pg:/pg"), "shop_a", "/d/pg").starts_with("volume shop_dir-data-pg"));
     assert!(plan("./data:/d:ro", "./data/pg:/pg").warnings[0].ends_with("so shop_a does not see it there"));
+    let warnings = plan("./app:/app", "./app/media/logo:/logo").warnings;
+    assert!(warnings[0].ends_with("such as \"./app/media/logo:/app/media/logo\" in shop_a"), "{warnings:?}");
+    assert!(plan("./app:/app", "./app/media/logo:/logo:ro").warnings.is_empty());
 }
 
 #[test]
@@ -251,7 +254,7 @@ fn the_summary_names_what_is_public_new_and_left_out() {
     assert_eq!(
         super::super::summary::page(vec!["compose.yaml".to_owned()], &stack, &plan, &deployed),
         "Files:        compose.yaml\nPublic:       web (5432/tcp)\nStarts empty: shop_dir-pg for ./pg, shop_rows\n\
-         Left out:     vendor of ./app\n"
+         Left out:     ./app/vendor\n"
     );
 }
 
@@ -449,4 +452,15 @@ fn an_ipv6_subnet_is_unused_while_ipv6_is_off() {
         ipam: {config: [{subnet: 172.22.1.0/24}, {subnet: 'fd4d::/64'}]}}}";
     let (stack, _) = Project::with(&[]).plan(yaml, &Deployed::default()).unwrap();
     assert_eq!(stack.networks[0].ipam.len(), 1);
+}
+
+#[test]
+fn one_warning_names_the_ignored_files_of_all_mounts() {
+    let project = Project::with(&[("a/x", ""), ("a/key", ""), ("b/x", ""), ("b/key", ""), (".gitignore", "key")]);
+    let (_, plan) = project.plan("services: {a: {image: x, volumes: [./a:/a, ./b:/b]}}", &Deployed::default()).unwrap();
+    assert!(
+        matches!(&plan.warnings[..], [only] if only.ends_with("{./a: files, ./b: files}\"")),
+        "{:?}",
+        plan.warnings
+    );
 }

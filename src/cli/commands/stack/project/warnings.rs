@@ -1,0 +1,35 @@
+//! Warnings that concern many mounts of a project, and are given once for all.
+
+use compose::LocalMount;
+
+const PATHS_SHOWN: usize = 5;
+
+pub fn abridged(paths: &[String]) -> String {
+    match paths.split_at(paths.len().min(PATHS_SHOWN)) {
+        (all, []) => all.join(", "),
+        (first, rest) => format!("{} and {} more", first.join(", "), rest.len()),
+    }
+}
+
+/// Takes each mount with the ignored paths that it lacks. Those are often secret or generated, and still needed.
+pub fn omission(mounts: &[(&LocalMount, Vec<String>)]) -> Option<String> {
+    let place = &mounts.first()?.0.place;
+    let (facts, choices): (Vec<String>, Vec<String>) = mounts
+        .iter()
+        .map(|(LocalMount { name, .. }, missed)| {
+            (format!("{name} is uploaded without {}", abridged(missed)), format!("{name}: files"))
+        })
+        .unzip();
+    let (facts, choices) = (facts.join("; "), choices.join(", "));
+    Some(format!("{place}: {facts}; to include what git ignores, set \"x-mounts: {{{choices}}}\""))
+}
+
+/// Takes the mounts that services would need in order to see what others write below their directories.
+pub fn unshared_writes(lacking: &[&LocalMount]) -> Option<String> {
+    let LocalMount { place, name, target, service, .. } = lacking.first()?;
+    let paths = abridged(&lacking.iter().map(|mount| mount.name.clone()).collect::<Vec<_>>());
+    Some(format!(
+        "{place}: writes to {paths} do not reach the services that mount a directory above; add :ro if nothing \
+         writes there, or else a mount such as \"{name}:{target}\" in {service}"
+    ))
+}
