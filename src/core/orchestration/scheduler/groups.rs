@@ -27,7 +27,7 @@ impl<'a> Groups<'a> {
         let members = self.members.entry(service.id).or_insert_with(|| group::of(view, service));
         group::needs_manager(&service.spec)
             || !group::path_nodes(service).is_empty()
-            || members.iter().any(|member| group::is_bound(member))
+            || members.iter().any(|member| is_local(view, member))
     }
 
     pub fn note(&mut self, task: &Task, node: NodeId) {
@@ -66,11 +66,8 @@ impl<'a> Groups<'a> {
     pub fn preferred(&self, view: &View, nodes: &NodeTable, task: &Task) -> Option<NodeId> {
         let members = self.members(task);
         let others = group::project(view, members.first()?).filter(|other| members.iter().all(|it| it.id != other.id));
-        let mut others: Vec<_> = others.filter(|other| group::is_bound(other)).collect();
-        // Services with one image and separate data are probably the members of a replicated database.
-        let image = |service: &Service| Parts::of(&service.spec.task.container.image).repository.to_owned();
-        let is_peer = |other: &&Arc<Service>| members.iter().any(|member| image(member) == image(other));
-        if others.iter().any(is_peer) || !members.iter().any(|member| group::is_bound(member)) {
+        let mut others: Vec<_> = others.filter(|other| is_local(view, other)).collect();
+        if members.iter().any(|it| is_database_member(it, &others)) || !members.iter().any(|it| is_local(view, it)) {
             others.clear();
         }
         let whole = as_whole(task, members);
@@ -82,6 +79,22 @@ impl<'a> Groups<'a> {
             open.min_by_key(|info| (info.of_service(task.service), info.tasks(), info.id())).map(|info| info.id())
         })
     }
+}
+
+/// Whether it belongs on its project's host: for its data, or because it works on that host's network.
+fn is_local(view: &View, service: &Service) -> bool {
+    group::is_bound(service)
+        || crate::spec::is_singleton(&service.spec)
+            && view.tasks_of_service(service.id).any(|task| task.on_host_network)
+}
+
+/// Three services with one image and separate data are probably a quorum, and two of which one waits for the other a
+/// primary and its replica. Two unrelated ones, such as a cache and a queue, gain nothing from separate hosts.
+fn is_database_member(service: &Service, others: &[&Arc<Service>]) -> bool {
+    let image = |service: &Service| Parts::of(&service.spec.task.container.image).repository.to_owned();
+    let awaits = |one: &Service, other: &Service| one.spec.depends_on.iter().any(|it| it.service == other.spec.name);
+    let peers: Vec<_> = others.iter().filter(|other| image(other) == image(service)).collect();
+    peers.len() > 1 || peers.iter().any(|peer| awaits(peer, service) || awaits(service, peer))
 }
 
 /// The task with the constraints and the reservations of all members. It is only for asking whether a node would do.

@@ -84,6 +84,10 @@ fn a_project_s_data_shares_a_node_but_the_members_of_a_database_and_stateless_re
     let member = |name: &str| ServiceSpec { name: name.to_owned(), ..mounting("etcd", 1, &[name]) };
     let members = deploy(&mut world, ["etcd1", "etcd2", "etcd3"].map(member));
     assert_eq!(nodes(&mut world, &members), [1, 2, 3]);
+
+    let mut world = World::upgraded(3);
+    let unrelated = deploy(&mut world, ["cache", "queue"].map(member));
+    assert_eq!(nodes(&mut world, &unrelated).len(), 1);
 }
 
 #[test]
