@@ -2730,6 +2730,7 @@ definitions:
           ContainerName: {type: string}
           ExposedPorts: {type: array, items: {type: string}, description: Such as 80/tcp}
           VolumesFrom: {type: array, items: {type: string}, description: Names of services}
+          OwnAliases: {type: array, items: {type: string}, description: Aliases that a task resolves to itself}
           Role: {type: string, enum: [undeclared, server, one-shot]}
           Mounts:
             type: array

@@ -149,6 +149,7 @@ fn compose_service(context: &mut Context<'_>, entry: &Entry, deploy_path: &str) 
     Some(ComposeService {
         volumes_from: lenders.map(|key| context.service_name(key)).collect(),
         exposed: exposed_ports(&entry.node),
+        own_aliases: Vec::new(),
         name: entry.key.clone(),
         mounts: Vec::new(),
         container_name: text(&entry.node, "container_name"),

@@ -852,6 +852,8 @@ pub struct ComposeService {
     pub exposed: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(string, repeated, tag = "6")]
     pub volumes_from: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "7")]
+    pub own_aliases: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// --- service ---
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -254,6 +254,7 @@ fn service(text: &str, number: u64) -> Service {
             name: text.into(),
             container_name: "db".into(),
             exposed: vec!["80/tcp".into()],
+            own_aliases: vec!["sql".into()],
             volumes_from: vec![text.into()],
             role: ServiceRole::OneShot,
             mounts: vec![ProjectMount {

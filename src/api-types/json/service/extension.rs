@@ -68,6 +68,7 @@ fn read_compose(mut object: Object) -> Read<ComposeService> {
         container_name: object.string("ContainerName")?,
         exposed: object.strings("ExposedPorts")?,
         volumes_from: object.strings("VolumesFrom")?,
+        own_aliases: object.strings("OwnAliases")?,
         role: object.word("Role", &ServiceRole::NAMES)?,
         mounts: object.objects("Mounts")?.into_iter().map(read_project_mount).collect::<Read<_>>()?,
     };
@@ -94,10 +95,11 @@ fn write_project_mount(ProjectMount { source, target, choice, uid, gid, mode }: 
 }
 
 fn write_compose(
-    ComposeService { name, container_name, role, mounts, exposed, volumes_from }: &ComposeService,
+    ComposeService { name, container_name, role, mounts, exposed, volumes_from, own_aliases }: &ComposeService,
 ) -> Value {
     let fields = Fields::new().set("Service", name).filled("ContainerName", container_name);
-    let fields = fields.filled("ExposedPorts", exposed).filled("VolumesFrom", volumes_from);
+    let fields =
+        fields.filled("ExposedPorts", exposed).filled("VolumesFrom", volumes_from).filled("OwnAliases", own_aliases);
     let mounts: Vec<Value> = mounts.iter().map(write_project_mount).collect();
     fields.set("Role", word_of(&ServiceRole::NAMES, role)).filled("Mounts", mounts).into()
 }

@@ -59,6 +59,8 @@ pub struct ComposeService {
     pub exposed: Vec<String>,
     /// The services of `volumes_from`, by their names in the cluster.
     pub volumes_from: Vec<String>,
+    /// Its network aliases that lead to no other container, and so to itself.
+    pub own_aliases: Vec<String>,
 }
 
 /// The host paths of one version of a service, and the nodes that had them when it was deployed.
@@ -70,7 +72,7 @@ pub struct PathNodes {
 }
 
 impl ComposeService {
-    /// Entries of [`Self::exposed`], and of [`Self::volumes_from`].
+    /// Entries of each list of names or ports.
     pub const LIST_MAX: usize = 100;
     /// For a deploy that goes on without it.
     pub const UNSUPPORTED: &'static str = "warning: some nodes run an earlier release, so hostnames, health checks and \
@@ -194,7 +196,8 @@ impl Task {
     /// The names that resolve to the task itself inside it. Network aliases are not among them, because several
     /// services may share one.
     pub fn own_names(&self) -> Vec<String> {
-        self.compose.iter().map(|it| it.name.clone()).filter(|it| !it.is_empty()).chain(self.compose_name()).collect()
+        let names = self.compose.iter().flat_map(|it| [&it.name].into_iter().chain(&it.own_aliases));
+        names.filter(|it| !it.is_empty()).cloned().chain(self.compose_name()).collect()
     }
 
     /// Without `config-hash`, by which Compose would take the container for its own and replace it.

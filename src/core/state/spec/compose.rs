@@ -16,7 +16,11 @@ pub(super) fn check(spec: &ServiceSpec) -> Result<(), Refusal> {
             return invalid(format!("Swarm.Compose.{field}: must be at most {NAME_BYTES_MAX} bytes, without spaces"));
         }
     }
-    for (field, list) in [("ExposedPorts", &compose.exposed), ("VolumesFrom", &compose.volumes_from)] {
+    if compose.own_aliases.iter().any(|alias| !alias.bytes().all(|byte| byte.is_ascii_graphic())) {
+        return invalid("Swarm.Compose.OwnAliases: only ASCII names without spaces are allowed".to_owned());
+    }
+    let ComposeService { exposed, volumes_from, own_aliases, .. } = &**compose;
+    for (field, list) in [("ExposedPorts", exposed), ("VolumesFrom", volumes_from), ("OwnAliases", own_aliases)] {
         let most = ComposeService::LIST_MAX;
         if list.len() > most || list.iter().any(|entry| entry.len() > NAME_BYTES_MAX) {
             return invalid(format!("Swarm.Compose.{field}: at most {most} entries of {NAME_BYTES_MAX} bytes"));

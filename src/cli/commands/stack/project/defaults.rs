@@ -12,6 +12,7 @@ pub fn apply(stack: &mut Stack) {
     for network in &mut stack.networks {
         network.labels.insert("com.docker.compose.project".to_owned(), stack.name.clone());
     }
+    record_own_aliases(stack);
     let dependencies = stack.services.iter().flat_map(|service| &service.spec.depends_on);
     let awaited = dependencies.filter(|dependency| dependency.condition == DependencyCondition::Completed);
     let awaited: BTreeSet<String> = awaited.map(|dependency| dependency.service.clone()).collect();
@@ -47,6 +48,24 @@ pub fn apply(stack: &mut Stack) {
                 rollback.order = UpdateOrder::StartFirst;
             }
         }
+    }
+}
+
+/// An alias that several containers share is left to DNS, because they may find each other by it.
+fn record_own_aliases(stack: &mut Stack) {
+    let aliases = |service: &StackService| service.networks.iter().flat_map(|it| it.aliases.clone()).collect();
+    let all: Vec<BTreeSet<String>> = stack.services.iter().map(aliases).collect();
+    for (StackService { spec, networks, .. }, own) in stack.services.iter_mut().zip(&all) {
+        let is_single = swarm_core::spec::is_singleton(spec);
+        let Some(compose) = spec.compose.as_mut().filter(|_| is_single) else { continue };
+        let is_own = |alias: &&String| {
+            ![&compose.name, &compose.container_name].contains(alias)
+                && alias.bytes().all(|byte| byte.is_ascii_graphic())
+                && networks.iter().all(|network| network.aliases.contains(alias))
+                && all.iter().filter(|others| others.contains(*alias)).count() == 1
+        };
+        let own = own.iter().filter(is_own).take(ComposeService::LIST_MAX).cloned().collect();
+        Arc::make_mut(compose).own_aliases = own;
     }
 }
 

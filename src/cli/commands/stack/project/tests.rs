@@ -464,3 +464,11 @@ fn one_warning_names_the_ignored_files_of_all_mounts() {
         plan.warnings
     );
 }
+
+#[test]
+fn only_an_unshared_alias_is_a_container_s_own() {
+    let yaml = "services: {a: {image: x, networks: {default: {aliases: [sql, all]}}}, \
+        b: {image: x, networks: {default: {aliases: [all]}}}}";
+    let (stack, _) = Project::with(&[]).plan(yaml, &Deployed::default()).unwrap();
+    assert_eq!(stack.services[0].spec.compose.as_ref().unwrap().own_aliases, ["sql"]);
+}
