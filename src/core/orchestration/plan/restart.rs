@@ -88,7 +88,11 @@ fn ended_before(task: &Task, status: &UpdateStatus) -> bool {
 
 /// What a task stands on.
 pub(super) fn ground(view: &View, service: &Service, task: &Task) -> Ground {
-    let Some(id) = task.node else { return Ground::Firm };
+    let Some(id) = task.node else {
+        // It was created for a pod, and its service has ceased to be a sidecar.
+        let is_stray = task.network_of.is_some() && view.main_of(service).is_none();
+        return if is_stray { Ground::Leaving } else { Ground::Firm };
+    };
     let Some(node) = view.node(id) else { return Ground::Gone };
     match (node.status.state, must_leave(view, service, task, node)) {
         (NodeState::Down, _) => Ground::Down,

@@ -48,7 +48,9 @@ pub(super) fn socket_on_worker(view: &View, service: &Service) -> Option<Problem
 
 /// The sidecar's data keeps it from scaling with its main service.
 pub(super) fn single_sidecar(view: &View, service: &Service) -> Option<Problem> {
-    let main = view.intended_main(service).filter(|_| view.main_of(service).is_none())?;
+    let main = view
+        .intended_main(service)
+        .filter(|_| view.main_of(service).is_none() && service.spec.task.at_most_one.is_none())?;
     let (name, replicas) = (&main.spec.name, main.wanted_replicas().filter(|replicas| *replicas > 1)?);
     let message = format!("it runs beside only 1 of the {replicas} tasks of {name}, because it writes data of its own");
     let remedy = format!("give it {replicas} replicas if they can share that data, or give {name} one replica");

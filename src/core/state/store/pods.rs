@@ -65,7 +65,9 @@ impl View {
 
     /// Whether a slot's old and new pod may run at the same time. Nobody has allowed that for a sidecar's own data.
     pub fn can_overlap(&self, main: &Service) -> bool {
-        self.sidecars_of(main).all(|it| it.image_volumes.is_empty() && own_data(it, main).next().is_none())
+        self.sidecars_of(main).all(|it| {
+            it.spec.task.at_most_one.is_none() && it.image_volumes.is_empty() && own_data(it, main).next().is_none()
+        })
     }
 
     /// Whether a task that leaves its node keeps serving until its replacement is up.
@@ -133,11 +135,11 @@ fn own_data<'a>(sidecar: &'a Service, main: &'a Service) -> impl Iterator<Item =
     written(sidecar).filter(move |data| written(main).all(|other| other != *data))
 }
 
-/// Scaling with the main service would give the data of a single replica several writers.
+/// Scaling with the main service would give the data of a single replica several writers, or break at-most-one.
 fn must_stay_single(sidecar: &Service, main: &Service) -> bool {
     spec::is_singleton(&sidecar.spec)
         && main.spec.autoscale.as_ref().map_or(declared_replicas(main), |autoscale| autoscale.max) > 1
-        && own_data(sidecar, main).any(|name| !name.contains(".Task."))
+        && (sidecar.spec.task.at_most_one.is_some() || own_data(sidecar, main).any(|name| !name.contains(".Task.")))
 }
 
 /// [`Service::scaled_sidecars`] of the version that replaces `main`.

@@ -247,3 +247,12 @@ fn a_sidecar_s_missing_image_does_not_hold_a_later_update_of_the_main_service() 
     world.pass(LONG);
     assert_eq!(world.only(web).spec.container.image, "web:2");
 }
+
+#[test]
+fn an_at_most_one_sidecar_runs_beside_one_task() {
+    let (mut world, [web, mut proxy]) = (World::upgraded(3), pod(StopFirst, 3, [1, 1]));
+    proxy.task.at_most_one = Some(Duration::from_secs(30));
+    let ids = deploy(&mut world, [web, proxy]);
+    world.pass(LONG);
+    assert_eq!((world.tasks(ids[1]).len(), receivers(&world.view()).len()), (1, 3));
+}
