@@ -200,12 +200,20 @@ pub fn exactly<'a>(view: &'a View, text: &str) -> Option<&'a Arc<Task>> {
     by_name
         .or_else(|| view.tasks().find(|task| container_id(task) == text))
         .filter(|task| !container_id(task).is_empty())
+        .or_else(|| view.tasks().find(|task| is_unreported(task) && task.id.container_id() == text))
+}
+
+/// Whether its node may have a container that the store does not know yet. A client that follows events, as Traefik
+/// does, asks for it at once and only once.
+pub fn is_unreported(task: &Task) -> bool {
+    swarm_core::volume::is_live(task) && container_id(task).is_empty()
 }
 
 fn elsewhere(call: &Call, view: &View, own: NodeId, task: &Task) -> Option<Elsewhere> {
     let node = task.node.filter(|node| *node != own)?;
     // In full: what is a start of one id here may be the start of several there.
-    let mut path = format!("/containers/{}", container_id(task));
+    let id = if is_unreported(task) { task.id.container_id() } else { container_id(task).to_owned() };
+    let mut path = format!("/containers/{id}");
     for segment in raw_path(call).split('/').filter(|segment| !segment.is_empty()).skip(2) {
         path.push('/');
         path.push_str(segment);

@@ -131,6 +131,25 @@ async fn a_container_of_another_node_is_inspected_and_stopped_there_by_any_of_it
 }
 
 #[tokio::test]
+async fn a_container_is_listed_and_inspected_before_its_node_has_reported_it() {
+    let two = Two::new().await;
+    let (node, peer) = (two.manager.cluster.add_worker("host4"), World::outside());
+    peer.cluster.set_status(|status| status.node = Some(node));
+    two.manager.cluster.peers.lock().unwrap().insert(node, (peer.carried.clone(), crate::ApiVersion::MAX.to_string()));
+    let task = two.manager.cluster.run_task_on(node, two.service, 2, "");
+    peer.local.containers.lock().unwrap().push(ContainerRecord {
+        id: task.container_id(),
+        name: "early".to_owned(),
+        task: Some(task),
+        state: ContainerState::Running,
+        ..ContainerRecord::default()
+    });
+    assert_eq!(two.names("").await, [&two.name, "early"]);
+    let shown = two.manager.get(&format!("/containers/{}/json", task.container_id())).await;
+    assert_eq!(shown.json()["Name"], "/early");
+}
+
+#[tokio::test]
 async fn the_start_of_an_id_must_mean_one_container_of_the_whole_cluster() {
     let two = Two::new().await;
     two.own(&"cdee".repeat(16), "mine", 1);

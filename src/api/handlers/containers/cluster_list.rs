@@ -125,7 +125,7 @@ impl ClusterList {
     /// What the store knows of containers elsewhere.
     fn tasks(&self) -> BTreeMap<NodeId, Vec<Arc<Task>>> {
         let mut by_node: BTreeMap<NodeId, Vec<Arc<Task>>> = BTreeMap::new();
-        for task in self.view.tasks().filter(|task| !container_id(task).is_empty()) {
+        for task in self.view.tasks().filter(|task| !container_id(task).is_empty() || peer::is_unreported(task)) {
             if let Some(node) = task.node.filter(|node| *node != self.own && self.wants(*node)) {
                 by_node.entry(node).or_default().push(task.clone());
             }
@@ -136,7 +136,7 @@ impl ClusterList {
     fn stored_rows(&self, node: NodeId, tasks: &[Arc<Task>], wanted: &Wanted, now: WallTime) -> Vec<Value> {
         let why = self.view.node(node).and_then(|node| absence(node.status.state)).unwrap_or("did not respond");
         let why = format!("node {} {why}", self.view.node_name(node));
-        let records = tasks.iter().map(|task| record(&self.view, node, task));
+        let records = tasks.iter().filter(|task| !peer::is_unreported(task)).map(|task| record(&self.view, node, task));
         let wanted = records.filter(|record| wanted.matches(record));
         let row = |record: ContainerRecord| {
             let mut row = write_summary(&record, now.0.saturating_mul(1_000_000));
