@@ -6,10 +6,12 @@
 
 use super::{DATA, copy};
 use crate::userns::IdMap;
+use nix::errno::Errno;
+use nix::fcntl::{RenameFlags, renameat2};
 use std::fs;
 use std::io;
 use std::os::fd::AsRawFd;
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::Path;
 
 /// A larger tree is synced with its whole file system.
@@ -20,7 +22,7 @@ const COPY: &str = "_copy";
 const COPIED: &str = "_copied";
 
 /// Fills `_data` of the volume at `dir` from `target` in `rootfs`, with owners, modes and attributes, unless it has
-/// content, is `in_use`, or the image has no directory there.
+/// content or the image has no directory there. That a web server has mounted it first must not keep it empty.
 pub(super) fn fill(
     dir: &Path,
     rootfs: &Path,
@@ -34,15 +36,17 @@ pub(super) fn fill(
             return Ok(());
         }
         let Some(source) = copy::source(rootfs, target, ids)? else { return Ok(()) };
-        if in_use(&data) {
-            return Ok(());
-        }
         let copy = dir.join(COPY);
         match fs::remove_dir_all(&copy) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             Ok(()) | Err(_) => {}
         }
         copy::tree(&source, &copy)?;
+        // A running container may have written to it meanwhile, or have just made the empty directory its own.
+        let only_changes_owner = fs::read_dir(&copy)?.next().is_none() && fs::metadata(&data)?.uid() != 0;
+        if fs::read_dir(&data)?.next().is_some() || only_changes_owner && in_use(&data) {
+            return fs::remove_dir_all(&copy);
+        }
         // Before the rename, which says that the copy is complete.
         sync_tree(&copy)?;
         fs::rename(&copy, &copied)?;
@@ -53,7 +57,7 @@ pub(super) fn fill(
 }
 
 /// As [`fill`], of a volume with a file system of its own at `data`: nothing can be moved there from beside it, so a copy
-/// that is cut short stays in part. One that is read-only is left as it is.
+/// that is cut short stays in part. One that is read-only or `in_use` is left as it is.
 pub(super) fn fill_mounted(
     data: &Path,
     rootfs: &Path,
@@ -74,13 +78,16 @@ pub(super) fn fill_mounted(
     }
 }
 
-/// What is there already stays: somebody used the volume after a move that was cut short.
+/// What is there already stays: a container uses the volume, or did after a move that was cut short.
 fn move_in(copied: &Path, data: &Path) -> io::Result<()> {
     for entry in fs::read_dir(copied)? {
         let entry = entry?;
         let place = data.join(entry.file_name());
-        if fs::symlink_metadata(&place).is_err() {
-            fs::rename(entry.path(), place)?;
+        match renameat2(None, &entry.path(), None, &place, RenameFlags::RENAME_NOREPLACE) {
+            // The file system does not know the flag.
+            Err(Errno::EINVAL) if fs::symlink_metadata(&place).is_err() => fs::rename(entry.path(), place)?,
+            Ok(()) | Err(Errno::EEXIST | Errno::EINVAL) => {}
+            Err(error) => return Err(error.into()),
         }
     }
     copy::attributes(copied, data, &fs::symlink_metadata(copied)?, IdMap(None))?;
@@ -114,7 +121,7 @@ fn sync_tree(root: &Path) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::os::unix::fs::{MetadataExt, PermissionsExt};
+    use std::os::unix::fs::PermissionsExt;
     use std::path::PathBuf;
 
     const TARGET: &str = "/srv/data";
@@ -176,10 +183,17 @@ mod tests {
     }
 
     #[test]
-    fn a_volume_in_use_is_left_alone() {
+    fn a_volume_in_use_is_filled_but_not_taken_from_its_owner_by_an_empty_directory() {
         let (_dir, volume, rootfs) = places();
-        fill(&volume, &rootfs, Path::new(TARGET), IdMap(None), |path| path == volume.join(DATA)).expect("fill");
-        assert_eq!(names(&volume.join(DATA)), [""; 0]);
+        let data = volume.join(DATA);
+        fs::create_dir(rootfs.join("empty")).expect("mkdir");
+        for owner in [1000, 1001] {
+            std::os::unix::fs::chown(rootfs.join("empty"), Some(owner), None).expect("chown");
+            fill(&volume, &rootfs, Path::new("/empty"), IdMap(None), |_| true).expect("fill");
+            assert_eq!(data.metadata().expect("metadata").uid(), 1000);
+        }
+        fill(&volume, &rootfs, Path::new(TARGET), IdMap(None), |_| true).expect("fill");
+        assert_eq!(names(&data), ["other", "sub"]);
     }
 
     #[test]

@@ -261,8 +261,8 @@ impl Volumes {
     }
 
     /// Copies what the image has at `target` into an empty volume, with owners, modes and attributes. `rootfs` is
-    /// the container's root directory. A volume with content or one whose directory is `in_use`, and an image without
-    /// the directory, are left alone.
+    /// the container's root directory. Nothing happens if the volume has content, if the image lacks the directory, or if
+    /// the volume has a file system of its own that is `in_use`.
     pub async fn populate(
         &self,
         name: &str,
