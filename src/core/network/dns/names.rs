@@ -82,6 +82,13 @@ impl Names {
         let mut networks = BTreeSet::new();
         for member in &members {
             for place in member.endpoint.attachments.iter().filter(|place| serves(&place.network)) {
+                // An alias of this task alone is like its hostname: replicas find each other by it before they are ready.
+                let shared = state.services.get(&id).and_then(|service| service.aliases.get(&place.network));
+                let is_own =
+                    |alias: &&String| !member.endpoint.stopping && shared.is_some_and(|all| !all.contains(alias));
+                for alias in place.aliases.iter().filter(is_own).filter(|_| !member.receives()) {
+                    names.entry(place.network, alias).offer(Rank::Unready, place.addrs());
+                }
                 let aliases = place.aliases.iter().filter(|_| member.receives());
                 names.add(place, std::iter::once(&member.endpoint.name).chain(aliases));
                 // A standalone container has its ID and hostname among its aliases.

@@ -330,3 +330,13 @@ fn a_reverse_name_that_is_too_long_goes_without_its_network() {
     assert!(matches!(zones.reverse(&[FRONT], ip("10.0.1.2")), Answer::Name { name, .. } if name == "shop_web"));
     assert_eq!(zones.reverse(&[FRONT], ip("10.0.1.5")), Answer::NoName);
 }
+
+#[test]
+fn an_alias_of_one_task_resolves_before_it_is_ready() {
+    let mut state = state();
+    let (id, mut task) = state.endpoints.iter().next().map(|(id, task)| (*id, task.clone())).unwrap();
+    task.receives = false;
+    task.attachments.iter_mut().for_each(|place| place.aliases.push("shop-web-1".to_owned()));
+    state.endpoints.insert(id, task);
+    assert_eq!(addresses(Zones::new(&state).answer(&[FRONT], "shop-web-1", Question::A, 0)), ["10.0.1.5"]);
+}
