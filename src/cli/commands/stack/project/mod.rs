@@ -128,6 +128,7 @@ pub async fn run(context: &Context, args: ProjectArgs) -> Result<()> {
         }
         defaults::apply(&mut stack);
         defaults::attach_backups(&mut stack)?;
+        plan.warnings.extend(warnings::unreachable_addresses(&stack));
         plan.warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
         if !options.prune {
             deployed.warn_of_orphans(&stack);

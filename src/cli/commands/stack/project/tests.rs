@@ -472,3 +472,11 @@ fn only_an_unshared_alias_is_a_container_s_own() {
     let (stack, _) = Project::with(&[]).plan(yaml, &Deployed::default()).unwrap();
     assert_eq!(stack.services[0].spec.compose.as_ref().unwrap().own_aliases, ["sql"]);
 }
+
+#[test]
+fn a_fixed_address_beside_the_host_s_network_draws_a_warning() {
+    let yaml = "services: {a: {image: x, network_mode: host}, b: {image: x, networks: {n: {ipv4_address: 10.9.0.9}}}}\n\
+        networks: {n: {ipam: {config: [{subnet: 10.9.0.0/24}]}}}";
+    let (stack, _) = Project::with(&[]).plan(yaml, &Deployed::default()).unwrap();
+    assert!(warnings::unreachable_addresses(&stack).unwrap().contains("such as 10.9.0.9"));
+}

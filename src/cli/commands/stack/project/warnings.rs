@@ -1,6 +1,6 @@
-//! Warnings that concern many mounts of a project, and are given once for all.
+//! Warnings that concern many mounts or services of a project, and are given once for all.
 
-use compose::LocalMount;
+use compose::{LocalMount, Stack};
 
 const PATHS_SHOWN: usize = 5;
 
@@ -31,5 +31,16 @@ pub fn unshared_writes(lacking: &[&LocalMount]) -> Option<String> {
     Some(format!(
         "{place}: writes to {paths} do not reach the services that mount a directory above; add :ro if nothing \
          writes there, or else a mount such as \"{name}:{target}\" in {service}"
+    ))
+}
+
+/// A service on the host's network has no DNS for its siblings, so under Compose it uses their fixed addresses.
+pub fn unreachable_addresses(stack: &Stack) -> Option<String> {
+    let on_host = stack.services.iter().find(|service| service.networks.iter().any(|it| it.network == "host"))?;
+    let address = stack.services.iter().flat_map(|service| &service.networks).find_map(|network| network.address)?;
+    Some(format!(
+        "{} is on the host's network, and cannot reach container addresses such as {address}; publish the ports that \
+         it needs on 127.0.0.1",
+        on_host.spec.name
     ))
 }
