@@ -68,7 +68,6 @@ BY_ROW: dict[str, list[tuple[str, str, object]]] = {
         ("files.secrets_and_configs", "/files/key/mode", "-r--r--r--"),
         ("files.secrets_and_configs", "/files/script/mode", "-r--r--r--"),
     ],
-    "A named volume of several replicas": [("volumes.replicas", "/the named one is shared", False)],
     "Anonymous and image volumes": [
         ("volumes.anonymous", "/removal/cache", True),
         ("volumes.anonymous", "/removal/seed", True),

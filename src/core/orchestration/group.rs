@@ -52,6 +52,18 @@ pub fn is_bound(service: &Service) -> bool {
     is_singleton(&service.spec) && (has_volume || host_paths(container).any(|(mount, _)| !mount.read_only))
 }
 
+/// The data volumes that all of its several replicas write to. Those are one directory only on one node.
+pub fn replica_volumes(service: &Service) -> impl Iterator<Item = &str> {
+    let container = &service.spec.task.container;
+    let applies = can_join(service) && container.keep_data && !is_singleton(&service.spec);
+    let is_written = move |volume: &str| {
+        let mut written = container.mounts.iter().filter(|mount| !mount.read_only);
+        written.any(|mount| matches!(&mount.source, MountSource::Volume { name, .. } if name == volume))
+    };
+    placed_sources(container)
+        .filter(move |name| applies && !name.contains("{{") && !container.has_files_in(name) && is_written(name))
+}
+
 /// Whether `user` must run where `owner` keeps its data.
 fn follows(user: &Service, owner: &Service) -> bool {
     let (mine, theirs) = (&user.spec.task, &owner.spec.task);

@@ -71,7 +71,9 @@ impl<'a> Groups<'a> {
             others.clear();
         }
         let whole = as_whole(task, members);
-        let mut known = self.nodes_of(view, &others).into_iter().chain(task.preferred_node);
+        let replicas = if group::replica_volumes(members[0]).next().is_some() { &members[..1] } else { &[] };
+        let mut known =
+            self.nodes_of(view, replicas).into_iter().chain(self.nodes_of(view, &others)).chain(task.preferred_node);
         let limits: Vec<_> = members.iter().map(|it| group::path_nodes(it)).filter(|nodes| !nodes.is_empty()).collect();
         let suits = |info: &NodeInfo| limits.iter().all(|nodes| nodes.contains(&info.id())) && takes(info, &whole);
         known.find(|id| nodes.get(*id).is_some_and(suits)).or_else(|| {
@@ -84,6 +86,7 @@ impl<'a> Groups<'a> {
 /// Whether it belongs on its project's host: for its data, or because it works on that host's network.
 fn is_local(view: &View, service: &Service) -> bool {
     group::is_bound(service)
+        || group::replica_volumes(service).next().is_some()
         || crate::spec::is_singleton(&service.spec)
             && view.tasks_of_service(service.id).any(|task| task.on_host_network)
 }

@@ -208,6 +208,16 @@ fn replicas_hazard(view: &View, spec: &ServiceSpec, name: &str, read_only: bool)
                 "all replicas will write to the one directory of volume {name}, which corrupts a database; {per_slot}"
             )
         }),
+        (_, false) if spec.compose.is_some() && !spec.mode.is_global() && !read_only => {
+            let mut constraints = spec.task.placement.constraints.iter();
+            (!constraints.any(|it| it.replace(' ', "").starts_with("node.hostname=="))).then(|| {
+                format!(
+                    "replicas share volume {name} only on one node, and start with an empty one on another; to keep \
+                     them with that data, add the constraint node.hostname=={}",
+                    record.map_or("NAME".to_owned(), |record| view.node_name(record.node))
+                )
+            })
+        }
         (Some(record), false) => Some(format!(
             "the data of volume {name} is on {}; tasks on other nodes get separate, empty volumes, and tasks on one node \
              share a directory",

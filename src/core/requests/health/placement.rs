@@ -29,6 +29,26 @@ pub(super) fn split_directory(view: &View, service: &Service) -> Option<Problem>
     })
 }
 
+/// A replica does not see what has been written to its volume on another node.
+pub(super) fn split_volume(view: &View, service: &Service) -> Option<Problem> {
+    group::replica_volumes(service).find_map(|name| {
+        let is_free = |task: &&Arc<Task>| crate::volume::claims(view, task).iter().all(|claim| claim.name != name);
+        let copies = crate::copies::with_data(view, name).filter(|(_, copy)| copy.stamp.handover.is_none());
+        let mut nodes = copies.map(|(node, _)| node).chain(running(view, service).find_map(|task| task.node));
+        let apart = |node| running(view, service).filter(is_free).find(|task| task.node != Some(node)).zip(Some(node));
+        let (task, there) = nodes.find_map(apart)?;
+        let (here, there) = (view.node_name(task.node?), view.node_name(there));
+        let message = format!("a replica on {here} does not see what is written to volume {name} on {there}");
+        let remedy = format!(
+            "copy what you need of that volume from {here} to {there}, then give the service the constraint \
+             node.hostname=={there}; if each node may have its own copy, mute this problem"
+        );
+        let is_meant = !service.spec.task.placement.constraints.is_empty()
+            && running(view, service).all(|other| other.node == task.node);
+        (!is_meant).then(|| problem_of(view, service, "directory", task.meta.created.wall, message, remedy))
+    })
+}
+
 /// A task has a worker's Docker socket, and a service of its project runs elsewhere. A constraint says that this is meant.
 pub(super) fn socket_on_worker(view: &View, service: &Service) -> Option<Problem> {
     if !group::needs_manager(&service.spec) || !service.spec.task.placement.constraints.is_empty() {

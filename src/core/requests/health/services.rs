@@ -125,7 +125,9 @@ pub(super) fn examine(view: &View, service: &Service, now: WallTime, found: &mut
         found.problems.push(new("files", since, message));
     }
     found.problems.extend(
-        super::placement::split_directory(view, service).or_else(|| super::placement::missing_path(view, service)),
+        super::placement::split_directory(view, service)
+            .or_else(|| super::placement::missing_path(view, service))
+            .or_else(|| super::placement::split_volume(view, service)),
     );
     found.problems.extend(super::placement::socket_on_worker(view, service));
     found.problems.extend(super::placement::single_sidecar(view, service));

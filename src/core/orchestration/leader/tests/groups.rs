@@ -195,3 +195,15 @@ fn a_writer_that_cannot_follow_its_new_path_is_named() {
     let warning = deploy_with_path(&mut world, "/srv/b", 3);
     assert!(warning.starts_with("db stays on host2, although its new host path is on host3"), "{warning}");
 }
+
+#[test]
+fn replicas_that_write_one_volume_start_together_and_a_split_is_reported() {
+    let mut world = World::upgraded(3);
+    let [web] = deploy(&mut world, [mounting("web", 3, &["uploads"])]);
+    let home = nodes(&mut world, &[web]);
+    assert_eq!((home.len(), problems(&world)), (1, vec![]));
+    world.edit_node(home[0], |node| node.spec.availability = Availability::Pause);
+    deploy(&mut world, [mounting("web", 4, &["uploads"])]);
+    world.pass(MINUTE);
+    assert!(problems(&world).concat().contains("does not see what is written to volume uploads"));
+}
