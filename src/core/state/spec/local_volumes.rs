@@ -105,7 +105,8 @@ pub fn host_path(mount: &Mount) -> Option<String> {
 /// The mounts that have a [`host_path`] and do not opt out of placement.
 pub fn host_paths(container: &ContainerSpec) -> impl Iterator<Item = (&Mount, String)> {
     let all = container.mounts.iter().filter(|mount| !opts_out(mount)).filter_map(|it| Some((it, host_path(it)?)));
-    all.filter(|(_, path)| !is_template(path))
+    // A path that names only its node is the same for all tasks there.
+    all.filter(|(_, path)| !is_template(path) || !path.contains(".Task.") && !path.contains(".Service."))
 }
 
 fn is_bind(driver_options: &BTreeMap<String, String>) -> bool {

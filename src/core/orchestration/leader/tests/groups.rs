@@ -207,3 +207,11 @@ fn replicas_that_write_one_volume_start_together_and_a_split_is_reported() {
     world.pass(MINUTE);
     assert!(problems(&world).concat().contains("does not see what is written to volume uploads"));
 }
+
+#[test]
+fn a_path_with_the_name_of_its_node_is_shared_too() {
+    let mut world = World::upgraded(3);
+    let specs = [mounting("db", 1, &["/srv/{{.Node.ID}}"]), mounting("web", 2, &["/srv/{{.Node.ID}}:ro"])];
+    let ids = deploy(&mut world, specs);
+    assert_eq!(nodes(&mut world, &ids).len(), 1);
+}
