@@ -65,6 +65,10 @@ fn of_network(found: &Value, wanted: &NetworkSpec) -> Vec<String> {
     for key in keys.into_iter().filter(|key| after.get(key).is_some() || found[key] == false) {
         set(&mut before, &format!("/{key}"), found.get(key).cloned().unwrap_or_default());
     }
+    // No file has this label, and neither has a network that an earlier release has created.
+    for labels in [&mut before, &mut after].into_iter().filter_map(|it| it.get_mut("Labels")?.as_object_mut()) {
+        labels.remove("com.docker.compose.project");
+    }
     let options = object(found, "/Options").into_iter().flatten();
     let options =
         options.filter(|(key, _)| !key.starts_with(GIVEN_OPTIONS) || wanted.driver_options.contains_key(*key));
@@ -137,6 +141,9 @@ mod tests {
     #[test]
     fn a_network_that_is_as_the_file_says_is_not_told_of() {
         assert_eq!(of_network(&found(), &wanted()), [""; 0]);
+        let mut of_project = wanted();
+        of_project.labels.insert("com.docker.compose.project".to_owned(), "shop".to_owned());
+        assert_eq!(of_network(&found(), &of_project), [""; 0]);
         let ipam = vec![swarm_core::model::IpamSubnet::of("10.77.0.0/24".parse().expect("a subnet"))];
         assert_eq!(of_network(&found(), &NetworkSpec { ipam, ..wanted() }), [""; 0]);
     }
