@@ -49,6 +49,8 @@ struct Server {
     /// Of the connection that is served.
     audit: audit::Recorder,
     events: events::Hub,
+    /// Of the connection that is served.
+    last_list: events::LastList,
     watchers: handlers::watch::Watchers,
     execs: exec::Execs,
     sessions: auth::Sessions,
@@ -92,6 +94,7 @@ pub async fn serve_with_page<L>(
         audit,
         watchers,
         events,
+        last_list: events::LastList::default(),
         execs,
         sessions,
         usage,
@@ -107,7 +110,8 @@ pub async fn serve_with_page<L>(
         tokio::select! {
             (io, client) = listener.accept() => {
                 let audit::Client { caller, peer } = client.into();
-                let server = Server { audit: server.audit.of(peer), ..server.clone() };
+                let last_list = events::LastList::default();
+                let server = Server { audit: server.audit.of(peer), last_list, ..server.clone() };
                 clients.spawn(connection::serve(io, caller, server, silent.clone()));
             }
             Some(_) = clients.join_next() => {}

@@ -7,7 +7,7 @@
 use crate::backend::{Cluster, LocalEvent, Watched};
 use crate::json::event::{self, Record, describe};
 use crate::json::{Fields, parse_timestamp_ns};
-use crate::peer::events::{BEHIND_EVENTS_MAX, HISTORY_EVENTS, Mark, Others};
+use crate::peer::events::{BEHIND_EVENTS_MAX, HISTORY_EVENTS, Mark, Others, TASK_LABEL};
 use crate::peer::fan_out::{NODE_ID_LABEL, NODE_NAME_LABEL};
 use crate::peer::{self, Origin};
 use crate::server::error::ApiError;
@@ -23,7 +23,9 @@ use serde_json::Value;
 use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
+use swarm_core::WallTime;
 use swarm_core::access::Scope;
 use tokio::sync::{OwnedMutexGuard, broadcast, mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
@@ -56,6 +58,23 @@ const KINDS: [&str; 9] = ["config", "container", "daemon", "network", "node", "p
 
 /// Attribute of the events of an exec.
 const EXEC_ID: &str = "execID";
+
+/// When a connection last listed the cluster's containers. Traefik inspects each of them before it subscribes, which takes
+/// long across nodes, and would never learn of a task that started in between.
+#[derive(Clone, Default)]
+pub struct LastList(Arc<AtomicI64>);
+
+impl LastList {
+    const AGE_NS_MAX: i64 = 30_000_000_000;
+
+    pub fn record(&self, now: WallTime) {
+        self.0.store(now.0.saturating_mul(1_000_000), Ordering::Relaxed);
+    }
+
+    fn take(&self, now_ns: i64) -> Option<i64> {
+        Some(self.0.swap(0, Ordering::Relaxed)).filter(|at| *at != 0 && now_ns - at < Self::AGE_NS_MAX)
+    }
+}
 
 /// What a client gets on its way in: what was, and what comes.
 struct Subscription {
@@ -202,11 +221,16 @@ pub async fn events(call: Call, server: &Server) -> Outcome {
         None => None,
     };
     let Subscription { history, live } = server.events.subscribe().await?;
-    let mut history = if asks_for_past { history } else { Vec::new() };
-    if let Some(elsewhere) = elsewhere.as_mut().filter(|_| asks_for_past) {
-        history.extend(elsewhere.past(since_ns, until_ns).await);
+    let listed_ns = server.last_list.take(now_ns).filter(|_| !asks_for_past);
+    let has_past = asks_for_past || listed_ns.is_some();
+    let mut history = if has_past { history } else { Vec::new() };
+    if let Some(elsewhere) = elsewhere.as_mut().filter(|_| has_past) {
+        history.extend(elsewhere.past(since_ns.or(listed_ns), until_ns).await);
         // Stable: what one node tells stays in its order.
         history.sort_by_key(|record| record.time_ns);
+    }
+    if let Some(listed_ns) = listed_ns {
+        history.retain(|it| it.time_ns >= if it.attributes.contains_key(TASK_LABEL) { listed_ns } else { now_ns });
     }
     let end = CancellationToken::new();
     if let Some(until_ns) = until_ns {

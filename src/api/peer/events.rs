@@ -44,7 +44,7 @@ const PAST_EVENTS_MAX: usize = 32 * HISTORY_EVENTS;
 const LINE_BYTES_MAX: usize = 1024 * 1024;
 
 /// Attribute of the containers of tasks.
-const TASK_LABEL: &str = "com.docker.swarm.task.id";
+pub const TASK_LABEL: &str = "com.docker.swarm.task.id";
 
 /// The moment, by the node's clock, from which on it tells what happens as it happens.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

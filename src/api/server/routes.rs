@@ -216,7 +216,7 @@ pub static ROUTES: &[Route] = routes! { |call, server, name|
     POST   "configs/*/update"          Write(Stacks),  Never     => configs::update(call, name);
     DELETE "configs/*"                 Write(Stacks),  Never     => configs::remove(call, name);
 
-    GET    "containers/json"           Read(Stacks),   FanOut    => containers::list::list(call);
+    GET    "containers/json"           Read(Stacks),   FanOut    => containers::list::list(call, server);
     POST   "containers/create"         Full,           Never     => containers::standalone::create(call);
     POST   "containers/prune"          Full,           Never     => containers::standalone::prune(call);
     POST   "containers/*/start"        Full,           Container => containers::standalone::start(call, name);

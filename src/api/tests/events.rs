@@ -144,3 +144,22 @@ async fn a_worker_tells_its_own_events() {
     let event = ear.next().await.unwrap();
     assert_eq!(event["Actor"]["Attributes"], json!({ "com.docker.swarm.node.id": two.node.to_string() }));
 }
+
+#[tokio::test]
+async fn a_client_that_lists_and_then_subscribes_misses_no_task() {
+    let two = Two::new().await;
+    let stream = tokio::net::UnixStream::connect(&two.manager.socket).await.unwrap();
+    let (mut sender, connection) =
+        hyper::client::conn::http1::handshake(hyper_util::rt::TokioIo::new(stream)).await.unwrap();
+    tokio::spawn(connection);
+    let get = |path| axum::http::Request::get(path).header("Host", "swarm").body(axum::body::Body::empty()).unwrap();
+    two.worker.local.tell("container", "start", "listed", &[TASK], 1);
+    sender.send_request(get("/containers/json")).await.unwrap().into_body().collect().await.unwrap();
+    let mut on_worker = Ear::new(&two.worker, "/events?since=1").await;
+    let now = crate::backend::Cluster::now(&*two.manager.cluster);
+    two.worker.local.tell("container", "start", "missed", &[TASK], now.0 * 1_000_000);
+    assert_eq!(on_worker.ids(1).await, ["missed"]);
+    sender.ready().await.unwrap();
+    let body = sender.send_request(get("/events")).await.unwrap().into_body();
+    assert_eq!(Ear { body, heard: Vec::new() }.ids(1).await, ["missed"]);
+}

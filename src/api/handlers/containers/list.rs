@@ -3,6 +3,7 @@
 use super::cluster_list::{ClusterList, SELF};
 use super::filter::{FILTERS, Wanted};
 use super::{is_active, state_word, write_mounts, write_networks};
+use crate::Server;
 use crate::backend::{ContainerRecord, ContainerState};
 use crate::json::{Fields, strings};
 use crate::server::compat;
@@ -12,7 +13,7 @@ use crate::server::request::{Call, Outcome, ok};
 use serde_json::{Value, json};
 use swarm_core::model::Health;
 
-pub async fn list(call: Call) -> Outcome {
+pub async fn list(call: Call, server: &Server) -> Outcome {
     let limit = match call.query.text("limit") {
         "" => None,
         text => {
@@ -31,6 +32,7 @@ pub async fn list(call: Call) -> Outcome {
     let mut wanted = Wanted::read(&call, filters, limit).await?;
     if let Some(gather) = &gather {
         gather.bound(&mut wanted);
+        server.last_list.record(call.ports.cluster.now());
     }
     let mut containers = call.containers().await?;
     containers.retain(|container| wanted.matches(container));
