@@ -47,6 +47,8 @@ class WordPress(Project):
     def call(self, host: str, method: str, argument: dict[str, Any]) -> Any:
         body = xmlrpc.client.dumps((1, USER, PASSWORD, argument), method)
         try:
-            return xmlrpc.client.loads(self.request(host, "POST", "/xmlrpc.php", body, "text/xml"))[0][0]
+            response = self.request(host, "POST", "/xmlrpc.php", body, "text/xml")
+            check(bool(response), "WordPress sent an empty response, as it does while its database is down")
+            return xmlrpc.client.loads(response)[0][0]
         except xmlrpc.client.Fault as fault:
             raise Failure(f"{method} failed: {fault.faultString}") from fault
