@@ -138,7 +138,7 @@ impl Port {
     }
 }
 
-fn range(text: &str) -> Result<(u16, u16), String> {
+pub(crate) fn range(text: &str) -> Result<(u16, u16), String> {
     let port = |text: &str| match text.parse::<u16>() {
         Ok(port) if text.bytes().all(|b| b.is_ascii_digit()) => Ok(port),
         Ok(_) | Err(_) => Err(format!("\"{}\" is not a valid port; use a number up to 65535", brief(text))),

@@ -144,10 +144,10 @@ fn compose_service(context: &mut Context<'_>, entry: &Entry, deploy_path: &str) 
         context.report.warn(role?.pos, &path, "ignored; only \"swarm deploy\" uses it");
         return None;
     }
-    let lenders = texts(&entry.node, "volumes_from");
-    let lenders = lenders.iter().filter_map(|item| item.split(':').next()).take(ComposeService::LIST_MAX);
+    let sources = texts(&entry.node, "volumes_from");
+    let sources = sources.iter().filter_map(|item| item.split(':').next()).take(ComposeService::LIST_MAX);
     Some(ComposeService {
-        volumes_from: lenders.map(|key| context.service_name(key)).collect(),
+        volumes_from: sources.map(|key| context.service_name(key)).collect(),
         exposed: exposed_ports(&entry.node),
         own_aliases: Vec::new(),
         name: entry.key.clone(),
@@ -166,8 +166,7 @@ fn exposed_ports(service: &Node) -> Vec<String> {
     for written in texts(service, "expose").into_iter().chain(published).take(ComposeService::LIST_MAX) {
         let (range, protocol) = written.split_once('/').unwrap_or((&written, ""));
         let protocol = ["udp", "sctp"].into_iter().find(|known| *known == protocol).unwrap_or("tcp");
-        let (first, last) = range.split_once('-').unwrap_or((range, range));
-        if let (Ok(first), Ok(last)) = (first.parse::<u16>(), last.parse::<u16>()) {
+        if let Ok((first, last)) = super::forms::range(range) {
             all.extend(
                 (first..=last).take(ComposeService::LIST_MAX - all.len()).map(|port| format!("{port}/{protocol}")),
             );

@@ -71,8 +71,17 @@ pub fn create_network(spec: NetworkSpec) -> Step {
 }
 
 pub fn update(words: &str, change: impl Fn(&mut ServiceSpec) + 'static) -> Step {
+    update_selected(words, the_service, change)
+}
+
+/// As [`update`], in a scenario with several services.
+pub fn update_selected(
+    words: &str,
+    select: fn(&View) -> Option<&Service>,
+    change: impl Fn(&mut ServiceSpec) + 'static,
+) -> Step {
     wish(format!("update the service: {words}"), move |asked| {
-        let service = the_service(asked.view).ok_or_else(|| Refusal::NotFound("the service".to_owned()))?;
+        let service = select(asked.view).ok_or_else(|| Refusal::NotFound("the service".to_owned()))?;
         let mut spec = (*service.spec).clone();
         change(&mut spec);
         control::update_service(asked.view, service.id, service.meta.version, spec, asked.now)

@@ -83,15 +83,6 @@ fn in_project(name: &str, replicas: u64) -> ServiceSpec {
     spec
 }
 
-fn change(name: &'static str, edit: fn(&mut ServiceSpec)) -> Step {
-    wish(format!("update {name}"), move |asked| {
-        let service = asked.view.service_by_name(name).ok_or_else(|| control::Refusal::NotFound(name.to_owned()))?;
-        let mut spec = ServiceSpec::clone(&service.spec);
-        edit(&mut spec);
-        control::update_service(asked.view, service.id, service.meta.version, spec, asked.now)
-    })
-}
-
 pub const POD_IS_UPDATED_WHOLE: Scenario = Scenario {
     name: "a-pod-is-updated-whole-by-the-next-leader",
     story: "A pod starts first when its sidecar changes. The leader is lost halfway, and its successor finishes the update.",
@@ -106,7 +97,11 @@ pub const POD_IS_UPDATED_WHOLE: Scenario = Scenario {
             create(sidecar),
             create(app),
             until("the pods are up", |view| all(view, "app", Task::is_up)),
-            change("sidecar", |spec| "runs:2".clone_into(&mut spec.task.container.image)),
+            update_selected(
+                "a new sidecar image",
+                |view| view.service_by_name("sidecar").map(AsRef::as_ref),
+                |spec| "runs:2".clone_into(&mut spec.task.container.image),
+            ),
             until("a new pod starts", |view| view.tasks().any(|task| task.origin == TaskOrigin::Move)),
             lose_leader(),
             until("all are new", |view| {

@@ -154,10 +154,7 @@ pub fn restarts(view: &View, service: &Service) -> u64 {
 }
 
 fn is_serving(view: &View, task: &Task) -> bool {
-    task.is_container_up()
-        && view.sidecars_admit(task)
-        && down_node(view, task).is_none()
-        && !has_dead_ports(view, task)
+    view.is_serving(task) && down_node(view, task).is_none() && !has_dead_ports(view, task)
 }
 
 fn down_node<'a>(view: &'a View, task: &Task) -> Option<&'a Arc<Node>> {

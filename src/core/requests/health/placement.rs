@@ -90,9 +90,9 @@ pub(super) fn missing_path(view: &View, service: &Service) -> Option<Problem> {
 
 /// `volumes_from` cannot take a volume that only the other service's image declares. A backup would then be empty.
 pub(super) fn unshared_volume(view: &View, service: &Service) -> Option<Problem> {
-    let mut lenders = service.spec.compose.as_ref()?.volumes_from.iter().filter_map(|name| view.service_by_name(name));
+    let mut sources = service.spec.compose.as_ref()?.volumes_from.iter().filter_map(|name| view.service_by_name(name));
     let is_missing = |path: &&String| service.spec.task.container.mounts.iter().all(|mount| mount.target != **path);
-    let (name, path) = lenders.find_map(|it| Some((&it.spec.name, it.image_volumes.iter().find(is_missing)?)))?;
+    let (name, path) = sources.find_map(|it| Some((&it.spec.name, it.image_volumes.iter().find(is_missing)?)))?;
     let volume = crate::model::kept_volume_name(name, path)?.replace("{{.Task.Slot}}", "1");
     let message = format!("volumes_from does not give it {path}, which only the image of {name} declares");
     let remedy = format!("declare {volume} as an external volume, and mount it at {path} in this service");
