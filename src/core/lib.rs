@@ -32,8 +32,8 @@ pub use requests::{access, control, health, image_policy, rehearsal, restore};
 pub use state::{audit_log, constraint, feature, guard, lease, logging, model, seccomp, spec, store, template};
 
 pub use ids::{
-    AccessId, CertificateId, ClusterId, ConfigId, ImageNameId, NetworkId, NodeId, RepositoryId, SecretId, ServiceId,
-    StackId, TargetId, TaskId, VolumeId,
+    AccessId, CertificateId, ClusterId, ConfigId, DiskId, ImageNameId, NetworkId, NodeId, RepositoryId, SecretId,
+    ServiceId, StackId, TargetId, TaskId, VolumeId,
 };
 pub use sensitive::Sensitive;
 pub use time::{Mono, Stamp, WallTime};

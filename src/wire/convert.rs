@@ -122,7 +122,7 @@ macro_rules! ids {
 }
 ids!(AccessId, CertificateId, ClusterId, NodeId, ServiceId, TaskId, NetworkId, SecretId, ConfigId, StackId, VolumeId);
 
-ids!(swarm_core::ImageNameId, swarm_core::RepositoryId, swarm_core::TargetId);
+ids!(swarm_core::DiskId, swarm_core::ImageNameId, swarm_core::RepositoryId, swarm_core::TargetId);
 
 macro_rules! text {
     ($($kind:ty => $what:literal),*) => {$(

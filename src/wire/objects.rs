@@ -332,7 +332,7 @@ enumeration!(CopyContent => pb::CopyContent { Data, Empty, Removed });
 message!(Handover => pb::Handover { move_id, to });
 message!(CopyStamp => pb::CopyStamp { lineage, parent, generation, origin, handover });
 message!(HeldCopy => pb::HeldCopy { content, disowned; stamp });
-message!(Disk => pb::Disk { node, is_outdated, copies, owners, removed_services; meta });
+message!(Disk => pb::Disk { node, is_outdated, copies, owners, removed_services, id, unreadable; meta });
 
 message!(TargetAccess => pb::TargetAccess { address, passphrase, access_key, secret_key, region, ca, image });
 message!(Retention => pb::Retention { last, hourly, daily, weekly, monthly, yearly });

@@ -193,6 +193,11 @@ impl Wire for Change {
                 changed: changed.to_wire(),
                 gone: gone.clone(),
             }),
+            Change::NodeDisk { node, id, unreadable } => Kind::NodeDisk(pb::NodeDiskChange {
+                node: node.to_wire(),
+                id: id.to_wire(),
+                unreadable: unreadable.clone(),
+            }),
             Change::CopyDisowned { node, name, lineage } => Kind::CopyDisowned(pb::CopyDisownedChange {
                 node: node.to_wire(),
                 name: name.clone(),
@@ -311,6 +316,11 @@ impl Wire for Change {
                 node: Wire::from_wire(c.node)?,
                 changed: Wire::from_wire(c.changed)?,
                 gone: c.gone,
+            },
+            Kind::NodeDisk(c) => Change::NodeDisk {
+                node: Wire::from_wire(c.node)?,
+                id: Wire::from_wire(c.id)?,
+                unreadable: c.unreadable,
             },
             Kind::CopyDisowned(c) => {
                 Change::CopyDisowned { node: Wire::from_wire(c.node)?, name: c.name, lineage: c.lineage }

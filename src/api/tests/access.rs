@@ -125,8 +125,7 @@ async fn a_stack_s_token_sees_the_stack_alone() {
     let node = guarded.world.cluster.view().nodes().next().unwrap().id;
     let copy = HeldCopy { stamp: CopyStamp::new(1, CopyOrigin::Local), content: CopyContent::Data, disowned: false };
     let (copies, owners) = ([("shop_data".into(), copy)].into(), [("shop_data".into(), "shop".into())].into());
-    let disk =
-        Disk { node, meta: Default::default(), is_outdated: false, copies, owners, removed_services: Vec::new() };
+    let disk = Disk { copies, owners, ..Disk::new(node) };
     guarded.world.cluster.apply(vec![swarm_core::store::Change::Create(disk.into())]);
     let volumes = guarded.get(&token, "/volumes").await.1;
     assert_eq!((&volumes["Volumes"][0]["Name"], &volumes["Volumes"][1]), (&json!("shop_data"), &Value::Null));

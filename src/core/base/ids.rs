@@ -126,6 +126,8 @@ id!(/// A stack.
     StackId);
 id!(/// The name of a cluster image.
     ImageNameId);
+id!(/// The directory in which a host keeps its volumes. It outlives the host's nodes.
+    DiskId);
 id!(/// A backup target.
     TargetId);
 id!(/// A repository in a backup target.

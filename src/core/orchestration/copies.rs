@@ -373,16 +373,6 @@ pub fn after_recovery(view: &View, record: &Volume, cause: &str) -> Volume {
 pub fn outdate_reports(view: &View) -> impl Iterator<Item = Change> {
     view.nodes().filter(|_| feature::level(view) >= 3).map(|node| match view.disk(node.id) {
         Some(disk) => Change::Replace(Disk { is_outdated: true, ..(**disk).clone() }.into()),
-        None => {
-            let disk = Disk {
-                node: node.id,
-                meta: Meta::default(),
-                is_outdated: true,
-                copies: Copies::new(),
-                owners: Default::default(),
-                removed_services: Vec::new(),
-            };
-            Change::Create(disk.into())
-        }
+        None => Change::Create(Disk { is_outdated: true, ..Disk::new(node.id) }.into()),
     })
 }

@@ -415,7 +415,11 @@ async fn converse(
     let over = loop {
         // Before the statuses, so that the leader replaces a task knowing what became of its volumes.
         if let Some(scan) = unsent_volumes.take() {
-            let report = pb::dispatch::Volumes { copies: scan.copies.to_wire(), unreadable: scan.unreadable };
+            let report = pb::dispatch::Volumes {
+                copies: scan.copies.to_wire(),
+                unreadable: scan.unreadable,
+                disk: scan.disk.to_wire(),
+            };
             let message = pb::dispatch::from_node::Message::Volumes(report);
             if let Err(error) = send(&mut sender, message).await {
                 break Over::Peer(error.to_string());

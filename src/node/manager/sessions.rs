@@ -533,6 +533,7 @@ fn understand(session: SessionId, heard: Mono, frame: &[u8]) -> Result<Option<Se
             let scan = swarm_core::model::VolumeScan {
                 copies: Wire::from_wire(volumes.copies)?,
                 unreadable: volumes.unreadable,
+                disk: Wire::from_wire(volumes.disk)?,
             };
             Some(Seen::Input(Input::VolumeScan { session, scan }))
         }

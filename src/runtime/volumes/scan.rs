@@ -1,9 +1,13 @@
 //! Reads all volumes for the node's report to the managers, and remembers what could not be read.
 
-use super::{Result, VolumeError, Volumes};
+use super::{Result, VolumeError, Volumes, failed};
 use std::error::Error as _;
 use std::sync::PoisonError;
+use swarm_core::DiskId;
 use swarm_core::model::{COPIES_MAX, Copies, CopyContent, VolumeScan};
+
+/// Has the [`DiskId`]. Its directory is not a valid volume name, so it cannot clash with one.
+const DISK_FILE: &str = ".disk/id";
 
 /// The volumes that could not be read, by name.
 type Failures = Vec<(String, VolumeError)>;
@@ -20,13 +24,19 @@ impl Volumes {
             }
             Err(error) => Some(format!("its volumes are unreadable: {}", with_cause(error))),
         };
+        let disk =
+            self.locked(Self::disk_id).await.inspect_err(|error| tracing::debug!(%error, "the disk has no ID")).ok();
         let mut known = self.scan_fault.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(fault) = fault.as_ref().filter(|_| *known != fault) {
             tracing::error!("{fault}; nothing there is changed or reported as missing");
         }
         *known = fault;
         let (copies, failures) = read?;
-        Ok(VolumeScan { copies, unreadable: failures.into_iter().map(|(name, _)| name).take(COPIES_MAX).collect() })
+        Ok(VolumeScan {
+            copies,
+            unreadable: failures.into_iter().map(|(name, _)| name).take(COPIES_MAX).collect(),
+            disk,
+        })
     }
 
     /// What the last [`Self::scan`] could not read, and why.
@@ -38,6 +48,22 @@ impl Volumes {
     pub async fn copies(&self) -> Result<Copies> {
         let (copies, mut failures) = self.locked(Self::read_all).await?;
         failures.pop().map_or(Ok(copies), |(_, error)| Err(error))
+    }
+
+    /// It is read each time, because another disk may have been mounted here. One that cannot be read is not replaced.
+    fn disk_id(&self) -> Result<DiskId> {
+        let path = self.dir.join(DISK_FILE);
+        let stored = std::fs::read_to_string(&path).and_then(|text| text.trim().parse().map_err(std::io::Error::other));
+        if let Some(id) = fsutil::if_present(stored).map_err(failed("read", &path))? {
+            return Ok(id);
+        }
+        let (id, temporary) = (DiskId(rand::random()), fsutil::temporary_for(&path));
+        path.parent().map_or(Ok(()), std::fs::create_dir_all).map_err(failed("create", &path))?;
+        let text = format!("{id}\n");
+        fsutil::replace(&path, &temporary, text.as_bytes(), fsutil::DEFAULT_MODE, fsutil::Fsync::FileAndDirectory)
+            .map_err(failed("write", &path))?;
+        tracing::info!(%id, directory = %self.dir.display(), "gave the volumes' directory an ID");
+        Ok(id)
     }
 
     fn read_all(&self) -> Result<(Copies, Failures)> {
@@ -62,6 +88,18 @@ mod tests {
     use super::*;
     use std::collections::BTreeMap;
     use std::fs;
+
+    #[tokio::test]
+    async fn a_directory_keeps_its_id_even_while_that_cannot_be_read() {
+        let (one, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let id = async |dir: &tempfile::TempDir| Volumes::open(dir.path()).await.unwrap().scan().await.unwrap().disk;
+        let first = id(&one).await.unwrap();
+        assert_eq!(id(&one).await, Some(first));
+        assert_ne!(id(&other).await.unwrap(), first);
+        fs::write(one.path().join(DISK_FILE), "damaged").unwrap();
+        assert_eq!(id(&one).await, None);
+        assert_eq!(fs::read_to_string(one.path().join(DISK_FILE)).unwrap(), "damaged");
+    }
 
     #[tokio::test]
     async fn an_unreadable_part_affects_one_volume_and_is_never_replaced() {

@@ -1863,6 +1863,10 @@ pub struct Disk {
     /// Feature level 4.
     #[prost(string, repeated, tag = "6")]
     pub removed_services: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(bytes = "vec", optional, tag = "7")]
+    pub id: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+    #[prost(string, repeated, tag = "8")]
+    pub unreadable: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// Feature level 2.
 #[derive(Clone, PartialEq, ::prost::Message)]

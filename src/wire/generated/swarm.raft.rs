@@ -256,6 +256,15 @@ pub struct NodeVolumesChange {
     pub gone: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeDiskChange {
+    #[prost(bytes = "vec", tag = "1")]
+    pub node: ::prost::alloc::vec::Vec<u8>,
+    #[prost(bytes = "vec", optional, tag = "2")]
+    pub id: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+    #[prost(string, repeated, tag = "3")]
+    pub unreadable: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CopyDisownedChange {
     #[prost(bytes = "vec", tag = "1")]
     pub node: ::prost::alloc::vec::Vec<u8>,
@@ -340,7 +349,7 @@ pub struct AuditRecords {
 pub struct Change {
     #[prost(
         oneof = "change::Change",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 30, 31, 32, 33, 40, 60, 61, 62, 63, 64, 80, 90, 135, 140, 141, 160"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 30, 31, 32, 33, 40, 60, 61, 62, 63, 64, 80, 90, 135, 140, 141, 160, 161"
     )]
     pub change: ::core::option::Option<change::Change>,
 }
@@ -415,6 +424,8 @@ pub mod change {
         /// Feature level 4.
         #[prost(message, tag = "160")]
         TaskCancelled(super::TaskCancelledChange),
+        #[prost(message, tag = "161")]
+        NodeDisk(super::NodeDiskChange),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -487,6 +487,8 @@ fn changes(text: &str, number: u64) -> Vec<Change> {
                 copies: copies.clone(),
                 owners: [(text.into(), "shop".into())].into(),
                 removed_services: vec![text.into()],
+                id: Some(swarm_core::DiskId(2)),
+                unreadable: vec![text.into()],
             }
             .into(),
         ),
@@ -498,6 +500,7 @@ fn changes(text: &str, number: u64) -> Vec<Change> {
         Change::Delete(ObjectRef::BackupTarget(swarm_core::TargetId::of(text))),
         Change::Delete(ObjectRef::Repository(swarm_core::RepositoryId::of(text, ""))),
         Change::NodeVolumes { node: NodeId(1), changed: copies, gone: vec![text.into()] },
+        Change::NodeDisk { node: NodeId(1), id: Some(swarm_core::DiskId(2)), unreadable: vec![text.into()] },
         Change::CopyDisowned { node: NodeId(1), name: text.into(), lineage: number },
         Change::Create(Object::Image(Arc::new(Image {
             id: swarm_core::ImageNameId::of(text),

@@ -638,11 +638,11 @@ impl Dispatch {
         let (timeouts, mut volume_bytes) = (self.timeouts(), 0);
         for id in std::mem::take(&mut self.dirty) {
             let reported = self.session_of(id).and_then(|session| self.sessions.get(&session)?.volumes.as_ref());
-            match reported.and_then(|scan| volumes::change(&self.view, id, scan)) {
+            match reported.and_then(|scan| volumes::changes(&self.view, id, scan)) {
                 Some(_) if volume_bytes >= volumes::BYTES_PER_TXN => drop(self.dirty.insert(id)),
-                Some((change, bytes)) => {
+                Some((report, bytes)) => {
                     volume_bytes += bytes;
-                    changes.push(change);
+                    changes.extend(report);
                 }
                 None => {}
             }

@@ -23,7 +23,7 @@ impl Dispatch {
 }
 
 /// The report within the limits that a node of ours keeps anyway.
-fn bounded(VolumeScan { copies, unreadable }: VolumeScan) -> VolumeScan {
+fn bounded(VolumeScan { copies, unreadable, disk }: VolumeScan) -> VolumeScan {
     let fits = |(name, copy): &(String, HeldCopy)| {
         let handover = copy.stamp.handover.as_ref();
         name.len() <= NAME_BYTES_MAX && handover.is_none_or(|handover| handover.move_id.len() <= MOVE_ID_BYTES_MAX)
@@ -31,11 +31,26 @@ fn bounded(VolumeScan { copies, unreadable }: VolumeScan) -> VolumeScan {
     VolumeScan {
         copies: copies.into_iter().filter(fits).take(COPIES_MAX).collect(),
         unreadable: unreadable.into_iter().filter(|name| name.len() <= NAME_BYTES_MAX).take(COPIES_MAX).collect(),
+        disk,
     }
 }
 
-/// The change that stores `scan`, and its size. `None` if the store has it.
-pub(super) fn change(view: &View, node: NodeId, scan: &VolumeScan) -> Option<(Change, usize)> {
+/// The changes that store `scan`, and their size. `None` if the store has it.
+pub(super) fn changes(view: &View, node: NodeId, scan: &VolumeScan) -> Option<(Vec<Change>, usize)> {
+    let (changes, sizes): (Vec<_>, Vec<_>) =
+        change(view, node, scan).into_iter().chain(identity(view, node, scan)).unzip();
+    (!changes.is_empty()).then(|| (changes, sizes.iter().sum()))
+}
+
+fn identity(view: &View, node: NodeId, scan: &VolumeScan) -> Option<(Change, usize)> {
+    let stored = view.disk(node).map_or((None, &[][..]), |disk| (disk.id, &disk.unreadable));
+    (feature::level(view) >= 4 && stored != (scan.disk, &scan.unreadable)).then(|| {
+        let bytes = COPY_BYTES + scan.unreadable.iter().map(String::len).sum::<usize>();
+        (Change::NodeDisk { node, id: scan.disk, unreadable: scan.unreadable.clone() }, bytes)
+    })
+}
+
+fn change(view: &View, node: NodeId, scan: &VolumeScan) -> Option<(Change, usize)> {
     if feature::level(view) < 3 {
         return None;
     }
@@ -83,5 +98,9 @@ mod tests {
         let kept = HeldCopy { content: CopyContent::Data, disowned: true, ..copy };
         assert_eq!(view.disk(node).unwrap().copies, [("unreadable".to_owned(), kept)].into());
         assert!(change(&view, node, &scan).is_none());
+        let scan = VolumeScan { disk: Some(crate::DiskId(5)), ..scan };
+        let view = apply(changes(&view, node, &scan).unwrap().0.remove(0));
+        assert_eq!(view.disk(node).map(|disk| (disk.id, &disk.unreadable)), Some((scan.disk, &scan.unreadable)));
+        assert!(changes(&view, node, &scan).is_none());
     }
 }

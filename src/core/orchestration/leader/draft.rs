@@ -76,7 +76,7 @@ pub(super) fn bytes(change: &Change) -> usize {
             serde_json::to_vec(volume).map_or(TXN_BYTES_MAX, |record| record.len())
         }
         Change::CopyDisowned { name, .. } => name.len(),
-        Change::NodeVolumes { .. } => TXN_BYTES_MAX,
+        Change::NodeVolumes { .. } | Change::NodeDisk { .. } => TXN_BYTES_MAX,
         Change::Audit(records) => records.iter().map(crate::audit_log::Record::bytes).sum(),
         Change::TaskCancelled { reason, .. } => reason.len(),
         Change::TaskPull { pull, .. } => pull.image.len() + pull.auth.as_ref().map_or(0, |auth| auth.expose().len()),

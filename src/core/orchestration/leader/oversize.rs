@@ -57,6 +57,7 @@ impl Subject {
             | Change::TaskRevived { .. }
             | Change::Audit(_)
             | Change::NodeVolumes { .. }
+            | Change::NodeDisk { .. }
             | Change::CopyDisowned { .. }
             | Change::TaskCancelled { .. }
             | Change::TaskPull { .. } => Self::Small,

@@ -324,14 +324,7 @@ fn a_volume_keeps_its_owner_after_the_stack_is_gone_whatever_its_name() {
         ["shop_eu_data", "shop_unowned", "shop_us_unowned", "moved"].map(|name| (name.to_owned(), copy.clone())).into();
     let owners =
         [("shop_eu_data", "shop_eu"), ("moved", "shop")].map(|(name, stack)| (name.into(), stack.into())).into();
-    let disk = Disk {
-        node: crate::NodeId(1),
-        meta: Meta::default(),
-        is_outdated: false,
-        copies,
-        owners,
-        removed_services: Vec::new(),
-    };
+    let disk = Disk { copies, owners, ..Disk::new(crate::NodeId(1)) };
     world.store = Store::restore(world.index, world.store.objects().into_iter().chain([disk.into()]));
     for (name, is_own) in [
         ("shop_eu_data", false),

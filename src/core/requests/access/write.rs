@@ -112,6 +112,7 @@ fn check_change(view: &View, scope: &Scope, change: &Change) -> Result<(), Denie
         | Change::TaskSuperseded { .. }
         | Change::TaskRevived { .. }
         | Change::NodeVolumes { .. }
+        | Change::NodeDisk { .. }
         | Change::CopyDisowned { .. }
         | Change::TaskPull { .. } => Err(scope.outside("internal manager state")),
     }

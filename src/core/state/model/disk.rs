@@ -4,7 +4,7 @@
 //! move by one, so a copy that a cancelled move delivered never ties with a source that was used again.
 
 use super::Meta;
-use crate::NodeId;
+use crate::{DiskId, NodeId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -20,11 +20,13 @@ pub struct VolumeScan {
     pub copies: Copies,
     /// The volumes that it could not read. They are not absent, and may have data.
     pub unreadable: Vec<String>,
+    /// `None` from an earlier release, and while it can be neither read nor written.
+    pub disk: Option<DiskId>,
 }
 
 impl From<Copies> for VolumeScan {
     fn from(copies: Copies) -> Self {
-        Self { copies, unreadable: Vec::new() }
+        Self { copies, ..Self::default() }
     }
 }
 
@@ -92,6 +94,28 @@ pub struct Disk {
     /// Set by the store: the removed services that left data in a host directory here. Feature level 4.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub removed_services: Vec<String>,
+    /// A clone of a host has the same one. Feature level 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub id: Option<DiskId>,
+    /// The volumes that the node could not read. `copies` has what was last known of them. Feature level 4.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unreadable: Vec<String>,
+}
+
+impl Disk {
+    /// A report without volumes.
+    pub fn new(node: NodeId) -> Self {
+        Self {
+            node,
+            meta: Meta::default(),
+            is_outdated: false,
+            copies: Copies::new(),
+            owners: BTreeMap::new(),
+            removed_services: Vec::new(),
+            id: None,
+            unreadable: Vec::new(),
+        }
+    }
 }
 
 /// The copy that a volume's record stands for. A task carries it to its node, which checks it.

@@ -118,6 +118,10 @@ pub(super) fn change(view: &mut View, stamp: Stamp, change: &Change, events: &mu
                 Ok(())
             }
         },
+        Change::NodeDisk { node, id, unreadable } => {
+            edit_disk(view, stamp, *node, events, |disk| (disk.id, disk.unreadable) = (*id, unreadable.clone()));
+            Ok(())
+        }
         Change::CopyDisowned { node, name, lineage } => {
             edit_disk(view, stamp, *node, events, |disk| {
                 disk.copies.get_mut(name).into_iter().for_each(|copy| copy.disowned |= copy.stamp.lineage == *lineage);

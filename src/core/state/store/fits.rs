@@ -66,6 +66,7 @@ pub fn writes_spec(change: &Change) -> bool {
         | Change::TaskSuperseded { .. }
         | Change::TaskRevived { .. }
         | Change::NodeVolumes { .. }
+        | Change::NodeDisk { .. }
         | Change::CopyDisowned { .. }
         | Change::TaskPull { .. }
         | Change::TaskCancelled { .. }

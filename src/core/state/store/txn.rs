@@ -221,6 +221,8 @@ pub enum Change {
     TaskCancelled { task: TaskId, reason: String },
     /// By the node, through the leader: its [`Disk`] differs by these copies, and is up to date.
     NodeVolumes { node: NodeId, changed: Copies, gone: Vec<String> },
+    /// By the node, with or after [`Change::NodeVolumes`]: sets [`Disk::id`] and [`Disk::unreadable`]. Feature level 4.
+    NodeDisk { node: NodeId, id: Option<crate::DiskId>, unreadable: Vec<String> },
     /// Sets [`HeldCopy::disowned`] for as long as the node's copy has this lineage.
     CopyDisowned { node: NodeId, name: String, lineage: u64 },
     /// Appends to the audit log. It changes no object, and so causes no event.

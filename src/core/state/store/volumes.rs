@@ -11,21 +11,21 @@ const IMAGE_VOLUMES_MAX: usize = 64;
 
 /// The node's report after these differences.
 pub(super) fn reported(view: &View, node: NodeId, changed: &Copies, gone: &[String]) -> Disk {
-    let (meta, mut copies) = view.disk(node).map(|disk| (disk.meta, disk.copies.clone())).unwrap_or_default();
+    let mut disk =
+        view.disk(node).map_or_else(|| Disk::new(node), |old| Disk { is_outdated: false, ..(**old).clone() });
+    let Disk { copies, owners, .. } = &mut disk;
     gone.iter().for_each(|name| drop(copies.remove(name)));
     for (name, copy) in changed {
         let disowned = copies.get(name).is_some_and(|old| old.disowned && old.stamp.lineage == copy.stamp.lineage);
         copies.insert(name.clone(), HeldCopy { disowned, ..copy.clone() });
     }
-    let mut owners = view.disk(node).map(|disk| disk.owners.clone()).unwrap_or_default();
     owners.retain(|name, _| copies.get(name).is_some_and(|copy| copy.content != CopyContent::Removed));
     for name in changed.iter().filter(|(_, copy)| copy.content != CopyContent::Removed).map(|(name, _)| name) {
         if let Some(owner) = view.volume_owner(name).filter(|_| !owners.contains_key(name)) {
             owners.insert(name.clone(), owner.to_owned());
         }
     }
-    let removed_services = view.disk(node).map(|disk| disk.removed_services.clone()).unwrap_or_default();
-    Disk { node, meta, is_outdated: false, copies, owners, removed_services }
+    disk
 }
 
 impl View {
