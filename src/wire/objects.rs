@@ -325,12 +325,16 @@ message!(PlatformImage => pb::PlatformImage { variant, id, size, layers, holders
 message!(ImageVersion => pb::ImageVersion { digest, uploaded, published, restricted, platforms });
 message!(Image => pb::Image { id, name, stacks, current, versions; meta });
 message!(VolumeMove => pb::VolumeMove { to, phase, started, restore });
-message!(Volume => pb::Volume { id, name, node, owner, stale, forks, moving, error, released, current; meta });
+enumeration!(GiveUpReason => pb::GiveUpReason { Released, Adoption, Restore, Unwritten, Replaceable });
+message!(GivenUpCopy => pb::GivenUpCopy { disk, lineage, reason });
+message!(Volume => pb::Volume {
+    id, name, node, owner, stale, forks, moving, error, released, current, disk, given_up, is_given_up; meta
+});
 message!(CurrentCopy => pb::CurrentCopy { lineage, parent, generation, adopted, cancelled, is_empty });
 enumeration!(CopyOrigin => pb::CopyOrigin { Image, Local, Move });
 enumeration!(CopyContent => pb::CopyContent { Data, Empty, Removed });
 message!(Handover => pb::Handover { move_id, to });
-message!(CopyStamp => pb::CopyStamp { lineage, parent, generation, origin, handover });
+message!(CopyStamp => pb::CopyStamp { lineage, parent, generation, origin, handover, is_restored });
 message!(HeldCopy => pb::HeldCopy { content, disowned; stamp });
 message!(Disk => pb::Disk { node, is_outdated, copies, owners, removed_services, id, unreadable; meta });
 

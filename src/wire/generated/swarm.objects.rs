@@ -1794,6 +1794,22 @@ pub struct Volume {
     /// Feature level 3.
     #[prost(message, optional, tag = "11")]
     pub current: ::core::option::Option<CurrentCopy>,
+    /// Feature level 4, to `GivenUpCopy`.
+    #[prost(bytes = "vec", optional, tag = "12")]
+    pub disk: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+    #[prost(message, repeated, tag = "13")]
+    pub given_up: ::prost::alloc::vec::Vec<GivenUpCopy>,
+    #[prost(bool, tag = "14")]
+    pub is_given_up: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GivenUpCopy {
+    #[prost(bytes = "vec", tag = "1")]
+    pub disk: ::prost::alloc::vec::Vec<u8>,
+    #[prost(fixed64, tag = "2")]
+    pub lineage: u64,
+    #[prost(enumeration = "GiveUpReason", tag = "3")]
+    pub reason: i32,
 }
 /// Feature level 3, down to `Disk`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1831,6 +1847,9 @@ pub struct CopyStamp {
     pub origin: i32,
     #[prost(message, optional, tag = "5")]
     pub handover: ::core::option::Option<Handover>,
+    /// Feature level 4.
+    #[prost(bool, tag = "6")]
+    pub is_restored: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct HeldCopy {
@@ -3586,6 +3605,44 @@ impl MovePhase {
             "MOVE_PHASE_UNSPECIFIED" => Some(Self::Unspecified),
             "MOVE_PHASE_COPY" => Some(Self::Copy),
             "MOVE_PHASE_CUTOVER" => Some(Self::Cutover),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum GiveUpReason {
+    Unspecified = 0,
+    Released = 1,
+    Adoption = 2,
+    Restore = 3,
+    Unwritten = 4,
+    Replaceable = 5,
+}
+impl GiveUpReason {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "GIVE_UP_REASON_UNSPECIFIED",
+            Self::Released => "GIVE_UP_REASON_RELEASED",
+            Self::Adoption => "GIVE_UP_REASON_ADOPTION",
+            Self::Restore => "GIVE_UP_REASON_RESTORE",
+            Self::Unwritten => "GIVE_UP_REASON_UNWRITTEN",
+            Self::Replaceable => "GIVE_UP_REASON_REPLACEABLE",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "GIVE_UP_REASON_UNSPECIFIED" => Some(Self::Unspecified),
+            "GIVE_UP_REASON_RELEASED" => Some(Self::Released),
+            "GIVE_UP_REASON_ADOPTION" => Some(Self::Adoption),
+            "GIVE_UP_REASON_RESTORE" => Some(Self::Restore),
+            "GIVE_UP_REASON_UNWRITTEN" => Some(Self::Unwritten),
+            "GIVE_UP_REASON_REPLACEABLE" => Some(Self::Replaceable),
             _ => None,
         }
     }

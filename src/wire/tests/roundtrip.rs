@@ -412,7 +412,8 @@ fn changes(text: &str, number: u64) -> Vec<Change> {
     let access = TargetAccess { address: text.into(), secret_key: Sensitive::new(text.into()), ..Default::default() };
     let attempts = Attempts { requested: number, last: Some(WallTime(0)), error: text.into(), ..Attempts::default() };
     let handover = Some(Handover { move_id: text.into(), to: NodeId(2) });
-    let stamp = CopyStamp { lineage: 1, parent: 2, generation: number, origin: CopyOrigin::Move, handover };
+    let stamp =
+        CopyStamp { lineage: 1, parent: 2, generation: number, origin: CopyOrigin::Move, handover, is_restored: true };
     let copies: Copies = [(text.into(), HeldCopy { stamp, content: CopyContent::Removed, disowned: true })].into();
     let current = CurrentCopy {
         lineage: 1,
@@ -477,6 +478,13 @@ fn changes(text: &str, number: u64) -> Vec<Change> {
             error: text.into(),
             released: vec![TaskId(6)],
             current: Some(current),
+            disk: Some(swarm_core::DiskId(2)),
+            given_up: vec![GivenUpCopy {
+                disk: swarm_core::DiskId(3),
+                lineage: number,
+                reason: GiveUpReason::Unwritten,
+            }],
+            is_given_up: true,
             ..Volume::new(text, NodeId(1))
         })),
         Change::Create(

@@ -1,8 +1,9 @@
 //! Chooses what to restore after hosts were lost, and where to.
 
 use super::subjects;
+use crate::copies::Verdict;
 use crate::image::copies::is_ready;
-use crate::model::{CopyMismatch, PlatformImage, Volume};
+use crate::model::{PlatformImage, Volume};
 use crate::store::View;
 use crate::volume_move::plan::{candidates, with_companions};
 use crate::{NodeId, TargetId, copies};
@@ -10,16 +11,7 @@ use std::collections::BTreeSet;
 
 /// Whether the volume's data is out of reach: its node is lost or does not have it, and no other node does.
 pub fn is_lost(view: &View, record: &Volume) -> bool {
-    let own = view.disk(record.node).map(|disk| disk.copies.get(&record.name).map(|copy| &copy.stamp));
-    let verdict = own.zip(record.current.as_ref()).map(|(own, current)| current.check(own));
-    let is_gone = matches!(verdict, Some(Err(CopyMismatch::Missing | CopyMismatch::Unrelated)));
-    let is_elsewhere = || {
-        let mut others = copies::with_data(view, &record.name).filter(|(node, copy)| {
-            !view.is_node_lost(*node) && !copies::is_abandoned_restore(view, record, *node, &copy.stamp)
-        });
-        others.any(|(_, copy)| record.current.as_ref().is_some_and(|it| it.check(Some(&copy.stamp)).is_ok()))
-    };
-    (view.is_node_lost(record.node) || is_gone) && record.moving.is_none() && !is_elsewhere()
+    record.moving.is_none() && matches!(copies::judge(view, record), Verdict::Lost(_))
 }
 
 /// The lost volumes that are backed up to `target`, grouped by those that must be on one node.

@@ -96,7 +96,9 @@ impl Move {
     pub fn restored(&self, view: &View, name: &str) -> CopyStamp {
         let parent = view.volume_by_name(name).and_then(|it| it.current.as_ref()).map_or(0, |current| current.lineage);
         let lineage = VolumeId::of(&format!("{name} {}", self.id())).0 as u64;
-        CopyStamp { parent, generation: 1, ..CopyStamp::new(lineage, CopyOrigin::Move) }
+        // Managers of earlier releases would drop the field.
+        let is_restored = feature::level(view) >= 4;
+        CopyStamp { parent, generation: 1, is_restored, ..CopyStamp::new(lineage, CopyOrigin::Move) }
     }
 
     pub fn arrival(&self, view: &View, name: &str) -> Arrival {

@@ -3,7 +3,7 @@
 use super::{Dispatch, SessionId};
 use crate::model::{COPIES_MAX, Copies, CopyContent, HeldCopy, VolumeScan};
 use crate::store::{Change, View};
-use crate::{NodeId, feature};
+use crate::{NodeId, VolumeId, feature};
 
 /// As Docker's limit.
 const NAME_BYTES_MAX: usize = 255;
@@ -61,8 +61,9 @@ fn change(view: &View, node: NodeId, scan: &VolumeScan) -> Option<(Change, usize
         |name: &String| Some((name.clone(), HeldCopy { content: CopyContent::Data, ..stored(name)?.clone() }));
     let reported: Copies = scan.unreadable.iter().filter_map(last_known).chain(scan.copies.clone()).collect();
     // A removal matters only to a record.
-    let matters =
-        |name: &str, copy: &HeldCopy| copy.content != CopyContent::Removed || view.volume_by_name(name).is_some();
+    let has_record =
+        |id: VolumeId| view.volume(id).is_some() || view.released_volume(id).is_some_and(|it| !it.given_up.is_empty());
+    let matters = |name: &str, copy: &HeldCopy| copy.content != CopyContent::Removed || has_record(VolumeId::of(name));
     let differs = |(name, copy): &(&String, &HeldCopy)| {
         matters(name, copy) && stored(name).is_none_or(|old| (&old.stamp, old.content) != (&copy.stamp, copy.content))
     };

@@ -4,7 +4,7 @@
 //! hosts releases nothing, and neither does one that the cluster has no spare node for.
 
 use super::{Plan, serving};
-use crate::model::{LABEL_PLACEMENT, MountSource, PLACEMENT_REPLACEABLE, ReplaceAfter, Service, Task};
+use crate::model::{GiveUpReason, LABEL_PLACEMENT, MountSource, PLACEMENT_REPLACEABLE, ReplaceAfter, Service, Task};
 use crate::store::View;
 use crate::volume_move::plan::candidates;
 use crate::{WallTime, control, feature, volume};
@@ -49,7 +49,8 @@ pub(super) fn release_lost(view: &View, service: &Service, now: WallTime, plan: 
             plan.wake(due.max(now + POLL_INTERVAL));
             continue;
         }
-        let releases: Result<Vec<_>, _> = names.iter().map(|name| control::volume::release(view, name, now)).collect();
+        let releases: Result<Vec<_>, _> =
+            names.iter().map(|name| control::volume::release_as(view, name, GiveUpReason::Replaceable, now)).collect();
         // One slot at a time: the next is judged with this one on its node.
         if let Ok(releases) = releases {
             return plan.add(releases.into_iter().flat_map(|txn| txn.changes).collect());

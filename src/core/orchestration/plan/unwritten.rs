@@ -5,14 +5,19 @@
 
 use super::Plan;
 use super::rebalance::follower;
-use crate::model::{Availability, Service, Task, Volume};
+use crate::model::{Availability, GiveUpReason, Service, Task, Volume};
 use crate::store::{ObjectRef, View};
 use crate::{NodeId, VolumeId, WallTime, control, copies, group, scheduler, volume};
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) fn release(view: &View, service: &Service, now: WallTime, plan: &mut Plan) {
     let released = due(view, service);
-    plan.add(released.iter().flat_map(|it| control::volume::give_up(view, it, now).changes).collect());
+    plan.add(
+        released
+            .iter()
+            .flat_map(|it| control::volume::give_up(view, it, GiveUpReason::Unwritten, now).changes)
+            .collect(),
+    );
 }
 
 /// Whether the leader's next step releases the volume, so that it keeps no task on its node.

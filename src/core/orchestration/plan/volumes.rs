@@ -126,18 +126,24 @@ pub fn touched_volumes(delta: &Delta) -> BTreeSet<VolumeId> {
     let reported = delta.disks.iter().flat_map(|disk| {
         let [old, new] = [&disk.old, &disk.new].map(Option::as_ref);
         let differs = move |name: &&String| {
-            let [old, new] = [old, new].map(|disk| disk.map(|disk| (disk.is_outdated, disk.copies.get(*name))));
+            let [old, new] = [old, new].map(|disk| {
+                disk.map(|disk| (disk.is_outdated, disk.id, disk.unreadable.contains(name), disk.copies.get(*name)))
+            });
             old != new
         };
-        disk.both().flat_map(|disk| disk.copies.keys()).filter(differs).map(|name| VolumeId::of(name))
+        disk.both()
+            .flat_map(|disk| disk.copies.keys().chain(&disk.unreadable))
+            .filter(differs)
+            .map(|name| VolumeId::of(name))
     });
     of_tasks.chain(of_services).chain(records).chain(reported).collect()
 }
 
-/// Deletes the records of released volumes whose former tasks are all gone.
+/// Deletes the records of released volumes whose former tasks and copies are all gone.
 pub fn reap_volumes(view: &View) -> Plan {
     let mut plan = Plan::default();
-    for volume in view.released_volumes().filter(|old| old.released.iter().all(|task| view.task(*task).is_none())) {
+    let is_over = |old: &Volume| old.given_up.is_empty() && old.released.iter().all(|task| view.task(*task).is_none());
+    for volume in view.released_volumes().filter(|old| is_over(old)) {
         plan.add(vec![Change::Delete(ObjectRef::Volume(volume.id))]);
     }
     plan

@@ -43,11 +43,14 @@ impl NewHomes {
     /// The nodes to try first for a task that is not bound. Each is offered to one task of a service.
     pub fn preferred(&mut self, view: &View, task: &Task, claims: &[Claim]) -> impl Iterator<Item = NodeId> {
         // A volume that a user has created may have been filled since its node's last report.
-        let is_created = |copy: &HeldCopy| {
-            (copy.content, copy.stamp.origin, copy.disowned) == (CopyContent::Empty, CopyOrigin::Local, false)
+        let is_created = |name: &str, node: NodeId, copy: &HeldCopy| {
+            (copy.content, copy.stamp.origin) == (CopyContent::Empty, CopyOrigin::Local)
+                && !copies::is_given_up(view, name, node, copy)
         };
-        let created = claims.iter().flat_map(|claim| view.copies(&claim.name)).filter(|(_, copy)| is_created(copy));
-        let created: Vec<NodeId> = created.map(|(node, _)| node).collect();
+        let all =
+            claims.iter().flat_map(|claim| view.copies(&claim.name).map(|(node, copy)| (&claim.name, node, copy)));
+        let created: Vec<NodeId> =
+            all.filter(|(name, node, copy)| is_created(name, *node, copy)).map(|it| it.1).collect();
         let mut vacant = self.vacant.get_mut(&task.service).filter(|_| claims.is_empty());
         created.into_iter().chain(std::iter::from_fn(move || vacant.as_mut()?.pop()))
     }

@@ -165,10 +165,14 @@ pub fn finish_move_with(view: &View, name: &str, stamp: Option<&CopyStamp>, now:
     let stale = old.stale.iter().copied().filter(|node| *node != moving.to).chain([old.node]);
     let stale = stale.filter(|_| moving.restore.is_none()).collect();
     let current = stamp.map(CurrentCopy::of);
-    let mut finish = replace(Volume { node: moving.to, stale, moving: None, current, ..old.clone() }, now);
+    let mut new = Volume { node: moving.to, stale, moving: None, current, ..old.clone() };
+    let mut disowned = Vec::new();
+    if moving.restore.is_some() {
+        disowned = copies::give_up(view, old, &mut new, GiveUpReason::Restore, |node, _| node != moving.to);
+    }
+    let mut finish = replace(new, now);
     finish.preconditions.push(Precondition::Present(ObjectRef::Node(moving.to)));
-    let replaced = view.copies(name).filter(|(node, _)| moving.restore.is_some() && *node != moving.to);
-    finish.changes.extend(replaced.map(|(node, copy)| copies::disown(node, name, copy)));
+    finish.changes.extend(disowned);
     Ok(finish)
 }
 
@@ -228,18 +232,24 @@ pub fn adopt(view: &View, name: &str, node: NodeId, stamp: &CopyStamp, now: Wall
     }
     new.stale.clear();
     new.forks.retain(|_, fork| *fork != node);
+    let before = old.map_or_else(|| new.clone(), |old| (**old).clone());
+    let disowned = copies::give_up(view, &before, &mut new, GiveUpReason::Adoption, |at, _| at != node);
     let mut adoption = match old.or(view.released_volume(id)) {
         Some(old) => write(old, Change::Replace(new.into()), now),
         None => txn(now, Vec::new(), vec![Change::Create(new.into())]),
     };
     adoption.preconditions.push(Precondition::Present(ObjectRef::Node(node)));
-    let others = view.copies(name).filter(|(at, _)| *at != node);
-    adoption.changes.extend(others.map(|(at, copy)| copies::disown(at, name, copy)));
+    adoption.changes.extend(disowned);
     Ok(adoption)
 }
 
 /// Gives the recorded copy and its old copies up: they no longer decide where tasks start. No file is deleted.
 pub fn release(view: &View, name: &str, now: WallTime) -> Result<Txn, Refusal> {
+    release_as(view, name, GiveUpReason::Released, now)
+}
+
+/// As [`release`], for any reason.
+pub(crate) fn release_as(view: &View, name: &str, reason: GiveUpReason, now: WallTime) -> Result<Txn, Refusal> {
     feature::require(view, "releasing a volume")?;
     let old = find(view, name)?;
     if old.moving.is_some() {
@@ -266,24 +276,25 @@ pub fn release(view: &View, name: &str, now: WallTime) -> Result<Txn, Refusal> {
             node.display_name()
         ));
     }
-    Ok(give_up(view, old, now))
+    Ok(give_up(view, old, reason, now))
 }
 
 /// The transaction of [`release`], without its checks.
-pub(crate) fn give_up(view: &View, old: &Volume, now: WallTime) -> Txn {
-    let name = old.name.as_str();
+pub(crate) fn give_up(view: &View, old: &Volume, reason: GiveUpReason, now: WallTime) -> Txn {
     let assigned = view.tasks_of_volume(old.id).filter(|task| task.status.state >= TaskState::Assigned);
     let released: Vec<TaskId> = assigned.map(|task| task.id).collect();
-    let mut release = match released.is_empty() {
-        true => write(old, Change::Delete(ObjectRef::Volume(old.id)), now),
-        false => replace(Volume { meta: old.meta, released, ..Volume::new(name, old.node) }, now),
+    let mut new =
+        Volume { meta: old.meta, released, given_up: old.given_up.clone(), ..Volume::new(&old.name, old.node) };
+    let disowned = copies::give_up(view, old, &mut new, reason, |node, stamp| {
+        let is_from_move = stamp.handover.is_some() || stamp.origin == CopyOrigin::Move;
+        let is_related = old.current.as_ref().is_some_and(|current| current.lineage == stamp.lineage);
+        node == old.node || old.stale.contains(&node) || is_related && is_from_move
+    });
+    new.is_given_up = !new.given_up.is_empty();
+    let mut release = match new.is_released() {
+        true => replace(new, now),
+        false => write(old, Change::Delete(ObjectRef::Volume(old.id)), now),
     };
-    let is_given_up = |(node, copy): &(NodeId, &HeldCopy)| {
-        let is_from_move = copy.stamp.handover.is_some() || copy.stamp.origin == CopyOrigin::Move;
-        let is_related = old.current.as_ref().is_some_and(|current| current.lineage == copy.stamp.lineage);
-        *node == old.node || old.stale.contains(node) || is_related && is_from_move
-    };
-    let given_up = view.copies(name).filter(is_given_up);
-    release.changes.extend(given_up.map(|(node, copy)| copies::disown(node, name, copy)));
+    release.changes.extend(disowned);
     release
 }

@@ -42,6 +42,9 @@ pub struct CopyStamp {
     pub origin: CopyOrigin,
     /// Set once a move has delivered the data to another node.
     pub handover: Option<Handover>,
+    /// The data is that of a snapshot, and no task has started with it. Format version 4.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_restored: bool,
 }
 
 /// Where the content of a copy came from.
@@ -150,7 +153,7 @@ pub enum CopyMismatch {
 impl CopyStamp {
     /// The stamp of a new volume.
     pub fn new(random: u64, origin: CopyOrigin) -> Self {
-        Self { lineage: random.max(1), parent: 0, generation: 0, origin, handover: None }
+        Self { lineage: random.max(1), parent: 0, generation: 0, origin, handover: None, is_restored: false }
     }
 
     /// The stamp of the copy that a move of this one delivers.
@@ -171,8 +174,12 @@ impl CopyStamp {
             Some(current) => Some(current.check(found)?),
             None => found.filter(|stamp| stamp.generation == 0 && stamp.handover.is_none()).cloned(),
         };
-        let used =
-            |stamp: Self| Self { generation: stamp.generation.saturating_add(2), origin: CopyOrigin::Local, ..stamp };
+        let used = |stamp: Self| Self {
+            generation: stamp.generation.saturating_add(2),
+            origin: CopyOrigin::Local,
+            is_restored: false,
+            ..stamp
+        };
         Ok(stamp.map(used))
     }
 }

@@ -1,7 +1,7 @@
 //! Volumes: which node holds the data of a local named volume. The data itself is never in the store.
 
 use super::{CurrentCopy, Meta};
-use crate::{NodeId, TaskId, VolumeId, WallTime};
+use crate::{DiskId, NodeId, TaskId, VolumeId, WallTime};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
@@ -40,6 +40,29 @@ impl VolumeMove {
     }
 }
 
+/// Why the cluster has given a copy up.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum GiveUpReason {
+    /// A user released the volume.
+    Released,
+    /// A user chose another copy.
+    Adoption,
+    /// A snapshot took its place.
+    Restore,
+    /// It had only project files when its node last reported.
+    Unwritten,
+    /// Its node was lost, and the application has other replicas.
+    Replaceable,
+}
+
+/// A copy that no longer decides where tasks run, whichever node reports its disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GivenUpCopy {
+    pub disk: DiskId,
+    pub lineage: u64,
+    pub reason: GiveUpReason,
+}
+
 /// The stored record of a volume. It outlives the services that mount the volume.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Volume {
@@ -59,12 +82,21 @@ pub struct Volume {
     pub moving: Option<VolumeMove>,
     /// Why the last move was given up; empty if it was not.
     pub error: String,
-    /// Not empty once the data has been given up: the tasks that used it, which must not bind the volume again.
-    /// The record then binds nothing, and is deleted with the last of these tasks.
+    /// Once the data has been given up: the tasks that used it, which must not bind the volume again. The record then
+    /// binds nothing, and is deleted with the last of these tasks and of the copies in `given_up`.
     pub released: Vec<TaskId>,
     /// Feature level 3. `None` until its node has reported the copy.
     #[serde(default)]
     pub current: Option<CurrentCopy>,
+    /// The disk of the current copy. Unlike the node's report, it outlives the node. Feature level 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disk: Option<DiskId>,
+    /// Oldest first. An entry ends only when a user removes that copy. Feature level 4.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub given_up: Vec<GivenUpCopy>,
+    /// The data has been given up, whether or not `released` has tasks. Feature level 4.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_given_up: bool,
 }
 
 impl Volume {
@@ -82,12 +114,15 @@ impl Volume {
             error: String::new(),
             released: Vec::new(),
             current: None,
+            disk: None,
+            given_up: Vec::new(),
+            is_given_up: false,
         }
     }
 
     /// Whether the data has been given up.
     pub fn is_released(&self) -> bool {
-        !self.released.is_empty()
+        self.is_given_up || !self.released.is_empty()
     }
 
     /// The move under way, if it has reached the phase in which no task may use the volume.

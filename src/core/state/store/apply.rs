@@ -115,6 +115,9 @@ pub(super) fn change(view: &mut View, stamp: Stamp, change: &Change, events: &mu
             (Some(_), Some(_)) => {
                 let new = volumes::reported(view, *node, changed, gone);
                 edit_disk(view, stamp, *node, events, |disk| *disk = new);
+                for (volume, given_up) in volumes::without_removed(view, *node, changed) {
+                    edit_volume(view, stamp, volume, events, |volume| volume.given_up = given_up);
+                }
                 Ok(())
             }
         },
@@ -486,6 +489,7 @@ macro_rules! edit {
 edit!(edit_task, tasks, crate::TaskId, Task);
 edit!(edit_node, nodes, crate::NodeId, Node);
 edit!(edit_disk, disks, NodeId, Disk);
+edit!(edit_volume, volumes, crate::VolumeId, Volume);
 edit!(edit_service, services, ServiceId, Service);
 edit!(edit_network, networks, NetworkId, Network);
 edit!(edit_secret, secrets, SecretId, Secret);
@@ -500,6 +504,9 @@ fn create(view: &mut View, stamp: Stamp, object: &Object, events: &mut Vec<Event
     check_name(view, object)?;
     check_references(view, object)?;
     let mut object = stamped(object, None, Meta { version: stamp.index, created: stamp, updated: stamp });
+    if let Object::Volume(new) = &mut object {
+        volumes::keep_disks(view, None, Arc::make_mut(new));
+    }
     if let Object::Task(task) = &mut object {
         Arc::make_mut(task).paused = view.service(task.service).is_some_and(|service| service.paused.is_some());
         if let Some(hostname) = hostnames::of_new_task(view, task) {
@@ -552,6 +559,9 @@ fn replace(view: &mut View, stamp: Stamp, object: &Object, events: &mut Vec<Even
         let begins = hostnames::are_kept(view, new) && !hostnames::are_kept(view, old);
         Arc::make_mut(new).hostnames = if begins { hostnames::adopted(view, old) } else { old.hostnames.clone() };
         Arc::make_mut(new).scaled_sidecars = pods::scaled_sidecars(view, old);
+    }
+    if let (Object::Volume(old), Object::Volume(new)) = (&old, &mut object) {
+        volumes::keep_disks(view, Some(old), Arc::make_mut(new));
     }
     // Like a volume, a host directory outlives its service, and the next deploy must find it.
     if let (Object::Service(old), Object::Service(new)) = (&old, &object)

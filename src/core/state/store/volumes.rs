@@ -2,12 +2,14 @@
 
 use super::View;
 use crate::model::*;
-use crate::{NodeId, ServiceId, TaskId, feature, spec};
+use crate::{NodeId, ServiceId, TaskId, VolumeId, feature, spec};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// Paths in [`Service::image_volumes`].
 const IMAGE_VOLUMES_MAX: usize = 64;
+/// Entries of [`Volume::given_up`].
+const GIVEN_UP_MAX: usize = 16;
 
 /// The node's report after these differences.
 pub(super) fn reported(view: &View, node: NodeId, changed: &Copies, gone: &[String]) -> Disk {
@@ -28,11 +30,36 @@ pub(super) fn reported(view: &View, node: NodeId, changed: &Copies, gone: &[Stri
     disk
 }
 
+/// Completes a record that is being written: it names the disk of its node, and keeps the copies that were given up,
+/// also under an earlier record of the name.
+pub(super) fn keep_disks(view: &View, old: Option<&Volume>, new: &mut Volume) {
+    if old.is_none_or(|old| old.node != new.node || old.is_released()) {
+        new.disk = view.disk(new.node).and_then(|disk| disk.id);
+    }
+    let is_listed = |one: &&GivenUpCopy| new.given_up.iter().any(|it| (it.disk, it.lineage) == (one.disk, one.lineage));
+    let earlier: Vec<GivenUpCopy> =
+        old.iter().flat_map(|old| &old.given_up).filter(|it| !is_listed(it)).copied().collect();
+    new.given_up.splice(..0, earlier);
+    new.given_up.drain(..new.given_up.len().saturating_sub(GIVEN_UP_MAX));
+}
+
+/// The new [`Volume::given_up`] of the volumes that a user has removed from `node`. A volume that is created there again
+/// continues the lineage, and must not count as given up.
+pub(super) fn without_removed(view: &View, node: NodeId, changed: &Copies) -> Vec<(VolumeId, Vec<GivenUpCopy>)> {
+    let disk = view.disk(node).and_then(|disk| disk.id);
+    let left = |(name, copy): (&String, &HeldCopy)| {
+        let record = view.volumes.get(&VolumeId::of(name)).filter(|_| copy.content == CopyContent::Removed)?;
+        let others = record.given_up.iter().filter(|it| (Some(it.disk), it.lineage) != (disk, copy.stamp.lineage));
+        Some((record.id, others.copied().collect()))
+    };
+    changed.iter().filter_map(left).collect()
+}
+
 impl View {
     /// The stack that a named volume belongs to: as recorded with one of its copies, or else that of its oldest task.
     pub fn volume_owner<'a>(&'a self, name: &'a str) -> Option<&'a str> {
         let recorded = self.copies(name).find_map(|(node, _)| self.disk(node)?.owners.get(name));
-        let first = || self.tasks_of_volume(crate::VolumeId::of(name)).min_by_key(|task| task.meta.created.index);
+        let first = || self.tasks_of_volume(VolumeId::of(name)).min_by_key(|task| task.meta.created.index);
         recorded.map(String::as_str).or_else(|| stack_of(&first()?.service_labels))
     }
 }

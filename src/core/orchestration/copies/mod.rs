@@ -4,133 +4,35 @@
 //! A report may be late, so this only chooses nodes and explains waits. Safety rests on the node, which
 //! [checks its copy](CurrentCopy::check) before a task starts, and on the handover that a move leaves on its source.
 
-use crate::location::host_of;
+mod standing;
+#[cfg(test)]
+mod tests;
+mod verdict;
+
+pub use standing::{Seen, Standing, disown, give_up, seen, standings};
+pub use verdict::{Doubt, Fault, Verdict, awaited, judge};
+
 use crate::model::*;
 use crate::spec::{self, LocalVolume};
 use crate::store::{Change, ObjectRef, View};
 use crate::{NodeId, feature, volume};
+use standing::{Located, given_up, has_recorded_disk, is_from_snapshot, report, share_address};
 use std::sync::Arc;
 
-type Located<'a> = (NodeId, &'a HeldCopy);
-
-/// A record beside the reports on its volume.
-struct Survey<'a> {
-    view: &'a View,
-    record: &'a Volume,
-    current: &'a CurrentCopy,
-    /// The verdict on the holder's copy; `None` without an up-to-date report.
-    own: Option<Result<CopyStamp, CopyMismatch>>,
-}
-
-impl<'a> Survey<'a> {
-    fn of(view: &'a View, record: &'a Volume) -> Option<Self> {
-        let current = record.current.as_ref()?;
-        let own =
-            report(view, record.node).map(|disk| current.check(disk.copies.get(&record.name).map(|it| &it.stamp)));
-        Some(Self { view, record, current, own })
-    }
-
-    /// Whether a move has sealed the holder's copy. Its host may report that as a new node.
-    fn is_handed_over(&self) -> bool {
-        let Self { view, record, current, own } = self;
-        let has_rejoined_as = |node: NodeId| {
-            view.is_node_lost(record.node) && !view.is_node_lost(node) && is_same_host(view, node, record.node)
-        };
-        let rejoined = view.copies(&record.name).filter(|(node, _)| has_rejoined_as(*node));
-        let mut verdicts = rejoined.map(|(_, copy)| current.check(Some(&copy.stamp))).chain(own.clone());
-        verdicts.any(|verdict| matches!(verdict, Err(CopyMismatch::HandedOver { .. })))
-    }
-
-    /// The copies on other nodes that could take the place of the holder's.
-    fn rivals(&self) -> impl Iterator<Item = Located<'a>> {
-        let is_handed_over = self.is_handed_over();
-        usable(self.view, &self.record.name).filter(move |(node, HeldCopy { stamp, .. })| {
-            // The source of a cancelled move may have been written since, and not have reported it.
-            let is_cancelled = self.record.stale.contains(node)
-                || stamp.generation != self.current.generation && !self.current.cancelled.is_empty();
-            *node != self.record.node
-                // An adopted copy keeps its handover until it is used, and its host may join again before that.
-                && (stamp.handover.is_none() || is_same_host(self.view, *node, self.record.node))
-                && !is_abandoned_restore(self.view, self.record, *node, stamp)
-                && self.current.check(Some(stamp)).is_ok()
-                && (stamp.origin != CopyOrigin::Move || is_handed_over || !is_cancelled)
-        })
-    }
-
-    fn best_rival(&self) -> Option<Located<'a>> {
-        self.rivals().max_by_key(|(node, HeldCopy { stamp, .. })| {
-            (stamp.parent == self.current.lineage, stamp.generation, !self.view.is_node_lost(*node))
-        })
-    }
-
-    /// Whether tasks have written to `copy` what the holder does not have.
-    fn is_newer(&self, copy: &HeldCopy) -> bool {
-        let own = self.own.clone().and_then(Result::ok).unwrap_or_else(|| CopyStamp {
-            generation: self.current.generation,
-            ..CopyStamp::new(self.current.lineage, CopyOrigin::Local)
-        });
-        copy.stamp.origin == CopyOrigin::Local && copy.stamp.supersedes(&own)
-    }
-
-    /// Whether the holder can no longer write to the data that `node` has. A holder that is merely down may be running
-    /// while `node` is a clone of it, but a clone's copy is never newer.
-    fn has_yielded_to(&self, (node, copy): Located<'_>) -> bool {
-        let Some(holder) = self.view.node(self.record.node) else { return true };
-        let has_joined_again = || {
-            let mut at_its_address =
-                self.view.nodes().filter(|it| it.id != holder.id && host_of(it) == host_of(holder));
-            at_its_address.any(|it| {
-                it.id == node || it.status.state == NodeState::Ready && it.display_name() == holder.display_name()
-            })
-        };
-        match holder.status.state {
-            NodeState::Down if holder.has_left() || self.is_newer(copy) || has_joined_again() => true,
-            NodeState::Down => matches!(self.own, Some(Err(_))),
-            _ => matches!(self.own, Some(Err(_))) && volume::is_idle(self.view, &self.record.name),
-        }
-    }
-
-    fn successor(&self) -> Option<Located<'a>> {
-        self.best_rival().filter(|rival| report(self.view, rival.0).is_some() && self.has_yielded_to(*rival))
-    }
-}
-
-/// Whether a restore installed this copy and no task has used it. The restore may have been cancelled, so the copy must
-/// not displace the data that it was to replace. A move of an unused volume gives the same stamp, but leaves its source.
-fn is_unused_restore(view: &View, name: &str, stamp: &CopyStamp) -> bool {
-    let is_source = |(_, copy): Located<'_>| copy.stamp.delivered() == *stamp;
-    stamp.origin == CopyOrigin::Move && stamp.generation == 1 && !view.copies(name).any(is_source)
-}
-
-/// Whether `node` has an unused restored copy that the record will not follow. One that was restored in place is followed.
+/// Whether the copy with this stamp on `node` is [`Standing::Restored`].
 pub fn is_abandoned_restore(view: &View, record: &Volume, node: NodeId, stamp: &CopyStamp) -> bool {
-    record.current.as_ref().is_some_and(|current| stamp.parent == current.lineage)
-        && is_unused_restore(view, &record.name, stamp)
-        && !is_same_host(view, node, record.node)
+    standings(view, record).any(|(at, copy, standing)| (at, &copy.stamp, standing) == (node, stamp, Standing::Restored))
 }
 
-fn is_same_host(view: &View, one: NodeId, other: NodeId) -> bool {
-    let address = |node: NodeId| view.node(node).and_then(|node| host_of(node));
-    address(one).is_some() && address(one) == address(other)
+/// Whether the copy was released, replaced by an adoption or a restore, or is a clone.
+pub fn is_given_up(view: &View, name: &str, node: NodeId, copy: &HeldCopy) -> bool {
+    given_up(view, name, (node, copy)).is_some()
 }
 
-/// The node's report, unless it is from before a recovery.
-fn report(view: &View, node: NodeId) -> Option<&Arc<Disk>> {
-    view.disk(node).filter(|disk| !disk.is_outdated)
-}
-
-/// The copies that exist and were not given up, or were adopted again.
+/// The copies that exist and were not given up.
 fn usable<'a>(view: &'a View, name: &'a str) -> impl Iterator<Item = Located<'a>> {
-    let host = move |node: NodeId| view.node(node).and_then(|node| host_of(node)).ok_or(node);
-    let adopted =
-        view.volume_by_name(name).and_then(|record| Some((host(record.node), record.current.as_ref()?.adopted)));
-    let given_up =
-        view.copies(name).filter(|(node, copy)| copy.disowned && adopted != Some((host(*node), copy.stamp.lineage)));
-    // A host that joins again reports as a new node what was given up under its former one.
-    let given_up: Vec<_> = given_up.map(|(node, copy)| (host(node), &copy.stamp)).collect();
-    view.copies(name).filter(move |(node, copy)| {
-        copy.content != CopyContent::Removed && !given_up.contains(&(host(*node), &copy.stamp))
-    })
+    view.copies(name)
+        .filter(move |(node, copy)| copy.content != CopyContent::Removed && !is_given_up(view, name, *node, copy))
 }
 
 /// Those of them that somebody has put data into.
@@ -145,23 +47,26 @@ pub fn follow(view: &View, record: &Volume) -> Vec<Change> {
     }
     let own = report(view, record.node).and_then(|disk| disk.copies.get(&record.name));
     let (mut new, mut changes) = (record.clone(), Vec::new());
-    match Survey::of(view, record) {
-        None => {
-            new.current = own.map(|copy| match copy.disowned {
+    match (&record.current, judge(view, record)) {
+        (None, _) => {
+            new.current = own.map(|copy| match is_given_up(view, &record.name, record.node, copy) {
                 true => CurrentCopy::adopting(&copy.stamp, copy.stamp.lineage, record.meta.version),
                 false => CurrentCopy::of(&copy.stamp),
             });
         }
-        Some(survey) => {
-            if let Some((node, copy)) = survey.successor() {
-                let is_adopted = copy.stamp.lineage == survey.current.adopted || copy.stamp.handover.is_some();
-                new.current = Some(if is_adopted { survey.current.clone() } else { CurrentCopy::of(&copy.stamp) });
+        (Some(current), Verdict::Follow(node, fault)) => {
+            if let Seen::Present(HeldCopy { stamp, .. }) = seen(view, node, &record.name) {
+                tracing::info!(volume = record.name, from = %record.node, to = %node, ?fault, "a volume's record follows its data");
+                let is_adopted = stamp.lineage == current.adopted || stamp.handover.is_some();
+                new.current = Some(if is_adopted { current.clone() } else { CurrentCopy::of(stamp) });
                 new.node = node;
                 new.stale.retain(|stale| *stale != node);
-            } else if let Some((HeldCopy { stamp, .. }, Ok(_))) = own.zip(survey.own.as_ref()) {
-                if stamp.lineage != survey.current.adopted {
-                    let cancelled = survey.current.cancelled.clone();
-                    new.current = Some(CurrentCopy { cancelled, ..CurrentCopy::of(stamp) });
+            }
+        }
+        (Some(current), _) => {
+            if let Some(HeldCopy { stamp, .. }) = own.filter(|copy| current.check(Some(&copy.stamp)).is_ok()) {
+                if stamp.lineage != current.adopted {
+                    new.current = Some(CurrentCopy { cancelled: current.cancelled.clone(), ..CurrentCopy::of(stamp) });
                 }
                 let is_old = |copy: &HeldCopy| {
                     let is_from_move = copy.stamp.handover.is_some() || copy.stamp.origin == CopyOrigin::Move;
@@ -170,7 +75,7 @@ pub fn follow(view: &View, record: &Volume) -> Vec<Change> {
                 let old =
                     usable(view, &record.name).filter(|(node, copy)| is_old(copy) && !record.stale.contains(node));
                 new.stale.extend(old.map(|(node, _)| node).filter(|node| report(view, *node).is_some()));
-                changes.extend(clones(&survey).map(|(node, copy)| disown(node, &record.name, copy)));
+                changes.extend(clones(view, record).map(|(node, copy)| disown(node, &record.name, copy)));
             }
         }
     }
@@ -179,6 +84,7 @@ pub fn follow(view: &View, record: &Volume) -> Vec<Change> {
         && current.check(Some(&copy.stamp)).is_ok()
     {
         current.is_empty = copy.content == CopyContent::Empty && feature::level(view) >= 4;
+        new.disk = view.disk(new.node).and_then(|disk| disk.id);
     }
     changes.extend((new != *record).then(|| Change::Replace(new.into())));
     changes
@@ -186,46 +92,35 @@ pub fn follow(view: &View, record: &Volume) -> Vec<Change> {
 
 /// Copies that equal the holder's by their stamp although the holder is up: their host was cloned from it. They fall
 /// behind without a new generation, so they must never succeed it.
-fn clones<'a>(survey: &Survey<'a>) -> impl Iterator<Item = Located<'a>> {
-    let holder = survey.view.node(survey.record.node).filter(|node| node.status.state == NodeState::Ready);
-    survey.rivals().filter(move |(node, copy)| {
-        let other = report(survey.view, *node).and(survey.view.node(*node));
-        let is_other_host = holder.zip(other).is_some_and(|(holder, other)| host_of(holder) != host_of(other));
-        is_other_host && copy.stamp.origin == CopyOrigin::Local && !survey.is_newer(copy)
+fn clones<'a>(view: &'a View, record: &'a Volume) -> impl Iterator<Item = Located<'a>> {
+    let is_up = view.node(record.node).is_some_and(|node| node.status.state == NodeState::Ready);
+    verdict::candidates(view, record).filter(move |(node, copy)| {
+        let is_other_host = report(view, *node).is_some() && !share_address(view, *node, record.node);
+        is_up && is_other_host && copy.stamp.origin == CopyOrigin::Local && !verdict::is_newer(view, record, copy)
     })
 }
 
-/// The change that sets [`HeldCopy::disowned`].
-pub fn disown(node: NodeId, name: &str, copy: &HeldCopy) -> Change {
-    Change::CopyDisowned { node, name: name.to_owned(), lineage: copy.stamp.lineage }
-}
-
-/// Why no task may start on the recorded copy, with the remedy.
+/// Why no task may start on the recorded copy, with the remedy. A node that is down or has yet to report is not named.
 pub fn problem(view: &View, record: &Volume) -> Option<String> {
-    let (name, holder) = (&record.name, view.node_name(record.node));
-    let survey = Survey::of(view, record);
-    let is_lost = view.is_node_lost(record.node);
-    let mismatch = match &survey {
-        Some(survey) => survey.own.clone().and_then(Result::err),
-        None => {
-            let has_written = |task: &Arc<Task>| {
-                task.node == Some(record.node) && task.status.container.is_some() && volume::has_started(task)
-            };
-            let is_absent = report(view, record.node).is_some_and(|disk| !disk.copies.contains_key(name));
-            (is_absent && view.tasks_of_volume(record.id).any(has_written)).then_some(CopyMismatch::Missing)
+    let Fault { mismatch, rival } = match judge(view, record) {
+        Verdict::Use | Verdict::Wait(Doubt::Unreported(_)) => return None,
+        Verdict::Wait(Doubt::Unreadable(node)) => {
+            let (name, node) = (&record.name, view.node_name(node));
+            return Some(format!(
+                "volume {name} cannot be read on {node}; repair the file that its daemon's log names"
+            ));
         }
+        Verdict::Follow(_, fault) | Verdict::Wait(Doubt::Conflict(fault)) | Verdict::Lost(fault) => fault,
     };
-    let rival = survey.as_ref().and_then(|survey| {
-        survey.best_rival().filter(|(_, copy)| is_lost || mismatch.is_some() || survey.is_newer(copy))
-    });
+    let (name, holder) = (&record.name, view.node_name(record.node));
     let adopt = |node: &str| format!("\"swarm volume adopt {name} {node}\"");
-    if let Some((node, _)) = rival {
+    if let Some(node) = rival {
         let other = view.node_name(node);
         // A host that joined again has the name of its former node.
         let argument = if other == holder { node.to_string() } else { other.clone() };
         let fault = match mismatch {
             Some(mismatch) => format!("{mismatch}, and {other} has its data"),
-            None if is_lost => format!("is unreachable, and {other} has the same data"),
+            None if view.is_node_lost(record.node) => format!("is unreachable, and {other} has the same data"),
             None => format!("is older than the copy on {other}"),
         };
         return Some(format!("volume {name} on {holder} {fault}; run {} to use that copy", adopt(&argument)));
@@ -271,29 +166,19 @@ pub fn loss_remedy(name: &str) -> String {
     )
 }
 
-/// A node that may still be up and has not reported since a recovery. It could have the newest copy of any volume.
-pub fn awaited(view: &View) -> Option<NodeId> {
-    let can_report = |node: &&Arc<Node>| node.status.state != NodeState::Down && feature::supported_by(node) >= 3;
-    view.disks().filter(|disk| disk.is_outdated).find_map(|disk| Some(view.node(disk.node).filter(can_report)?.id))
-}
-
-/// The nodes whose copy of the volume may be the newest one that is left, apart from the recorded node.
+/// The nodes whose copy of the volume may have data that the recorded one lacks.
 pub fn worth_keeping(view: &View, record: &Volume) -> Vec<NodeId> {
     // The holder may be a host that has joined again, and reports the same copy as another node.
-    let has_twin = |(node, _): Located<'_>| node != record.node && is_same_host(view, node, record.node);
-    let is_in_doubt = view.is_node_lost(record.node)
-        || view.disk(record.node).is_some_and(|disk| disk.is_outdated)
-        || view.copies(&record.name).any(has_twin);
-    if is_in_doubt || record.moving.is_none() && problem(view, record).is_some() {
+    let has_twin = |(node, _): Located<'_>| node != record.node && has_recorded_disk(view, record, node);
+    if judge(view, record) != Verdict::Use || view.copies(&record.name).any(has_twin) {
         return view.copies(&record.name).map(|(node, _)| node).collect();
     }
-    // What an adoption or a restore has replaced may have rows that no other copy has.
-    let in_use: Vec<NodeId> = usable(view, &record.name).map(|(node, _)| node).collect();
-    let is_replaced = |(node, copy): &Located<'_>| {
-        !in_use.contains(node) && copy.content == CopyContent::Data && copy.stamp.handover.is_none()
+    let is_kept = |(_, copy, standing): &(NodeId, &HeldCopy, Standing)| match standing {
+        Standing::Candidate | Standing::Incoming => true,
+        Standing::GivenUp(_) => copy.content == CopyContent::Data && copy.stamp.handover.is_none(),
+        Standing::Current | Standing::Old | Standing::Restored | Standing::Separate => false,
     };
-    let replaced = view.copies(&record.name).filter(is_replaced);
-    Survey::of(view, record).iter().flat_map(Survey::rivals).chain(replaced).map(|(node, _)| node).collect()
+    standings(view, record).filter(is_kept).map(|(node, ..)| node).collect()
 }
 
 /// What the disks say about a volume that has no record and that no task has used.
@@ -326,7 +211,7 @@ pub fn discover(view: &View, task: &Task, mounted: &LocalVolume<'_>) -> Option<D
     }
     let is_newest = |(_, copy): &Located<'_>| {
         let mut stamps = usable(view, name).map(|(_, other)| &other.stamp);
-        !stamps.any(|other| other.supersedes(&copy.stamp) && !is_unused_restore(view, name, other))
+        !stamps.any(|other| other.supersedes(&copy.stamp) && !is_from_snapshot(view, name, other))
     };
     let newest: Vec<NodeId> = with_data(view, name).filter(is_newest).map(|(node, _)| node).collect();
     let fits = |id: &NodeId| view.node(*id).is_some_and(|node| volume::meets_constraints(task, node));

@@ -1,0 +1,156 @@
+//! The verdict for every state of three disks, and what the record remembers of a disk.
+
+use super::*;
+use crate::control::volume as control;
+use crate::controller::testing::cluster;
+use crate::store::{Object, Store, Txn};
+use crate::{DiskId, WallTime};
+
+const NAME: &str = "data";
+const HOLDER: NodeId = NodeId(1);
+
+/// What a node has under the volume's name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Has {
+    Nothing,
+    Unreadable,
+    /// It had the recorded copy before a recovery, and has not reported since.
+    Outdated,
+    Recorded,
+    Older,
+    Newer,
+    Unrelated,
+    Sealed,
+    Delivered,
+    Snapshot,
+    Released,
+}
+use Has::*;
+
+const ALL: [Has; 11] =
+    [Nothing, Unreadable, Outdated, Recorded, Older, Newer, Unrelated, Sealed, Delivered, Snapshot, Released];
+
+fn recorded() -> CopyStamp {
+    CopyStamp { generation: 4, ..CopyStamp::new(7, CopyOrigin::Local) }
+}
+
+fn held(stamp: CopyStamp) -> HeldCopy {
+    HeldCopy { stamp, content: CopyContent::Data, disowned: false }
+}
+
+fn disk(node: NodeId, has: Has) -> Disk {
+    let stamp = match has {
+        Nothing | Unreadable => None,
+        Recorded | Outdated | Released => Some(recorded()),
+        Older => Some(CopyStamp { generation: 2, ..recorded() }),
+        Newer => Some(CopyStamp { generation: 8, ..recorded() }),
+        Unrelated => Some(CopyStamp { lineage: 9, ..recorded() }),
+        Sealed => Some(CopyStamp { handover: Some(Handover { move_id: "m".into(), to: NodeId(2) }), ..recorded() }),
+        Delivered => Some(recorded().delivered()),
+        // It was moved once before its first use.
+        Snapshot => {
+            Some(CopyStamp { parent: 7, generation: 2, is_restored: true, ..CopyStamp::new(8, CopyOrigin::Move) })
+        }
+    };
+    Disk {
+        id: Some(DiskId(node.0)),
+        is_outdated: has == Outdated,
+        unreadable: Vec::from_iter((has == Unreadable).then(|| NAME.to_owned())),
+        copies: stamp.map(|stamp| (NAME.to_owned(), held(stamp))).into_iter().collect(),
+        ..Disk::new(node)
+    }
+}
+
+/// Node 1 is the recorded one. A state of `None` is a removed node.
+fn store(nodes: [(Option<NodeState>, Has); 3]) -> Store {
+    let mut objects = cluster([]).objects();
+    let mut record =
+        Volume { current: Some(CurrentCopy::of(&recorded())), disk: Some(DiskId(1)), ..Volume::new(NAME, HOLDER) };
+    for (id, (state, has)) in (1..).map(NodeId).zip(nodes) {
+        let at = objects.iter().position(|it| it.object_ref() == ObjectRef::Node(id)).unwrap();
+        let (Object::Node(node), Some(state)) = (objects.remove(at), state) else { continue };
+        let status = NodeStatus { state, addr: Some([10, 0, 0, id.0 as u8].into()), ..NodeStatus::default() };
+        let description = node.description.clone().map(feature::advertise);
+        objects.extend([Node { status, description, ..(*node).clone() }.into(), disk(id, has).into()]);
+        let given_up = GivenUpCopy { disk: DiskId(id.0), lineage: 7, reason: GiveUpReason::Released };
+        record.given_up.extend((has == Released).then_some(given_up));
+    }
+    Store::restore(1, objects.into_iter().chain([record.into()]))
+}
+
+fn apply(store: &mut Store, changes: Vec<Change>) {
+    store.apply(store.view().index() + 1, 1, &Txn { changes, ..Txn::default() }).unwrap();
+}
+
+#[test]
+fn every_state_of_three_disks_gets_a_safe_verdict() {
+    let (up, down) = (Some(NodeState::Ready), Some(NodeState::Down));
+    let others: Vec<_> = [up, down].into_iter().flat_map(|state| ALL.map(|has| (state, has))).collect();
+    let holders = others.iter().copied().filter(|(_, has)| *has != Released).chain([(None, Nothing)]);
+    let mut counts = [0; 4];
+    for first in holders {
+        for nodes in others.iter().flat_map(|second| others.iter().map(move |third| [first, *second, *third])) {
+            let view = store(nodes).view();
+            let record = view.volume_by_name(NAME).unwrap();
+            let (verdict, kept) = (judge(&view, record), worth_keeping(&view, record));
+            let is_up_with = |wanted: &[Has]| nodes.iter().any(|(state, has)| *state == up && wanted.contains(has));
+            let has_good_copy = first.0 == up && [Recorded, Newer, Delivered, Snapshot].contains(&first.1);
+            let is_right = match &verdict {
+                Verdict::Use => has_good_copy && (first.1 == Snapshot || first.1 == Newer || !is_up_with(&[Newer])),
+                Verdict::Follow(node, _) => {
+                    let has = nodes[node.0 as usize - 1].1;
+                    let has_none = [Nothing, Older, Unrelated, Sealed].contains(&first.1);
+                    let has_yielded = has_none || first.0 == down && (has == Newer || first.1 == Unreadable);
+                    let is_best = has == Newer || nodes[1..].iter().all(|(_, other)| *other != Newer);
+                    [Recorded, Newer, Delivered].contains(&has) && has_yielded && is_best
+                }
+                Verdict::Wait(_) => !has_good_copy || nodes[1..].iter().any(|(_, has)| *has == Newer),
+                Verdict::Lost(_) => !has_good_copy && !is_up_with(&[Unreadable, Outdated, Recorded, Newer, Delivered]),
+            };
+            assert!(is_right, "{verdict:?} for {nodes:?}");
+            for (node, (_, has)) in (1..).map(NodeId).zip(nodes).skip(1) {
+                let may_be_needed = has == Newer || verdict != Verdict::Use && ![Nothing, Unreadable].contains(&has);
+                assert!(kept.contains(&node) || !may_be_needed, "{node} may be pruned in {nodes:?}");
+            }
+            let is_beyond_doubt =
+                first.0 != up && nodes[1..].iter().all(|it| [Nothing, Sealed, Released, Snapshot].contains(&it.1));
+            assert!(!is_beyond_doubt || matches!(verdict, Verdict::Lost(_)), "{verdict:?} for {nodes:?}");
+            counts[match verdict {
+                Verdict::Use => 0,
+                Verdict::Follow(..) => 1,
+                Verdict::Wait(_) => 2,
+                Verdict::Lost(_) => 3,
+            }] += 1;
+        }
+    }
+    assert!(counts.iter().all(|count| *count > 500), "{counts:?}");
+}
+
+#[test]
+fn a_released_copy_stays_released_on_any_node_until_a_user_removes_it() {
+    let up = Some(NodeState::Ready);
+    let mut store = store([(None, Nothing), (up, Nothing), (up, Nothing)]);
+    let release = control::release(&store.view(), NAME, WallTime(0)).unwrap();
+    apply(&mut store, release.changes);
+    let mut report = |copy: Option<HeldCopy>| {
+        let (node, gone) = (NodeId(2), Vec::from_iter(copy.is_none().then(|| NAME.to_owned())));
+        let changed = copy.map(|copy| (NAME.to_owned(), copy)).into_iter().collect();
+        let id = Change::NodeDisk { node, id: Some(DiskId(1)), unreadable: Vec::new() };
+        apply(&mut store, vec![Change::NodeVolumes { node, changed, gone }, id]);
+        let view = store.view();
+        (with_data(&view, NAME).count(), crate::plan::reap_volumes(&view).len())
+    };
+    assert_eq!([report(Some(held(recorded()))), report(None), report(Some(held(recorded())))], [(0, 0); 3]);
+    assert_eq!(report(Some(HeldCopy { content: CopyContent::Removed, ..held(recorded()) })), (0, 1));
+    assert_eq!(report(Some(held(recorded()))), (1, 1));
+}
+
+#[test]
+fn a_clone_of_the_disk_is_not_followed_while_the_original_may_run() {
+    for (state, is_followed) in [(Some(NodeState::Down), false), (None, true)] {
+        let mut store = store([(state, Recorded), (Some(NodeState::Ready), Recorded), (None, Nothing)]);
+        apply(&mut store, vec![Change::NodeDisk { node: NodeId(2), id: Some(DiskId(1)), unreadable: Vec::new() }]);
+        let view = store.view();
+        assert_eq!(matches!(judge(&view, view.volume_by_name(NAME).unwrap()), Verdict::Follow(..)), is_followed);
+    }
+}
