@@ -700,6 +700,15 @@ paths:
       responses:
         "200": {description: "Stored, or already so. Nodes confirm it in each task's `Status.Pause`."}
         default: {$ref: "#/responses/error"}
+  /services/{id}/release:
+    post:
+      operationId: ServiceRelease
+      summary: "[Gives up](data.md#releasing) a service's host directories on a node that is down or removed."
+      x-access: full
+      parameters: [{$ref: "#/parameters/id"}]
+      responses:
+        "204": {description: "Released. The service's tasks start on another node."}
+        default: {$ref: "#/responses/error"}
   /services/{id}/run:
     post:
       operationId: ServiceRun

@@ -198,6 +198,12 @@ impl Wire for Change {
                 id: id.to_wire(),
                 unreadable: unreadable.clone(),
             }),
+            Change::HostDirectoryReleased { service, node } => {
+                Kind::HostDirectoryReleased(pb::HostDirectoryReleasedChange {
+                    service: service.to_wire(),
+                    node: node.to_wire(),
+                })
+            }
             Change::CopyDisowned { node, name, lineage } => Kind::CopyDisowned(pb::CopyDisownedChange {
                 node: node.to_wire(),
                 name: name.clone(),
@@ -322,6 +328,9 @@ impl Wire for Change {
                 id: Wire::from_wire(c.id)?,
                 unreadable: c.unreadable,
             },
+            Kind::HostDirectoryReleased(c) => {
+                Change::HostDirectoryReleased { service: Wire::from_wire(c.service)?, node: Wire::from_wire(c.node)? }
+            }
             Kind::CopyDisowned(c) => {
                 Change::CopyDisowned { node: Wire::from_wire(c.node)?, name: c.name, lineage: c.lineage }
             }

@@ -268,6 +268,15 @@ pub async fn pause(call: Call, name: &str, paused: bool) -> Outcome {
     empty(StatusCode::OK)
 }
 
+/// `POST /services/{id}/release`.
+pub async fn release(call: Call, name: &str) -> Outcome {
+    decide_and_submit(&call, |view, now| {
+        Ok(control::volume::release_host(view, lookup::service(view, name)?.id, now)?)
+    })
+    .await?;
+    empty(StatusCode::NO_CONTENT)
+}
+
 fn leaves_digests(call: &Call) -> bool {
     let client = call.headers.get("version").and_then(|version| version::parse(version.to_str().ok()?));
     client.is_some_and(|client| !client.has(30))

@@ -162,6 +162,17 @@ pub fn host_anchor(view: &View, task: &Task) -> Option<NodeId> {
     allows(&view.service(task.service)?.spec.task.placement, view.node(node)?).then_some(node)
 }
 
+/// The node that is down or removed, and whose host directory the service's tasks wait for or run with.
+pub fn lost_host(view: &View, service: &Service) -> Option<NodeId> {
+    let mut tasks = view.tasks_of_service(service.id).filter(|task| task.is_wanted() && task.spec.container.keep_data);
+    tasks.find_map(|task| host_node(view, task).filter(|node| view.is_node_lost(*node)))
+}
+
+/// How to continue without a service's host directory.
+pub fn host_remedy(service: &str) -> String {
+    format!("if that host is gone for good, \"swarm service release {service}\" starts it without that data")
+}
+
 /// Whether a volume or a host directory keeps the task on its node, so that stopping it would only take its service down.
 pub fn is_anchored(view: &View, task: &Task) -> bool {
     let is_here = |node: Option<NodeId>| node.is_some() && node == task.node;

@@ -1460,6 +1460,9 @@ pub struct Service {
     /// Feature level 4.
     #[prost(message, repeated, tag = "163")]
     pub path_nodes: ::prost::alloc::vec::Vec<PathNodes>,
+    /// Feature level 4.
+    #[prost(bytes = "vec", optional, tag = "164")]
+    pub host_disk: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PathNodes {

@@ -265,6 +265,13 @@ pub struct NodeDiskChange {
     pub unreadable: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HostDirectoryReleasedChange {
+    #[prost(bytes = "vec", tag = "1")]
+    pub service: ::prost::alloc::vec::Vec<u8>,
+    #[prost(bytes = "vec", tag = "2")]
+    pub node: ::prost::alloc::vec::Vec<u8>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CopyDisownedChange {
     #[prost(bytes = "vec", tag = "1")]
     pub node: ::prost::alloc::vec::Vec<u8>,
@@ -349,7 +356,7 @@ pub struct AuditRecords {
 pub struct Change {
     #[prost(
         oneof = "change::Change",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 30, 31, 32, 33, 40, 60, 61, 62, 63, 64, 80, 90, 135, 140, 141, 160, 161"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 30, 31, 32, 33, 40, 60, 61, 62, 63, 64, 80, 90, 135, 140, 141, 160, 161, 162"
     )]
     pub change: ::core::option::Option<change::Change>,
 }
@@ -426,6 +433,8 @@ pub mod change {
         TaskCancelled(super::TaskCancelledChange),
         #[prost(message, tag = "161")]
         NodeDisk(super::NodeDiskChange),
+        #[prost(message, tag = "162")]
+        HostDirectoryReleased(super::HostDirectoryReleasedChange),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -283,6 +283,7 @@ fn service(text: &str, number: u64) -> Service {
         token_images: vec![text.into()],
         paused: Some(WallTime(9)),
         host_node: Some(NodeId(4)),
+        host_disk: Some(swarm_core::DiskId(5)),
         spec_written: stamp(6),
         endpoint: Endpoint {
             spec: spec.endpoint.clone(),
@@ -509,6 +510,7 @@ fn changes(text: &str, number: u64) -> Vec<Change> {
         Change::Delete(ObjectRef::Repository(swarm_core::RepositoryId::of(text, ""))),
         Change::NodeVolumes { node: NodeId(1), changed: copies, gone: vec![text.into()] },
         Change::NodeDisk { node: NodeId(1), id: Some(swarm_core::DiskId(2)), unreadable: vec![text.into()] },
+        Change::HostDirectoryReleased { service: ServiceId(1), node: NodeId(2) },
         Change::CopyDisowned { node: NodeId(1), name: text.into(), lineage: number },
         Change::Create(Object::Image(Arc::new(Image {
             id: swarm_core::ImageNameId::of(text),

@@ -21,6 +21,7 @@ pub mod pin;
 mod placement;
 mod poll;
 mod probes;
+mod release;
 mod report;
 pub(crate) mod route_options;
 pub mod routes;
@@ -72,6 +73,8 @@ pub enum ServiceCommand {
     Pause(pause::PauseArgs),
     /// Resume the tasks of paused services
     Unpause(pause::PauseArgs),
+    /// Let a service start without the host directories that it has on a lost node
+    Release(release::ReleaseArgs),
     /// Show the logs of a service or task
     Logs(logs::LogsArgs),
     /// Remove services
@@ -113,6 +116,7 @@ pub async fn run(context: &Context, command: ServiceCommand) -> Result<()> {
         ServiceCommand::Cancel(args) => cancel::run(&client().await?, args).await,
         ServiceCommand::Pause(args) => pause::run(&client().await?, args, true).await,
         ServiceCommand::Unpause(args) => pause::run(&client().await?, args, false).await,
+        ServiceCommand::Release(args) => release::run(&client().await?, args).await,
         ServiceCommand::Logs(args) => logs::run(&client().await?, args).await,
         ServiceCommand::Rm(args) => {
             let client = &client().await?;

@@ -107,6 +107,7 @@ pub(super) fn bytes(change: &Change) -> usize {
         | Change::TaskSuperseded { .. }
         | Change::TaskRevived { .. }
         | Change::ServicePaused { .. }
+        | Change::HostDirectoryReleased { .. }
         | Change::NodeStatus { .. }
         | Change::NodeDescription { .. }
         | Change::NodeRaft { .. }

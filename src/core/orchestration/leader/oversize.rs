@@ -58,6 +58,7 @@ impl Subject {
             | Change::Audit(_)
             | Change::NodeVolumes { .. }
             | Change::NodeDisk { .. }
+            | Change::HostDirectoryReleased { .. }
             | Change::CopyDisowned { .. }
             | Change::TaskCancelled { .. }
             | Change::TaskPull { .. } => Self::Small,

@@ -63,6 +63,7 @@ fn service(id: u128, priority: i32, once: bool) -> Service {
         token_images: Vec::new(),
         paused: None,
         host_node: None,
+        host_disk: None,
         revision: 1,
         removing: false,
         awaits_client: false,

@@ -5,7 +5,7 @@ use crate::copies::{self, Discovery};
 use crate::model::{CopyContent, CopyOrigin, HeldCopy, Task};
 use crate::store::{ObjectRef, View};
 use crate::volume::{self, Claim};
-use crate::{NodeId, ServiceId, VolumeId};
+use crate::{NodeId, ServiceId, VolumeId, feature};
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -99,11 +99,7 @@ impl NewHomes {
             let obstacle = |node| volume::obstacle(view, node).filter(|_| task.spec.container.keep_data);
             return node.map_or(Binding::Free, |node| match obstacle(node) {
                 None => Binding::To(node, "its host directory".to_owned()),
-                Some(obstacle) => Binding::Wait(format!(
-                    "waiting for its host directory on {}, which {obstacle}; to start on another node without that \
-                     data, add the constraint node.hostname==NAME",
-                    view.node_name(node)
-                )),
+                Some(obstacle) => Binding::Wait(waiting_for_host(view, task, node, obstacle)),
             });
         };
         if let Some((other, there)) = homes.find(|(_, there)| *there != node) {
@@ -112,7 +108,13 @@ impl NewHomes {
                 "volume {name} is on {node} and volume {other} is on {there}; run \"swarm volume move {other} {node}\""
             ));
         }
-        // The task would start with an empty host directory. A lost node is exempt, so that a restore elsewhere can start.
+        // The task would start with an empty host directory.
+        if let Some(host) = volume::host_node(view, task).filter(|it| *it != node && task.spec.container.keep_data)
+            && let Some(obstacle) = volume::obstacle(view, host).filter(|_| view.is_node_lost(host))
+            && feature::level(view) >= 4
+        {
+            return Binding::Wait(waiting_for_host(view, task, host, obstacle));
+        }
         if let Some(host) = volume::host_anchor(view, task)
             .filter(|host| *host != node && !view.is_node_lost(*host) && !view.is_node_lost(node))
         {
@@ -156,6 +158,14 @@ impl NewHomes {
     fn note(&mut self, claims: &[Claim], node: NodeId) {
         self.homes.extend(claims.iter().map(|claim| (claim.id, node)));
     }
+}
+
+fn waiting_for_host(view: &View, task: &Task, node: NodeId, obstacle: &str) -> String {
+    let remedy = match view.is_node_lost(node) && feature::level(view) >= 4 {
+        true => volume::host_remedy(&task.service_name),
+        false => "to start on another node without that data, add the constraint node.hostname==NAME".to_owned(),
+    };
+    format!("waiting for its host directory on {}, which {obstacle}; {remedy}", view.node_name(node))
 }
 
 /// Whether a volume that has no home can be created on any node, without leaving a copy behind that may have data.

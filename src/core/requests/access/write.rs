@@ -113,6 +113,7 @@ fn check_change(view: &View, scope: &Scope, change: &Change) -> Result<(), Denie
         | Change::TaskRevived { .. }
         | Change::NodeVolumes { .. }
         | Change::NodeDisk { .. }
+        | Change::HostDirectoryReleased { .. }
         | Change::CopyDisowned { .. }
         | Change::TaskPull { .. } => Err(scope.outside("internal manager state")),
     }

@@ -6,7 +6,8 @@
 use super::{Refusal, txn};
 use crate::model::*;
 use crate::store::{Change, ObjectRef, Precondition, Txn, View};
-use crate::{NodeId, TaskId, VolumeId, WallTime, copies, feature, volume};
+use crate::{NodeId, ServiceId, TaskId, VolumeId, WallTime, copies, feature, group, volume};
+use std::collections::BTreeSet;
 
 /// The length of [`CurrentCopy::cancelled`].
 const CANCELLED_MAX: usize = 8;
@@ -94,7 +95,7 @@ fn cannot_follow(view: &View, task: &Task, moved: &Volume, to: NodeId) -> Option
     // A restore may go to a node that has yet to get its labels. The task then waits, and says why.
     let is_restore = moved.node == to || view.is_node_lost(moved.node);
     if !is_restore && volume::host_anchor(view, task) == Some(moved.node) {
-        if let Some((writer, path)) = crate::group::writers(view, service).next() {
+        if let Some((writer, path)) = group::writers(view, service).next() {
             return Some(format!(
                 "service {name} shares {path} with {}, and a host directory does not move; copy it yourself and give \
                  both services the constraint node.hostname=={}",
@@ -277,6 +278,20 @@ pub(crate) fn release_as(view: &View, name: &str, reason: GiveUpReason, now: Wal
         ));
     }
     Ok(give_up(view, old, reason, now))
+}
+
+/// Gives up the host directories that a service has on a lost node. The rest of its project gives up that node too,
+/// because they may share a directory.
+pub fn release_host(view: &View, id: ServiceId, now: WallTime) -> Result<Txn, Refusal> {
+    feature::require_level(view, 4, "releasing a host directory")?;
+    let service = view.service(id).ok_or_else(|| Refusal::NotFound(format!("service {id} not found")))?;
+    let name = &service.spec.name;
+    let Some(node) = volume::lost_host(view, service) else {
+        return not_now(format!("service {name} has no host directory on a node that is down or removed"));
+    };
+    tracing::info!(service = name, %node, "giving up a host directory");
+    let ids: BTreeSet<ServiceId> = group::project(view, service).map(|it| it.id).chain([id]).collect();
+    Ok(txn(now, Vec::new(), ids.into_iter().map(|service| Change::HostDirectoryReleased { service, node }).collect()))
 }
 
 /// The transaction of [`release`], without its checks.

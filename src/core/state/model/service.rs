@@ -472,6 +472,9 @@ pub struct Service {
     /// Where its one replica last ran with a writable host directory. Set by the store, from feature level 3.
     #[serde(default)]
     pub host_node: Option<crate::NodeId>,
+    /// That node's disk, by which its host is recognised when it joins again. Set by the store, from feature level 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub host_disk: Option<crate::DiskId>,
     /// With `keep_data`: the `VOLUME` paths that its images have declared. Set by the store.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub image_volumes: Vec<String>,
@@ -600,6 +603,7 @@ impl Service {
             token_images: Vec::new(),
             paused: None,
             host_node: None,
+            host_disk: None,
             image_volumes: Vec::new(),
             hostnames: BTreeMap::new(),
             scaled_sidecars: Vec::new(),

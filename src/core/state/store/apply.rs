@@ -42,7 +42,13 @@ pub(super) fn change(view: &mut View, stamp: Stamp, change: &Change, events: &mu
     match change {
         Change::Create(object) => create(view, stamp, object, events),
         Change::Replace(object) => replace(view, stamp, object, events),
-        Change::Delete(object) => delete(view, *object, events),
+        Change::Delete(object) => {
+            delete(view, *object, events)?;
+            if matches!(object, ObjectRef::Node(_)) {
+                follow_host_directories(view, stamp, events);
+            }
+            Ok(())
+        }
         Change::TaskStatus { task, status } => {
             edit_task(view, stamp, *task, events, |task| {
                 let regresses = status.state < task.status.state;
@@ -61,7 +67,8 @@ pub(super) fn change(view: &mut View, stamp: Stamp, change: &Change, events: &mu
                 edit_service(view, stamp, service, events, |service| service.image_volumes = paths);
             }
             if let Some((service, node)) = volumes::new_host_node(view, *task) {
-                edit_service(view, stamp, service, events, |service| service.host_node = Some(node));
+                let disk = view.disk(node).and_then(|disk| disk.id);
+                edit_service(view, stamp, service, events, |it| (it.host_node, it.host_disk) = (Some(node), disk));
             }
             Ok(())
         }
@@ -123,6 +130,16 @@ pub(super) fn change(view: &mut View, stamp: Stamp, change: &Change, events: &mu
         },
         Change::NodeDisk { node, id, unreadable } => {
             edit_disk(view, stamp, *node, events, |disk| (disk.id, disk.unreadable) = (*id, unreadable.clone()));
+            follow_host_directories(view, stamp, events);
+            Ok(())
+        }
+        Change::HostDirectoryReleased { service, node } => {
+            edit_service(view, stamp, *service, events, |service| {
+                if service.host_node == Some(*node) {
+                    (service.host_node, service.host_disk) = (None, None);
+                }
+                service.path_nodes.iter_mut().for_each(|paths| paths.nodes.retain(|other| other != node));
+            });
             Ok(())
         }
         Change::CopyDisowned { node, name, lineage } => {
@@ -306,6 +323,20 @@ pub(super) fn follow_sidecars(view: &mut View, stamp: Stamp, events: &mut Vec<Ev
             task.sidecars = state;
             note_times(task, stamp);
         });
+    }
+}
+
+fn follow_host_directories(view: &mut View, stamp: Stamp, events: &mut Vec<Event>) {
+    for (service, old, new, disk) in volumes::host_disks(view) {
+        edit_service(view, stamp, service, events, |it| (it.host_node, it.host_disk) = (Some(new), Some(disk)));
+        let has_path = |it: &&Arc<Service>| it.path_nodes.iter().any(|paths| paths.nodes.contains(&old));
+        let users: Vec<ServiceId> = view.services().filter(has_path).map(|it| it.id).collect();
+        for user in users {
+            edit_service(view, stamp, user, events, |it| {
+                let nodes = it.path_nodes.iter_mut().flat_map(|paths| &mut paths.nodes);
+                nodes.filter(|node| **node == old).for_each(|node| *node = new);
+            });
+        }
     }
 }
 
@@ -523,7 +554,7 @@ fn create(view: &mut View, stamp: Stamp, object: &Object, events: &mut Vec<Event
         let service = Arc::make_mut(service);
         service.image_volumes = volumes::recorded_image_volumes(view, &service.spec.name);
         if let Some(node) = volumes::recorded_host_node(view, &service.spec.name) {
-            service.host_node = Some(node);
+            (service.host_node, service.host_disk) = (Some(node), view.disk(node).and_then(|disk| disk.id));
             edit_disk(view, stamp, node, events, |disk| {
                 disk.removed_services.retain(|name| *name != service.spec.name)
             });
@@ -607,6 +638,7 @@ fn stamped(object: &Object, old: Option<&Object>, meta: Meta) -> Object {
                 service.spec_written = meta.updated;
             }
             service.host_node = service_of(old).map_or(service.host_node, |old| old.host_node);
+            service.host_disk = service_of(old).map_or(service.host_disk, |old| old.host_disk);
             service_of(old).into_iter().for_each(|old| service.image_volumes.clone_from(&old.image_volumes));
             service.paused = service_of(old).map_or(service.paused, |old| old.paused);
             let old = service_of(old).and_then(|old| old.update_status.as_ref());

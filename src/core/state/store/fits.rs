@@ -67,6 +67,7 @@ pub fn writes_spec(change: &Change) -> bool {
         | Change::TaskRevived { .. }
         | Change::NodeVolumes { .. }
         | Change::NodeDisk { .. }
+        | Change::HostDirectoryReleased { .. }
         | Change::CopyDisowned { .. }
         | Change::TaskPull { .. }
         | Change::TaskCancelled { .. }

@@ -223,6 +223,8 @@ pub enum Change {
     NodeVolumes { node: NodeId, changed: Copies, gone: Vec<String> },
     /// By the node, with or after [`Change::NodeVolumes`]: sets [`Disk::id`] and [`Disk::unreadable`]. Feature level 4.
     NodeDisk { node: NodeId, id: Option<crate::DiskId>, unreadable: Vec<String> },
+    /// By users: the service no longer waits for what it has in host directories of this node. Feature level 4.
+    HostDirectoryReleased { service: ServiceId, node: NodeId },
     /// Sets [`HeldCopy::disowned`] for as long as the node's copy has this lineage.
     CopyDisowned { node: NodeId, name: String, lineage: u64 },
     /// Appends to the audit log. It changes no object, and so causes no event.

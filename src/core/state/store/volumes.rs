@@ -83,6 +83,20 @@ pub(super) fn new_host_node(view: &View, task: TaskId) -> Option<(ServiceId, Nod
         .then_some((service.id, task.node?))
 }
 
+/// The services whose [`Service::host_disk`] has become known, or is now that of another node, each with its old node,
+/// its new one and that disk. A node that is merely down keeps them, since the other may be a clone.
+pub(super) fn host_disks(view: &View) -> Vec<(ServiceId, NodeId, NodeId, crate::DiskId)> {
+    let changed = |service: &Arc<Service>| {
+        let old = service.host_node?;
+        let Some(disk) = service.host_disk else { return Some((service.id, old, old, view.disk(old)?.id?)) };
+        let is_member = |node: NodeId| view.node(node).is_some_and(|node| !node.has_left());
+        let mut disks = view.disks().filter(|_| !is_member(old));
+        let new = disks.find(|other| other.id == Some(disk) && is_member(other.node))?;
+        Some((service.id, old, new.node, disk))
+    };
+    view.services().filter_map(changed).collect()
+}
+
 /// The node on which a removed service of this name left its host directory.
 pub(super) fn recorded_host_node(view: &View, service: &str) -> Option<NodeId> {
     view.disks.values().find(|disk| disk.removed_services.iter().any(|name| name == service)).map(|disk| disk.node)

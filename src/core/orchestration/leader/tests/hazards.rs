@@ -49,6 +49,51 @@ fn a_single_replica_returns_to_its_host_directory_until_the_node_is_drained() {
     assert!(world.only(db).is_up() && world.only(db).node != Some(home));
 }
 
+/// A project's service that has written to a host directory, and its node. Each node's disk has the node's number.
+fn with_host_directory() -> (World, ServiceId, NodeId) {
+    let mut world = World::upgraded(3);
+    (1..=3).for_each(|node| report_disk(&mut world, node, node));
+    let source = MountSource::Bind { path: "/srv/db".into(), propagation: String::new(), create: false };
+    let mut spec = mounting("db", 1, Mount { source, ..mount("data") });
+    spec.task.container.keep_data = true;
+    let db = world.create(spec);
+    world.settle();
+    let home = world.only(db).node.unwrap();
+    (world, db, home)
+}
+
+fn report_disk(world: &mut World, node: u128, disk: u128) {
+    let (node, id) = (NodeId(node), Some(crate::DiskId(disk)));
+    let empty = Change::NodeVolumes { node, changed: Copies::new(), gone: Vec::new() };
+    world.change(vec![empty, Change::NodeDisk { node, id, unreadable: Vec::new() }]);
+}
+
+#[test]
+fn a_host_directory_is_found_by_its_disk_once_its_former_node_is_removed() {
+    let (mut world, db, home) = with_host_directory();
+    world.node_state(home.0, NodeState::Down);
+    world.change(vec![Change::Create(node(9).into())]);
+    report_disk(&mut world, 9, home.0);
+    world.pass(MINUTE);
+    assert_eq!(world.only(db).node, None, "node 9 may be a clone");
+    world.change(vec![Change::Delete(crate::store::ObjectRef::Node(home))]);
+    world.pass(MINUTE);
+    assert_eq!(world.only(db).node, Some(NodeId(9)));
+}
+
+#[test]
+fn a_lost_host_directory_is_waited_for_until_it_is_released() {
+    let (mut world, db, home) = with_host_directory();
+    let release = |world: &World| crate::control::volume::release_host(&world.view(), db, world.now);
+    assert!(release(&world).is_err());
+    world.node_state(home.0, NodeState::Down);
+    world.pass(MINUTE);
+    assert!(world.only(db).status.err.contains("\"swarm service release db\""), "{:?}", world.only(db).status);
+    world.apply(&release(&world).unwrap());
+    world.pass(MINUTE);
+    assert!(world.only(db).is_up() && world.only(db).node != Some(home));
+}
+
 #[test]
 fn data_on_two_nodes_keeps_a_task_waiting_and_data_on_one_draws_it_there() {
     let place = |nodes: &[u128]| {
