@@ -1,7 +1,7 @@
 //! Helper containers: each runs one command for a backup or a system task, and is removed when it ends or is dropped.
 
 use crate::backend::{blocking, internal};
-use crate::tasks::{LocalEngine, Notes};
+use crate::tasks::{LocalEngine, Notes, Role};
 use api::backend::Failure;
 use runtime::container::{AttachOptions, Attached, Status};
 use runtime::image::Image;
@@ -14,8 +14,8 @@ use swarm_core::distribution::Need;
 use swarm_core::model::PullPolicy;
 use swarm_core::volume_move::NeededImage;
 
-/// Ends the ID of every helper. Users cannot choose IDs, as they can labels.
-const ID_SUFFIX: &str = "bac0bac0bac0bac0bac0bac0bac0bac0";
+/// Format version 3 has no [`Role`], and ends the ID of a helper or an init container with this.
+const VERSION_3_SUFFIX: &str = "bac0bac0bac0bac0bac0bac0bac0bac0";
 /// For restic to remove its lock.
 const STOP_GRACE: Duration = Duration::from_secs(10);
 /// restic lists all snapshots on one line.
@@ -26,17 +26,19 @@ pub(crate) struct Helper {
     id: String,
     /// A part of its name.
     purpose: &'static str,
+    role: Role,
     output: Option<Attached>,
     /// What has been read of stdout and of stderr, and not returned.
     partial: [Vec<u8>; 2],
 }
 
-pub(crate) fn is_helper(id: &str) -> bool {
-    id.ends_with(ID_SUFFIX)
-}
-
+/// Removes the helpers and init containers of an earlier daemon, which nothing waits for any more.
 pub(super) fn remove_leftovers(engine: &LocalEngine) {
-    for id in engine.containers.list().unwrap_or_default().into_iter().filter(|id| is_helper(id)) {
+    let is_leftover = |id: &String| {
+        id.ends_with(VERSION_3_SUFFIX)
+            || engine.containers.spec(id).is_ok_and(|spec| Notes::of(&spec).role != Role::Workload)
+    };
+    for id in engine.containers.list().unwrap_or_default().into_iter().filter(is_leftover) {
         tokio::spawn(remove(engine.clone(), id));
     }
 }
@@ -63,8 +65,12 @@ pub(super) fn bind(source: impl Into<PathBuf>, target: impl Into<PathBuf>, read_
 
 impl Helper {
     pub fn new(engine: &LocalEngine, purpose: &'static str) -> Self {
-        let id = format!("{:032x}{ID_SUFFIX}", rand::random::<u128>());
-        Self { engine: engine.clone(), id, purpose, output: None, partial: Default::default() }
+        Self::with_role(engine, purpose, Role::Helper)
+    }
+
+    pub fn with_role(engine: &LocalEngine, purpose: &'static str, role: Role) -> Self {
+        let id = format!("{:032x}{:032x}", rand::random::<u128>(), rand::random::<u128>());
+        Self { engine: engine.clone(), id, purpose, role, output: None, partial: Default::default() }
     }
 
     /// Writes files to a directory in memory, and returns its path.
@@ -96,7 +102,7 @@ impl Helper {
         // restic takes a lock for stale if its own host name is on it and the PID is free.
         spec.hostname = format!("swarm-{}-{}", self.purpose, &self.id[..12]);
         let (name, image, image_id) = (spec.hostname.clone(), image_name.to_owned(), image.id.to_string());
-        Notes { name, image, image_id, ..Notes::default() }
+        Notes { role: self.role, name, image, image_id, ..Notes::default() }
             .put(&mut spec)
             .map_err(|error| Failure::Internal(error.0))?;
         let containers = &self.engine.containers;

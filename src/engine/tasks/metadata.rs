@@ -20,10 +20,23 @@ use swarm_core::model::{
 /// Name of the annotation.
 const ANNOTATION: &str = "swarm.engine";
 
+/// Whose a container is.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Role {
+    /// A task's main container, or a standalone one.
+    #[default]
+    Workload,
+    /// It runs before this task's container, with the same mounts.
+    Init(swarm_core::TaskId),
+    /// It runs one command for a backup or a system task. Its variables may be credentials.
+    Helper,
+}
+
 /// The notes of one container.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Notes {
+    pub role: Role,
     /// What people call it; empty for a task's, whose label has its name.
     pub name: String,
     pub aliases: swarm_core::model::ContainerAliases,
@@ -136,6 +149,7 @@ impl Notes {
         let own = own.map(|path| (PathBuf::from(&path), super::spec::volume_name(task, "", &path)));
         Self {
             name: String::new(),
+            role: Role::Workload,
             aliases: task.container_aliases(),
             restart: task.compose.as_ref().map(|_| task.spec.restart.condition),
             image: task.spec.container.image.clone(),

@@ -33,7 +33,7 @@ pub use api_socket::OwnApi;
 pub use cni::Cni;
 pub use events::{Check, Checks, Event, Events, now_ns};
 pub use kept_logs::KeptLogs;
-pub use metadata::{NetworkNote, Notes};
+pub use metadata::{NetworkNote, Notes, Role};
 pub use net::{Net, NetSettings};
 pub(crate) use probe::connect;
 pub use secrets::SecretFiles;

@@ -1,6 +1,6 @@
 //! What the tasks of a pod share on a node, and init containers.
 
-use super::{EngineError, LocalEngine, container_id, container_line, line, spec};
+use super::{EngineError, LocalEngine, Notes, Role, container_id, container_line, line, spec};
 use crate::backend::helper::{self, Helper};
 use api::backend::NeededImage;
 use runtime::container::Status;
@@ -13,8 +13,6 @@ use tokio_util::sync::CancellationToken;
 
 /// On a sidecar's container: the task that it has joined.
 const LENDER_ANNOTATION: &str = "swarm.pod";
-/// On an init container: its task.
-const INIT_ANNOTATION: &str = "swarm.init";
 /// Of a failed init container's output, for the task's status.
 const LAST_LINES: usize = 5;
 
@@ -81,9 +79,8 @@ impl LocalEngine {
     }
 
     async fn stop_init(&self, task: &Task) {
-        for id in self.containers.list().unwrap_or_default().into_iter().filter(|id| helper::is_helper(id)) {
-            let is_of_task = |spec: &ContainerSpec| spec.annotations.get(INIT_ANNOTATION) == Some(&task.id.to_string());
-            if self.containers.spec(&id).is_ok_and(|spec| is_of_task(&spec)) {
+        for id in self.containers.list().unwrap_or_default() {
+            if self.containers.spec(&id).is_ok_and(|spec| Notes::of(&spec).role == Role::Init(task.id)) {
                 // It fails if the container has ended or gone meanwhile.
                 let _ = self.containers.stop(&id, libc::SIGTERM, task.spec.container.stop_grace()).await;
             }
@@ -97,7 +94,7 @@ impl LocalEngine {
         init: &InitContainer,
         given_up: &CancellationToken,
     ) -> Result<(), EngineError> {
-        let notes = super::Notes::of(main);
+        let notes = Notes::of(main);
         let (image, name) = match init.image.as_str() {
             "" => (self.images.inspect(&notes.image_id).map_err(|error| line(&error))?, notes.image.as_str()),
             name => (self.init_image(task, name).await?, name),
@@ -107,11 +104,11 @@ impl LocalEngine {
             privileged: main.privileged || init.process.privileged,
             open_stdin: false,
             labels: Default::default(),
-            annotations: [(INIT_ANNOTATION.to_owned(), task.id.to_string())].into(),
+            annotations: Default::default(),
             log: LogLimits::default(),
             ..main.clone()
         };
-        let (mut helper, mut last) = (Helper::new(self, "init"), VecDeque::new());
+        let (mut helper, mut last) = (Helper::with_role(self, "init", Role::Init(task.id)), VecDeque::new());
         let run = async {
             helper.start_as_specified(spec, &image, name).await?;
             while let Some((_, text)) = helper.line().await? {

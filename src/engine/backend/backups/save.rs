@@ -1,11 +1,10 @@
 //! Gets a consistent copy of volumes, or a file of the cluster, and uploads it.
 
-use super::helper::is_helper;
 use super::restic::Restic;
 use super::{BoundBackups, Turn, within};
 use crate::backend::volume_data::live_users;
 use crate::backend::{internal, on_own_thread, usage};
-use crate::tasks::container_id;
+use crate::tasks::{Notes, Role, container_id};
 use api::backend::{Failure, FileContent};
 use backup::envelope::FileKey;
 use futures_util::TryStreamExt as _;
@@ -190,7 +189,8 @@ impl BoundBackups {
             for id in live_users(containers, directory).await.map_err(|error| internal(&error))? {
                 let is_still =
                     matches!(containers.status(&id).await, Ok(Status::Created { .. } | Status::Paused { .. }));
-                users.extend((!is_helper(&id)).then_some((id, !is_still)));
+                let is_helper = containers.spec(&id).is_ok_and(|spec| Notes::of(&spec).role == Role::Helper);
+                users.extend((!is_helper).then_some((id, !is_still)));
             }
         }
         Ok(users)

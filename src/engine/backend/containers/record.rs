@@ -132,7 +132,7 @@ fn described(id: String, spec: ContainerSpec) -> ContainerRecord {
         interface: network.interface.clone(),
     });
     // A helper's variables may be credentials.
-    let is_helper = crate::backend::helper::is_helper(&id);
+    let is_helper = notes.role != crate::tasks::Role::Workload;
     let env = if is_helper { Vec::new() } else { notes.configured_env(&spec) };
     let host = host(&spec, &notes);
     ContainerRecord {
