@@ -4,9 +4,7 @@ use super::{Arrival, Expected, Inventory, NeededImage, Pass, Seal, VolumeCopy};
 use crate::backup::{Location, Stage};
 use crate::control::Refusal;
 use crate::distribution::Need;
-use crate::model::{
-    CopyOrigin, CopyStamp, Handover, MovePhase, NodeState, PullPolicy, Service, Task, Volume, VolumeMove,
-};
+use crate::model::{CopyOrigin, CopyStamp, Handover, MovePhase, NodeState, PullPolicy, Task, Volume, VolumeMove};
 use crate::scheduler::{self, NodeTable};
 use crate::store::{Change, Object, ObjectRef, Txn, View};
 use crate::{NodeId, VolumeId, WallTime, copies, feature, spec, volume};
@@ -249,11 +247,11 @@ pub fn expected(view: &View) -> BTreeMap<NodeId, Expected> {
             nodes.entry(record.node).or_default().shadows.insert(record.name.clone());
         }
     }
-    // Data that a service will be bound to when its next task starts.
-    let binds = |service: &&Arc<Service>| volume::is_singleton(&service.spec) || service.wanted_replicas() == Some(0);
-    let named = view.services().filter(binds).flat_map(|service| spec::placed_sources(&service.spec.task.container));
+    // Data that a service will be bound to when its next task starts, or that one of its replicas has written.
+    let named = view.services().flat_map(|service| spec::placed_sources(&service.spec.task.container));
     for name in named.filter(|name| view.volume_by_name(name).is_none()) {
-        for (node, _) in copies::with_data(view, name) {
+        let written = view.copies(name).filter(|(_, copy)| copies::is_written(copy));
+        for (node, _) in written.chain(copies::with_data(view, name)) {
             nodes.entry(node).or_default().reserved.insert(name.to_owned());
         }
     }

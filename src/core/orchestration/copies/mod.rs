@@ -175,10 +175,34 @@ pub fn worth_keeping(view: &View, record: &Volume) -> Vec<NodeId> {
     }
     let is_kept = |(_, copy, standing): &(NodeId, &HeldCopy, Standing)| match standing {
         Standing::Candidate | Standing::Incoming => true,
-        Standing::GivenUp(_) => copy.content == CopyContent::Data && copy.stamp.handover.is_none(),
-        Standing::Current | Standing::Old | Standing::Restored | Standing::Separate => false,
+        Standing::GivenUp(_) | Standing::Separate => is_written(copy),
+        Standing::Current | Standing::Old | Standing::Restored => false,
     };
     standings(view, record).filter(is_kept).map(|(node, ..)| node).collect()
+}
+
+/// Whether the copy has data that did not come from an image, and that no move has taken elsewhere.
+pub fn is_written(copy: &HeldCopy) -> bool {
+    copy.content == CopyContent::Data && copy.stamp.origin != CopyOrigin::Image && copy.stamp.handover.is_none()
+}
+
+/// The nodes that are up and have data under the volume's name that no task sees, and that no user has given up.
+pub fn stranded<'a>(view: &'a View, record: &'a Volume) -> impl Iterator<Item = NodeId> {
+    let is_used = move |node: NodeId| {
+        record.forks.values().any(|fork| *fork == node)
+            || view.tasks_of_volume(record.id).any(|task| task.node == Some(node) && task.is_wanted())
+    };
+    let is_stranded = move |(node, copy, standing): &(NodeId, &HeldCopy, Standing)| {
+        matches!(
+            standing,
+            Standing::Separate | Standing::GivenUp(Some(GiveUpReason::Unwritten | GiveUpReason::Restore))
+        ) && is_written(copy)
+            && !view.is_node_lost(*node)
+            && !is_used(*node)
+            && record.current.is_some()
+            && judge(view, record) == Verdict::Use
+    };
+    standings(view, record).filter(is_stranded).map(|(node, ..)| node)
 }
 
 /// What the disks say about a volume that has no record and that no task has used.

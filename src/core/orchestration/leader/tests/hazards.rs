@@ -128,6 +128,25 @@ fn the_copy_that_an_adoption_replaces_is_safe_from_a_prune() {
 }
 
 #[test]
+fn what_a_second_replica_wrote_is_reported_and_safe_from_a_prune() {
+    let mut world = World::upgraded(2);
+    let db = world.create(mounting("db", 1, mount("data")));
+    world.settle();
+    let home = world.only(db).node.unwrap();
+    let other = NodeId(3 - home.0);
+    let mut outcome = |node: NodeId, content| {
+        let copy = HeldCopy { stamp: CopyStamp::new(node.0 as u64, CopyOrigin::Local), content, disowned: false };
+        world.change(vec![Change::NodeVolumes { node, changed: [("data".to_owned(), copy)].into(), gone: Vec::new() }]);
+        world.lead();
+        let found = crate::health::find(&world.view(), true, &Default::default(), world.now);
+        let is_kept = crate::volume_move::plan::expected(&world.view()).contains_key(&other);
+        (is_kept, found.problems.iter().any(|problem| problem.code == "separate"))
+    };
+    outcome(home, CopyContent::Data);
+    assert_eq!([outcome(other, CopyContent::Empty), outcome(other, CopyContent::Data)], [(false, false), (true, true)]);
+}
+
+#[test]
 fn a_copy_that_an_adoption_replaced_does_not_return_with_its_hosts_new_node() {
     let mut world = World::upgraded(3);
     let stamp = |generation| CopyStamp { generation, ..CopyStamp::new(7, CopyOrigin::Local) };
@@ -153,8 +172,9 @@ fn a_copy_that_an_adoption_replaced_does_not_return_with_its_hosts_new_node() {
 fn every_copy_is_safe_from_a_prune_until_the_holder_has_reported_after_a_recovery() {
     let mut world = World::upgraded(2);
     let report = |world: &mut World, node: u128, lineage| {
-        let copy =
-            HeldCopy { stamp: CopyStamp::new(lineage, CopyOrigin::Local), content: CopyContent::Data, disowned: false };
+        // A copy with data would be kept anyway.
+        let content = if node == 1 { CopyContent::Data } else { CopyContent::Empty };
+        let copy = HeldCopy { stamp: CopyStamp::new(lineage, CopyOrigin::Local), content, disowned: false };
         let changed = [("data".to_owned(), copy)].into();
         world.change(vec![Change::NodeVolumes { node: NodeId(node), changed, gone: Vec::new() }]);
     };
