@@ -3,6 +3,7 @@
 mod backups;
 pub(crate) mod containers;
 pub(crate) mod helper;
+mod host_access;
 mod image_data;
 mod image_policy;
 mod images;

@@ -1,6 +1,7 @@
 //! Runs the leader's system tasks in helper containers on this host. Their files stay in memory.
 
 use super::helper::{self, Helper, bind};
+use super::host_access::HostAccess;
 use super::internal;
 use crate::tasks::LocalEngine;
 use crate::tasks::spec::environment;
@@ -52,14 +53,15 @@ async fn start(engine: &LocalEngine, helper: &mut Helper, task: &SystemTask) -> 
     let image = helper::image(engine, &needed).await?;
     let files: Vec<_> = task.files.expose().iter().map(|(name, content)| (name.as_str(), content.as_str())).collect();
     let directory = helper.secrets(&files).map_err(|error| internal(&error))?;
-    let of_host = ["/etc/resolv.conf", "/etc/hosts"].into_iter().filter(|path| Path::new(path).exists());
-    let mounts = of_host.map(|path| bind(path, path, true)).chain([bind(&directory, SystemTask::DIRECTORY, false)]);
+    let HostAccess { mut mounts, mut env } = HostAccess::of_daemon();
+    mounts.push(bind(&directory, SystemTask::DIRECTORY, false));
+    env.extend_from_slice(task.env.expose());
     let process = ProcessSpec {
         args: image.config.entrypoint.iter().chain(&task.args).cloned().collect(),
-        env: environment(&image.config.env, task.env.expose(), task.name),
+        env: environment(&image.config.env, &env, task.name),
         ..ProcessSpec::default()
     };
-    let (mounts, network) = (mounts.collect(), Network::Host);
+    let network = Network::Host;
     let spec = ContainerSpec { process, mounts, network, no_new_privileges: true, ..ContainerSpec::default() };
     helper.start(spec, &image, &task.image).await.map(|()| directory)
 }

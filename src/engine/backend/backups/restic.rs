@@ -2,6 +2,7 @@
 
 use super::helper::{self, Helper, bind};
 use super::{BoundBackups, Turn, within};
+use crate::backend::host_access::HostAccess;
 use crate::backend::internal;
 use api::backend::Failure;
 use runtime::image::Image;
@@ -331,8 +332,8 @@ impl<'a> Restic<'a> {
             bind(cache, "/cache", false),
         ];
         mounts.extend(access.is_directory().then(|| bind(&access.address, TARGET_DIR, false)));
-        let of_host = ["/etc/resolv.conf", "/etc/hosts"].into_iter().filter(|path| Path::new(path).exists());
-        mounts.extend(of_host.map(|path| bind(path, path, true)));
+        let host = HostAccess::of_daemon();
+        mounts.extend(host.mounts);
         let base = if access.is_directory() { TARGET_DIR } else { access.address.trim_end_matches('/') };
         let mut env = vec![
             format!("RESTIC_REPOSITORY={base}/{}", self.location.path()),
@@ -341,6 +342,7 @@ impl<'a> Restic<'a> {
             format!("AWS_DEFAULT_REGION={}", access.region),
         ];
         env.extend(["RESTIC_CACHE_DIR=/cache", "TMPDIR=/cache", "RESTIC_PROGRESS_FPS=2", "TZ=UTC"].map(str::to_owned));
+        env.extend(host.env);
         env.extend((!access.ca.is_empty()).then(|| format!("RESTIC_CACERT={SECRETS_DIR}/ca.pem")));
         let process = ProcessSpec {
             args: ["restic", "--json", "--cleanup-cache"].iter().chain(args).map(|arg| (*arg).to_owned()).collect(),
