@@ -338,7 +338,7 @@ message!(CopyStamp => pb::CopyStamp { lineage, parent, generation, origin, hando
 message!(HeldCopy => pb::HeldCopy { content, disowned; stamp });
 message!(Disk => pb::Disk { node, is_outdated, copies, owners, removed_services, id, unreadable; meta });
 
-message!(TargetAccess => pb::TargetAccess { address, passphrase, access_key, secret_key, region, ca, image });
+message!(TargetAccess => pb::TargetAccess { address, passphrase, access_key, secret_key, region, ca, image, session_token });
 message!(Retention => pb::Retention { last, hourly, daily, weekly, monthly, yearly });
 message!(BackupTarget => pb::BackupTarget { id, name, schedule, paused; meta, access, keep });
 enumeration!(BackupMode => pb::BackupMode { Freeze, Command, Live });

@@ -76,11 +76,15 @@ pub fn merge_target_access(object: &mut Object, old: TargetAccess) -> Read<Targe
         let text = if text.len() > 1 { text.trim_end_matches('/') } else { &text };
         text.to_owned()
     };
+    let secret_key = object.opt_string("SecretKey")?;
+    // A token belongs to its keys.
+    let old_token = if secret_key.is_some() { Sensitive::default() } else { old.session_token };
     Ok(TargetAccess {
         address: object.opt_string("Address")?.map_or(old.address, address),
         passphrase: object.opt_string("Passphrase")?.map_or(old.passphrase, Sensitive::new),
         access_key: object.opt_string("AccessKey")?.unwrap_or(old.access_key),
-        secret_key: object.opt_string("SecretKey")?.map_or(old.secret_key, Sensitive::new),
+        secret_key: secret_key.map_or(old.secret_key, Sensitive::new),
+        session_token: object.opt_string("SessionToken")?.map_or(old_token, Sensitive::new),
         region: object.opt_string("Region")?.unwrap_or(old.region),
         ca: object.opt_string("CA")?.unwrap_or(old.ca),
         image: object.opt_string("Image")?.unwrap_or(old.image),

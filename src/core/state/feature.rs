@@ -12,7 +12,7 @@
 //! volume plugins, other runtimes, pods and external schedulers. Level 4 adds the rule that an automatic rollback keeps
 //! the stronger value of every guard, a volume record's note that its copy is empty, and Compose's meaning for tasks.
 
-use crate::model::{Node, NodeDescription};
+use crate::model::{Node, NodeDescription, NodeRole};
 use crate::spec::Refusal;
 use crate::store::{Change, View};
 
@@ -82,6 +82,13 @@ pub fn require_level(view: &View, needed: u32, what: &str) -> Result<(), Refusal
         "{what} needs cluster feature level {needed}, and the level is {}; {remedy}",
         level(view)
     )))
+}
+
+/// As [`require_level`], for a field that only managers act on and that an older one would drop without harm. A cluster
+/// that was restored from an earlier release's backup stays at that level until its lost nodes are removed.
+pub fn require_of_managers(view: &View, needed: u32, what: &str) -> Result<(), Refusal> {
+    let mut managers = view.nodes().filter(|node| node.raft.is_some() || node.spec.role == NodeRole::Manager);
+    if managers.all(|node| supported_by(node) >= needed) { Ok(()) } else { require_level(view, needed, what) }
 }
 
 /// Rejects a joining node whose binary supports only level `supported`; binaries of level 1 send 0.

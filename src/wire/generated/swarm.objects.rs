@@ -2249,6 +2249,9 @@ pub struct TargetAccess {
     pub ca: ::prost::alloc::string::String,
     #[prost(string, tag = "7")]
     pub image: ::prost::alloc::string::String,
+    /// Feature level 4.
+    #[prost(string, tag = "8")]
+    pub session_token: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Retention {

@@ -31,8 +31,8 @@ const TARGETS: Table = Table {
 pub enum TargetCommand {
     /// Add a place for scheduled backups: an S3 bucket or a directory
     ///
-    /// The keys for S3 are read from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Keep the passphrase outside the
-    /// cluster: nothing can be restored without it.
+    /// The keys for S3 are read from AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN. Keep the
+    /// passphrase outside the cluster: nothing can be restored without it.
     Create(CreateArgs),
     /// List backup targets
     #[command(visible_alias = "list")]
@@ -96,7 +96,7 @@ pub struct UpdateArgs {
     /// Move to another address; existing snapshots are not copied
     #[arg(long)]
     address: Option<String>,
-    /// Read new S3 keys from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY
+    /// Read new S3 keys from AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN
     #[arg(long)]
     new_keys: bool,
     #[command(flatten)]
@@ -171,6 +171,7 @@ fn add_keys(request: &mut Value) -> Result<()> {
     for (field, variable) in [("/AccessKey", "AWS_ACCESS_KEY_ID"), ("/SecretKey", "AWS_SECRET_ACCESS_KEY")] {
         set(request, field, crate::secret_text::variable(variable)?.unwrap_or_default());
     }
+    set_some(request, "/SessionToken", crate::secret_text::variable("AWS_SESSION_TOKEN")?.filter(|it| !it.is_empty()));
     Ok(())
 }
 

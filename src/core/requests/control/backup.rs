@@ -36,6 +36,9 @@ pub fn update_target(view: &View, target: BackupTarget, now: WallTime) -> Result
 
 fn check(view: &View, target: &BackupTarget) -> Result<(), Refusal> {
     spec::backup_target(target)?;
+    if !target.access.session_token.expose().is_empty() {
+        feature::require_of_managers(view, 4, "a session token")?;
+    }
     let schedule = Schedule { cron: target.schedule.clone(), ..Schedule::default() };
     Calendar::check(&schedule).map_err(|error| Refusal::Invalid(format!("backup target {}: {error}", target.name)))?;
     // Each would apply its retention to the other's snapshots.

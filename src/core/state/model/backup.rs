@@ -31,6 +31,9 @@ pub struct TargetAccess {
     pub passphrase: Sensitive<String>,
     pub access_key: String,
     pub secret_key: Sensitive<String>,
+    /// Of temporary keys. Feature level 4.
+    #[serde(default)]
+    pub session_token: Sensitive<String>,
     pub region: String,
     /// PEM. Empty: the image's CAs.
     pub ca: String,

@@ -9,6 +9,7 @@ const FREEZE: RangeInclusive<Duration> = Duration::from_millis(100)..=Duration::
 const TIMEOUT: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_secs(7 * 24 * 3600);
 const PASSPHRASE_BYTES: RangeInclusive<usize> = 12..=4096;
 const TEXT_BYTES_MAX: usize = 1024;
+const TOKEN_BYTES_MAX: usize = 16 << 10;
 const CA_BYTES_MAX: usize = 64 << 10;
 
 /// Checks `Swarm.Backups`.
@@ -61,12 +62,15 @@ pub fn backup_target(target: &BackupTarget) -> Result<(), Refusal> {
 
 /// Checks the address and the credentials. No message repeats them.
 pub fn target_access(access: &TargetAccess) -> Result<(), Refusal> {
-    let TargetAccess { address, passphrase, access_key, secret_key, region, ca, image } = access;
+    let TargetAccess { address, passphrase, access_key, secret_key, session_token, region, ca, image } = access;
     let texts = [address, access_key, secret_key.expose(), region, image];
     if texts.iter().any(|text| text.len() > TEXT_BYTES_MAX || text.contains(char::is_control)) {
         return invalid(format!(
             "a target's address, keys, region and image must each be one line of at most {TEXT_BYTES_MAX} bytes"
         ));
+    }
+    if session_token.expose().len() > TOKEN_BYTES_MAX || session_token.expose().contains(char::is_control) {
+        return invalid(format!("a session token must be one line of at most {TOKEN_BYTES_MAX} bytes"));
     }
     let passphrase = passphrase.expose();
     // restic trims what it reads.

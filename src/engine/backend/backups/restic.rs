@@ -13,7 +13,7 @@ use std::path::Path;
 use std::time::Duration;
 use swarm_core::backup::snapshot::{Snapshot, cluster_tag, unneeded_images};
 use swarm_core::backup::{Location, retention};
-use swarm_core::model::Retention;
+use swarm_core::model::{Retention, TargetAccess};
 use swarm_core::volume_move::NeededImage;
 use swarm_core::{ClusterId, WallTime};
 use time::OffsetDateTime;
@@ -94,6 +94,17 @@ impl Report {
     fn json(&self) -> Value {
         serde_json::from_str(&self.result).unwrap_or_default()
     }
+}
+
+/// An INI file. Without the quotes, `#` and `;` would start a comment.
+fn credentials_file(access: &TargetAccess) -> String {
+    let values = [
+        ("aws_access_key_id", &access.access_key),
+        ("aws_secret_access_key", access.secret_key.expose()),
+        ("aws_session_token", access.session_token.expose()),
+    ];
+    let lines = values.iter().filter(|(_, value)| !value.is_empty());
+    lines.fold("[default]\n".to_owned(), |file, (key, value)| format!("{file}{key} = \"\"\"{value}\"\"\"\n"))
 }
 
 fn wall_time(time: OffsetDateTime) -> WallTime {
@@ -320,11 +331,7 @@ impl<'a> Restic<'a> {
     /// It is on the host's network. Its secrets are files in memory, because `inspect` shows the environment.
     fn container(&self, helper: &Helper, args: &[&str]) -> Result<ContainerSpec, Failure> {
         let access = &self.location.access;
-        let keys = format!(
-            "[default]\naws_access_key_id = {}\naws_secret_access_key = {}\n",
-            access.access_key,
-            access.secret_key.expose()
-        );
+        let keys = credentials_file(access);
         let files = [("passphrase", access.passphrase.expose().as_str()), ("keys", &keys), ("ca.pem", &access.ca)];
         let cache = self.backups.transfers.cache_dir().map_err(|error| internal(&error))?;
         let mut mounts = vec![
