@@ -27,6 +27,11 @@ pub fn cluster_tag(cluster: ClusterId) -> String {
     format!("cluster={cluster}")
 }
 
+/// Of a snapshot whose files took this much space on their disk.
+pub fn allocated_tag(bytes: u64) -> String {
+    format!("allocated={bytes}")
+}
+
 /// Of the snapshot that has this image.
 pub fn image_tag(id: &str) -> String {
     format!("image={id}")
@@ -47,6 +52,15 @@ impl Snapshot {
 
     pub fn is_scheduled(&self) -> bool {
         self.tags.iter().any(|tag| tag == SCHEDULED)
+    }
+
+    /// The space that a restored copy takes, which holes make less than its size. Format version 3 does not say.
+    pub fn allocated_bytes(&self) -> Option<u64> {
+        self.number("allocated=")
+    }
+
+    fn number<T: std::str::FromStr>(&self, prefix: &'static str) -> Option<T> {
+        self.values(prefix).next()?.parse().ok()
     }
 
     /// The ID of the image that it has.

@@ -3,7 +3,7 @@
 use super::helper::{self, Helper, bind};
 use super::{BoundBackups, Turn, within};
 use crate::backend::host_access::HostAccess;
-use crate::backend::internal;
+use crate::backend::{internal, usage};
 use api::backend::Failure;
 use runtime::image::Image;
 use runtime::shim::Output;
@@ -11,7 +11,7 @@ use runtime::spec::{ContainerSpec, Mount, Network, ProcessSpec};
 use serde_json::Value;
 use std::path::Path;
 use std::time::Duration;
-use swarm_core::backup::snapshot::{Snapshot, cluster_tag, unneeded_images};
+use swarm_core::backup::snapshot::{Snapshot, allocated_tag, cluster_tag, unneeded_images};
 use swarm_core::backup::{Location, retention};
 use swarm_core::model::{Retention, TargetAccess};
 use swarm_core::volume_move::NeededImage;
@@ -39,6 +39,7 @@ const IDS_PER_COMMAND: usize = 1000;
 const WORK_DIR: &str = "/backup";
 const SECRETS_DIR: &str = "/run/secrets";
 const TARGET_DIR: &str = "/target";
+const DOWNLOADING: &str = "downloading";
 
 pub(super) struct Restic<'a> {
     backups: &'a BoundBackups,
@@ -200,7 +201,10 @@ impl<'a> Restic<'a> {
             time.second(),
             time.millisecond()
         );
-        let mut args = vec!["backup", "--host", "swarm", "--time", &time];
+        let directory = data.to_owned();
+        let allocated =
+            self.backups.on_disk(move |_| Ok(allocated_tag(usage::bytes(&directory).unsigned_abs()))).await?;
+        let mut args = vec!["backup", "--host", "swarm", "--time", &time, "--tag", &allocated];
         args.extend(tags.iter().flat_map(|tag| ["--tag", tag]).chain(["_data"]));
         let mount = bind(data, Path::new(WORK_DIR).join("_data"), true);
         let report = self.transfer(&args, Some(mount), Some((turn, "uploading"))).await?;
@@ -215,9 +219,17 @@ impl<'a> Restic<'a> {
 
     /// Creates `_data` in `directory`. It takes no lock, so neither a full target nor a lost node's lock is in its way.
     pub async fn restore(&self, snapshot: &str, directory: &Path, turn: &Turn) -> Result<(), Failure> {
-        let args = ["restore", "--no-lock", "--sparse", "--target", WORK_DIR, "--", snapshot];
-        self.checked(self.transfer(&args, Some(bind(directory, WORK_DIR, false)), Some((turn, "downloading"))).await?)
-            .map(drop)
+        let restore = async |options: &[&str]| {
+            let args =
+                [&["restore", "--no-lock", "--sparse", "--target", WORK_DIR], options, &["--", snapshot]].concat();
+            self.transfer(&args, Some(bind(directory, WORK_DIR, false)), Some((turn, DOWNLOADING))).await
+        };
+        // As in a move: the label belongs to the host's policy. restic 0.17 does not have the option.
+        let report = match restore(&["--exclude-xattr", "security.selinux"]).await? {
+            report if report.error.contains("unknown flag") => restore(&[]).await?,
+            report => report,
+        };
+        self.checked(report).map(drop)
     }
 
     pub async fn forget(&self, cluster: ClusterId, keep: Retention) -> Result<(), Failure> {
@@ -313,6 +325,8 @@ impl<'a> Restic<'a> {
     ) -> Result<Report, Failure> {
         let mut helper = Helper::new(&self.backups.engine, "backup");
         let mut spec = self.container(&helper, args)?;
+        // Reading `trusted.*` attributes and setting `security.*` ones takes this. Only a volume's files have any.
+        spec.cap_add.extend((mount.is_some() && !self.location.volume.is_empty()).then(|| "CAP_SYS_ADMIN".to_owned()));
         spec.mounts.extend(mount);
         helper.start(spec, &self.image, self.location.access.image()).await?;
         let mut report = Report::default();
@@ -320,6 +334,9 @@ impl<'a> Restic<'a> {
             report.read(stream, &line);
             if let Some((turn, phase)) = progress {
                 turn.report(phase, report.done_bytes, report.total_bytes);
+                if phase == DOWNLOADING {
+                    self.backups.check_space(0, "the rest of the restored copy")?;
+                }
             }
             if report.retries >= retries {
                 return Ok(Report { code: 1, ..report });

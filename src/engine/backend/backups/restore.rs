@@ -28,7 +28,8 @@ impl BoundBackups {
         let restic = Restic::new(self, location).await?;
         let snapshot = restic.snapshots().await?.into_iter().find(|snapshot| snapshot.id == id);
         let snapshot = snapshot.ok_or_else(|| Failure::NotFound(format!("snapshot {id:.8} no longer exists")))?;
-        self.check_space(snapshot.size_bytes, "the restored copy")?;
+        // The download stops by itself if it would use up the reserve.
+        self.check_space(snapshot.allocated_bytes().unwrap_or(0), "the restored copy")?;
         let scratch = self.on_disk(|transfers| transfers.scratch()).await?;
         // Otherwise a snapshot with another layout would pass for an empty volume.
         std::fs::remove_dir(scratch.data()).map_err(|error| internal(&error))?;
