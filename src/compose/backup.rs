@@ -103,7 +103,15 @@ fn policy(context: &mut Context<'_>, node: &Node, path: &str, volume: &str) -> B
     BackupPolicy {
         schedule: or("schedule", default.schedule),
         timezone: text(node, "timezone"),
-        keep: node.get("keep").map_or(default.keep, |keep| Retention::of(kept(keep))),
+        keep: match node.get("keep") {
+            None => default.keep,
+            Some(keep) if keep.as_text().is_none() => Retention::of(kept(keep)),
+            Some(keep) if keep.as_text() == Some("all") => Retention::ALL,
+            Some(keep) => {
+                context.report.error(keep.pos, &join(path, "keep"), "must be all, or counts such as {daily: 14}");
+                default.keep
+            }
+        },
         mode: match node.get("mode") {
             None if node.get("command").is_some() => BackupMode::Command,
             mode => word(context, mode, &join(path, "mode"), &BackupMode::NAMES),

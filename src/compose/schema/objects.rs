@@ -82,7 +82,7 @@ static BACKUP: &[Key] = &[
     key("target", Text),
     key("schedule", Text),
     key("timezone", Text),
-    merged("keep", Object(KEEP), Merge::Replace),
+    merged("keep", TextOr(KEEP), Merge::Replace),
     key("mode", Text),
     key("service", Text),
     merged("command", TextOrTexts, Merge::Replace),

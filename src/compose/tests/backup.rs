@@ -28,6 +28,7 @@ fn the_policy_goes_to_the_service_that_writes_and_survives_the_canonical_form() 
     };
     assert_eq!(policies(&text)[0], [expected]);
     assert_eq!(policies(&canonical(&[&text])), policies(&text));
+    assert_eq!(policies(&canonical(&[&file("{target: s3, keep: all}")]))[0][0].keep, Retention::ALL);
 }
 
 #[test]
@@ -37,6 +38,7 @@ fn a_policy_that_would_back_up_nothing_is_rejected() {
         ("{}", "a target is required"),
         ("{target: s3, schedule: often}", "expected 5 or 6 fields"),
         ("{target: s3, keep: {daily: 0}}", "it would keep no snapshot"),
+        ("{target: s3, keep: some}", "must be all, or counts"),
         ("{target: s3, mode: command}", "needs a command"),
         ("{target: s3, command: ''}", "needs a command"),
         ("{target: s3, service: web}", "no service \"web\" mounts the volume"),

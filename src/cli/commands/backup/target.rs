@@ -72,7 +72,7 @@ struct ScheduleArgs {
     /// When to back up the cluster's state and images, as a cron expression in UTC [default: @hourly]
     #[arg(long, value_name = "CRON")]
     schedule: Option<String>,
-    /// Which of those backups to keep [default: last=3,hourly=24,daily=14,weekly=8]
+    /// Which of those backups to keep; "all" never deletes any [default: last=3,hourly=24,daily=14,weekly=8]
     #[arg(long, value_name = "PERIOD=COUNT,...", value_parser = parse_keep)]
     keep: Option<Value>,
 }
@@ -120,12 +120,15 @@ pub struct RemoveArgs {
 }
 
 fn parse_keep(text: &str) -> std::result::Result<Value, String> {
+    if text == "all" {
+        return Ok(json!({ "Last": Retention::ALL.last }));
+    }
     let mut keep = json!({});
     for part in text.split(',') {
         let (period, count) = part.split_once('=').unwrap_or((part, ""));
         let count = count.parse::<u32>().ok().filter(|_| Retention::NAMES.contains(&period));
-        let count =
-            count.ok_or_else(|| format!("use PERIOD=COUNT with the periods {}", Retention::NAMES.join(", ")))?;
+        let count = count
+            .ok_or_else(|| format!("use all, or PERIOD=COUNT with the periods {}", Retention::NAMES.join(", ")))?;
         keep[format!("{}{}", period[..1].to_uppercase(), &period[1..])] = count.into();
     }
     Ok(keep)
@@ -220,10 +223,12 @@ pub async fn run(context: &Context, command: TargetCommand) -> Result<()> {
 }
 
 fn row(target: Value) -> Value {
-    let keep = object(&target, "/Keep")
-        .into_iter()
-        .flatten()
-        .map(|(period, count)| format!("{}={count}", period.to_lowercase()));
+    let keep = object(&target, "/Keep").into_iter().flatten().map(|(period, count)| {
+        match count.as_u64() == Some(Retention::ALL.last.into()) {
+            true => "all".to_owned(),
+            false => format!("{}={count}", period.to_lowercase()),
+        }
+    });
     json!({
         "Name": text(&target, "/Name"),
         "Address": text(&target, "/Address"),

@@ -57,6 +57,10 @@ impl Subject<'_> {
         Calendar::of(&schedule).ok()
     }
 
+    pub fn keep(&self) -> Retention {
+        self.owner.map_or(self.target.keep, |(_, policy)| policy.keep)
+    }
+
     /// When the duty is next due. Due times that were missed give one attempt.
     pub fn due(&self, view: &View, duty: Duty, now: WallTime) -> Option<WallTime> {
         let record = self.record(view).filter(|_| !self.target.paused)?;
@@ -69,7 +73,8 @@ impl Subject<'_> {
         let is_wanted = match duty {
             Duty::Backup => true,
             Duty::Verification => has_backup && calendar.is_some(),
-            Duty::Retention | Duty::Check => has_backup,
+            Duty::Retention => has_backup && self.keep() != Retention::ALL,
+            Duty::Check => has_backup,
         };
         let scheduled = match (duty, attempts.last) {
             _ if !is_wanted => return None,
@@ -115,9 +120,7 @@ impl Subject<'_> {
         let is_scheduled = records.all(|record| record.backup.requested <= record.backup.served);
         let operation = match (duty, self.owner) {
             (Duty::Check, _) => Operation::Check(location),
-            (Duty::Retention, owner) => {
-                Operation::Forget { location, cluster, keep: owner.map_or(self.target.keep, |(_, policy)| policy.keep) }
-            }
+            (Duty::Retention, _) => Operation::Forget { location, cluster, keep: self.keep() },
             (Duty::Backup, None) => {
                 let (target, images) = (self.target.name.clone(), needed_images(view));
                 return Ok(Request::SaveCluster { target, access: location.access, cluster, images, is_scheduled });

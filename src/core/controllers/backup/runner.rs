@@ -98,7 +98,8 @@ impl Runner {
         let duties = idle.flat_map(|subject| Duty::ALL.map(|duty| (duty, subject)));
         let mut due: Vec<_> =
             duties.filter_map(|(duty, it)| Some((duty, it.due(view, duty, now.leader)?, it))).collect();
-        due.sort_by_key(|(duty, at, _)| (*duty, *at));
+        // The duty that was tried least recently goes first, so that a backup which is always due starves no other.
+        due.sort_by_key(|(duty, _, it)| (it.record(view).and_then(|record| record.attempts(*duty).last), *duty));
         for (duty, at, subject) in due {
             if at > now.leader {
                 effects.wake_at(now.mono + at.since(now.leader).min(SLEEP_MAX));
@@ -112,7 +113,10 @@ impl Runner {
                 let serves = one.record(view).filter(|record| !busy.contains(&record.id))?.attempts(duty).requested;
                 Some(Attempt { repository: one.id(), duty, started: now.leader, index: view.index(), serves })
             };
-            let Some(attempts) = together.iter().map(attempt).collect::<Option<Vec<_>>>() else { continue };
+            let attempts = together.iter().map(attempt).collect::<Option<Vec<_>>>();
+            // The others wait for the one that is busy, or they might never be idle at the same time.
+            busy.extend(together.iter().map(|one| one.id()));
+            let Some(attempts) = attempts else { continue };
             match subject.request(view, duty, &together) {
                 Ok(request) => {
                     let node = if let Request::Run(node, _) = &request { *node } else { None };
@@ -123,7 +127,6 @@ impl Runner {
                 Err(Obstacle::Fail(reason)) => self.end(attempts, &Err(reason)),
                 Err(Obstacle::Wait) => {}
             }
-            busy.extend(together.iter().map(|one| one.id()));
         }
     }
 

@@ -2,7 +2,7 @@
 
 use super::{Subject, subjects};
 use crate::WallTime;
-use crate::model::{Duty, Repository};
+use crate::model::{Duty, Repository, Retention};
 use crate::store::View;
 use crate::units::rough_duration;
 use std::time::Duration;
@@ -39,10 +39,22 @@ impl Subject<'_> {
             };
             match attempts.failures {
                 _ if duty == Duty::Verification && self.calendar(duty).is_none() => None,
+                _ if duty == Duty::Retention && self.keep() == Retention::ALL => None,
                 0 => self.is_overdue(record, duty, now).then(|| format!("the {name} on {target} is overdue; {good}")),
-                _ => Some(format!("the {name} on {target} failed, and {good}: {}", attempts.error)),
+                _ => {
+                    Some(format!("the {name} on {target} failed, and {good}: {}{}", attempts.error, self.advice(duty)))
+                }
             }
         })
+    }
+
+    /// What follows the error of a failed duty.
+    fn advice(&self, duty: Duty) -> &'static str {
+        match (duty, self.owner) {
+            (Duty::Retention, Some(_)) => "; if the target forbids deletion, set keep: all in the volume's x-backup",
+            (Duty::Retention, None) => "; if the target forbids deletion, update it with --keep all",
+            (Duty::Backup | Duty::Verification | Duty::Check, _) => "",
+        }
     }
 
     /// No attempt has ended for an hour after one was due.

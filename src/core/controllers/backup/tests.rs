@@ -4,7 +4,7 @@ use super::snapshot::{self, Snapshot};
 use super::*;
 use crate::control::backup as control;
 use crate::controller::testing::Harness;
-use crate::controller::{CallError, CallErrorKind, Driver};
+use crate::controller::{CallError, CallErrorKind, Driver, Effect, Input};
 use crate::model::*;
 use crate::store::{Change, Object, Txn};
 use crate::{ClusterId, NodeId, ServiceId, TaskId, WallTime};
@@ -42,6 +42,20 @@ impl Scene {
         Self { harness: Harness::new(Runner::default(), objects), failing: "nothing" }
     }
 
+    /// `None` for a request that is not about the volumes' data.
+    fn describe(request: &Request) -> Option<String> {
+        Some(match request {
+            Request::Run(Some(NodeId(1)), Operation::Save(save)) => {
+                let mut names: Vec<&str> = save.volumes.iter().map(|(name, _)| name.as_str()).collect();
+                names.sort_unstable();
+                format!("save {}", names.join("+"))
+            }
+            Request::Run(Some(_), Operation::Forget { .. }) => "forget".to_owned(),
+            Request::Run(Some(_), Operation::Verify(verify)) => format!("verify {}", verify.snapshot),
+            _ => return None,
+        })
+    }
+
     /// The requests about volumes within this time, each with its minute.
     fn run(&mut self, seconds: u64) -> Vec<String> {
         let mut requests = Vec::new();
@@ -50,16 +64,8 @@ impl Scene {
             let (minute, failing) = (self.harness.now.leader.0 / 60_000, self.failing);
             self.harness.driver.store_changed();
             self.harness.run(60, |request| {
-                let (what, count) = match request {
-                    Request::Run(Some(NodeId(1)), Operation::Save(save)) => {
-                        let mut names: Vec<&str> = save.volumes.iter().map(|(name, _)| name.as_str()).collect();
-                        names.sort_unstable();
-                        (format!("save {}", names.join("+")), names.len())
-                    }
-                    Request::Run(Some(_), Operation::Forget { .. }) => ("forget".to_owned(), 0),
-                    Request::Run(Some(_), Operation::Verify(verify)) => (format!("verify {}", verify.snapshot), 0),
-                    _ => return Ok(Saved::default()),
-                };
+                let Some(what) = Self::describe(&request) else { return Ok(Saved::default()) };
+                let count = what.split('+').count();
                 requests.push(format!("{minute} {what}"));
                 match what.starts_with(failing) {
                     true => Err(CallError { node: NodeId(1), kind: CallErrorKind::Failed, message: "full".into() }),
@@ -91,6 +97,35 @@ fn a_backup_runs_soon_and_then_on_its_schedule_whoever_leads() {
     scene.harness.driver = Driver::new(Runner::default(), Some(1));
     assert_eq!(scene.run(HOUR), ["60 save data", "60 forget"]);
     assert_eq!(scene.problems(), [""; 0]);
+}
+
+#[test]
+fn a_backup_that_is_always_due_starves_no_other_duty() {
+    let mut scene = Scene::new(&["data"], |it| (it.schedule, it.verify) = ("* * * * *".into(), vec!["true".into()]));
+    scene.run(60);
+    let mut requests = Vec::new();
+    // Each request takes two minutes.
+    let mut inputs = vec![Input::Wake];
+    while let Some(input) = inputs.pop().filter(|_| requests.len() < 8) {
+        let harness = &mut scene.harness;
+        harness.now.leader = harness.now.leader + Duration::from_secs(120);
+        for effect in harness.driver.input(harness.now, &harness.store.view(), input) {
+            match effect {
+                Effect::Write(op, txn) => inputs.push(Input::Written(op, harness.commit(&txn))),
+                Effect::Call(op, request) => {
+                    requests.extend(Scene::describe(&request));
+                    inputs.push(Input::Response(op, Ok(Saved { snapshots: vec!["s".into()], ..Saved::default() })));
+                }
+                _ => {}
+            }
+        }
+    }
+    assert!(["save data", "forget", "verify s"].iter().all(|it| requests.contains(&it.to_string())), "{requests:?}");
+}
+
+#[test]
+fn keep_all_never_deletes() {
+    assert_eq!(Scene::new(&["data"], |policy| policy.keep = Retention::ALL).run(HOUR / 2), ["2 save data"]);
 }
 
 #[test]

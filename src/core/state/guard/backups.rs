@@ -54,6 +54,9 @@ fn longest_gap(cron: &str) -> Option<i64> {
 }
 
 fn most_of(a: Retention, b: Retention) -> Retention {
+    if a == Retention::ALL || b == Retention::ALL {
+        return Retention::ALL;
+    }
     let mut counts = a.counts().zip(b.counts()).map(|((_, a), (_, b))| a.max(b));
     Retention::of(std::array::from_fn(|_| counts.next().unwrap_or_default()))
 }

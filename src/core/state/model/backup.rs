@@ -106,7 +106,7 @@ pub struct Repository {
     pub frozen: Duration,
 }
 
-/// A kind of work on a repository, the most urgent first.
+/// A kind of work on a repository.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Duty {
     Backup,
@@ -178,6 +178,8 @@ impl Default for Retention {
 
 impl Retention {
     pub const NONE: Self = Self { last: 0, hourly: 0, daily: 0, weekly: 0, monthly: 0, yearly: 0 };
+    /// Nothing is ever deleted, as a bucket may require.
+    pub const ALL: Self = Self { last: u32::MAX, ..Self::NONE };
     /// In stack files and in restic's flags.
     pub const NAMES: [&str; 6] = ["last", "hourly", "daily", "weekly", "monthly", "yearly"];
 
