@@ -33,6 +33,7 @@ parameters:
   to: {name: to, in: query, type: integer, description: The revision to roll back to. The default is the previous one.}
   node: {name: node, in: query, type: string, description: Name or ID of a node}
   at: {name: at, in: query, type: string, description: The last snapshot up to this Unix or RFC 3339 time}
+  fromCluster: {name: fromCluster, in: query, type: string, description: The `Cluster` whose snapshots are taken}
   backupTarget: {name: target, in: query, type: string, description: "The default is the volume's target, else the only one."}
 
 responses:
@@ -1342,6 +1343,7 @@ paths:
         - {name: as, in: query, type: string, description: The name to restore one volume under}
         - {name: snapshot, in: query, type: string, description: The start of an ID}
         - {$ref: "#/parameters/at"}
+        - {$ref: "#/parameters/fromCluster"}
         - {$ref: "#/parameters/backupTarget"}
         - {$ref: "#/parameters/node"}
       responses:
@@ -1443,6 +1445,7 @@ paths:
       x-access: full
       parameters:
         - {$ref: "#/parameters/at"}
+        - {$ref: "#/parameters/fromCluster"}
         - {name: body, in: body, required: true, schema: {$ref: "#/definitions/BackupTarget"}}
       responses:
         "200": {description: A backup file. The header Swarm-Backup-Target has the target's name., schema: {type: string, format: binary}}
@@ -2439,6 +2442,7 @@ definitions:
       Time: {type: string}
       Size: {type: integer, format: int64}
       Content: {type: string, enum: [files, dump, cluster]}
+      Cluster: {type: string, x-nullable: true, description: The cluster that wrote it}
   VolumeRestore:
     type: object
     properties:

@@ -162,6 +162,7 @@ fn cluster(asks: Asks) -> Cluster {
         image_policy: Default::default(),
         alerting: Default::default(),
         quotas: Vec::new(),
+        epochs: Vec::new(),
         feature_level: if asks.volumes || asks.elected { feature::LEVEL } else { 0 },
     }
 }

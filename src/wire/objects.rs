@@ -24,7 +24,8 @@ message!(GossipKey => pb::GossipKey { id, key });
 message!(AccessScope => pb::AccessScope { read_only, stacks, scheduler });
 message!(AccessToken => pb::AccessToken { id, name, digest, created, expires; scope });
 message!(Cluster => pb::Cluster {
-    id, gossip_keys, access_tokens, single_use_tokens, sealed_unlock_key, ca_rotation, feature_level, quotas;
+    id, gossip_keys, access_tokens, single_use_tokens, sealed_unlock_key, ca_rotation, feature_level, quotas,
+    epochs;
     meta, spec, ca, worker_secret, manager_secret; image_policy, alerting
 });
 

@@ -152,6 +152,7 @@ pub fn write_snapshot(snapshot: &Snapshot) -> Value {
         "ID": snapshot.id,
         "Time": rfc3339_ms(snapshot.time),
         "Size": snapshot.size_bytes,
+        "Cluster": snapshot.writer().map(|writer| writer.to_string()),
         "Content": match snapshot.target() {
             Some(_) => "cluster",
             None if snapshot.is_dump() => "dump",

@@ -20,8 +20,8 @@ pub async fn run(ports: Ports, request: Request) -> Result<Saved, CallError> {
             Reply::Saved(saved) => Ok(saved),
             _ => Ok(Saved::default()),
         },
-        Request::SaveCluster { target, access, cluster, images, is_scheduled } => {
-            let mut tags = state_tags(cluster, &target, images.iter().map(|(_, image)| image.id.as_str()));
+        Request::SaveCluster { target, access, cluster, images, is_scheduled, mut tags } => {
+            tags.extend(state_tags(cluster, &target, images.iter().map(|(_, image)| image.id.as_str())));
             tags.extend(is_scheduled.then(|| SCHEDULED.to_owned()));
             on(own, save_cluster(&ports, Location { access, volume: String::new() }, tags, &images)).await
         }

@@ -171,6 +171,7 @@ impl FakeCluster {
             image_policy: Arc::default(),
             alerting: Default::default(),
             quotas: Vec::new(),
+            epochs: Vec::new(),
             feature_level: swarm_core::feature::LEVEL,
         };
         let platform = Platform { os: "linux".into(), architecture: "amd64".into() };

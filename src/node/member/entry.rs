@@ -89,6 +89,7 @@ impl Member {
             image_policy: Default::default(),
             alerting: Default::default(),
             quotas: Vec::new(),
+            epochs: Vec::new(),
         };
         let state = MemberState {
             listen,

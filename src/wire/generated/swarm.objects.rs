@@ -190,6 +190,9 @@ pub struct Cluster {
     pub alerting: ::core::option::Option<Alerting>,
     #[prost(message, repeated, tag = "151")]
     pub quotas: ::prost::alloc::vec::Vec<StackQuota>,
+    /// Format version 4.
+    #[prost(int64, repeated, tag = "160")]
+    pub epochs: ::prost::alloc::vec::Vec<i64>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct NodeSpec {

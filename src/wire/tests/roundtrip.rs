@@ -379,6 +379,7 @@ fn alerted(text: &str, number: u64) -> Cluster {
     Cluster {
         alerting: Arc::new(Alerting { channels: channels.into(), mutes }),
         quotas: vec![StackQuota { stack: text.into(), tasks: number, nano_cpus: 2, memory_bytes: 3 }],
+        epochs: vec![WallTime(7)],
         ..Cluster::new(swarm_core::ClusterId(1), ClusterSpec::default(), ClusterCa::default())
     }
 }

@@ -14,6 +14,7 @@ use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse as _;
 use serde_json::{Value, json};
 use swarm_core::backup::snapshot::{IMAGE_FILE, STATE_FILE, Snapshot, latest};
+use swarm_core::backup::writer::{self, Ambiguous, Whose};
 use swarm_core::backup::{Location, find_target, recovery, subjects};
 use swarm_core::control::backup::start_restore;
 use swarm_core::image::replication::Replication;
@@ -65,22 +66,26 @@ pub async fn list_of_cluster(call: Call, name: &str) -> Outcome {
 
 /// The snapshot whose ID starts with the request's `snapshot`, or else the last one up to its `at`.
 async fn choose(call: &Call, location: Location) -> Result<Snapshot, ApiError> {
-    let what =
-        if location.volume.is_empty() { "the cluster".to_owned() } else { format!("volume {}", location.volume) };
-    let (at, id, address) = (moment(call)?, call.query.text("snapshot"), location.access.address.clone());
-    let mut found = snapshots(&call.ports, location).await?;
-    found.retain(|snapshot| snapshot.id.starts_with(id));
+    let (at, id, what) = (moment(call)?, call.query.text("snapshot"), format!("volume {}", location.volume));
+    let (view, address) = (call.view().await?, location.access.address.clone());
+    let cluster = view.cluster().ok_or_else(|| ApiError::unavailable("the cluster is being created"))?;
+    let (whose, all) = (Whose::of(cluster, call.query.text("fromCluster")), snapshots(&call.ports, location).await?);
+    let is_meant = |one: &&Snapshot| if id.is_empty() { whose.admits(one) } else { one.id.starts_with(id) };
+    let found: Vec<Snapshot> = all.iter().filter(is_meant).cloned().collect();
     if !id.is_empty() && found.len() != 1 {
         return Err(ApiError::not_found(format!(
             "{} snapshots of {what} have an ID that starts with {id}",
             found.len()
         )));
     }
-    latest(&found, at).cloned().ok_or_else(|| {
-        let oldest = found.iter().find(|one| one.image().is_none()).map(|one| rfc3339_ms(one.time));
-        let detail = oldest.map(|time| format!(" up to that time; the oldest is of {time}")).unwrap_or_default();
-        ApiError::not_found(format!("{address} has no snapshot of {what}{detail}"))
-    })
+    latest(&found, at).cloned().ok_or_else(|| no_snapshot(&address, &what, &found, whose.hint(&all, None)))
+}
+
+fn no_snapshot(address: &str, what: &str, found: &[Snapshot], hint: Option<String>) -> ApiError {
+    let oldest = found.iter().find(|one| one.image().is_none()).map(|one| rfc3339_ms(one.time));
+    let detail = oldest.map(|time| format!(" up to that time; the oldest is of {time}"));
+    let detail = detail.or(hint.map(|hint| format!(" from this cluster; {hint}"))).unwrap_or_default();
+    ApiError::not_found(format!("{address} has no snapshot of {what}{detail}"))
 }
 
 /// `POST /cluster-volumes/restore`: starts to restore the volumes `name`, or one of them under the name `as`.
@@ -240,7 +245,16 @@ pub async fn fetch_state(mut call: Call) -> Outcome {
     let location = Location { access: merge_target_access(&mut body, TargetAccess::default())?, volume: String::new() };
     body.finish()?;
     spec::target_access(&location.access)?;
-    let snapshot = choose(&call, location.clone()).await?;
+    let (address, name) = (&location.access.address, call.query.text("fromCluster"));
+    let (mut all, named) = (snapshots(&call.ports, location.clone()).await?, Whose::Named(name.to_owned()));
+    let hint = named.hint(&all, None);
+    all.retain(|one| named.admits(one) && one.id.starts_with(call.query.text("snapshot")));
+    let snapshot = writer::state(&all, name, moment(&call)?).map_err(|Ambiguous(clusters)| {
+        let listed = clusters.iter().map(|(name, time)| format!("{name} (last backup {})", rfc3339_ms(*time)));
+        let listed = listed.collect::<Vec<_>>().join(", ");
+        conflict(format!("{address} has the backups of several clusters; choose one with --from-cluster: {listed}"))
+    })?;
+    let snapshot = snapshot.ok_or_else(|| no_snapshot(address, "the cluster", &all, hint))?;
     let file = call.ports.local.backups()?.read_file(location, snapshot.id.clone(), STATE_FILE).await?;
     let headers = [
         (CONTENT_TYPE.as_str(), "application/octet-stream"),

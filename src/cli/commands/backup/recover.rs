@@ -26,6 +26,9 @@ pub struct VolumeArgs {
     /// Restore the snapshot with this ID
     #[arg(long, value_name = "ID", conflicts_with = "at")]
     snapshot: Option<String>,
+    /// Restore a snapshot that this other cluster wrote, as "swarm volume snapshots" names it
+    #[arg(long, value_name = "ID", conflicts_with = "snapshot")]
+    from_cluster: Option<String>,
     /// Restore into the volume of this name, and leave the original alone
     #[arg(long = "as", value_name = "NAME")]
     renamed: Option<String>,
@@ -50,6 +53,9 @@ pub struct ClusterArgs {
     /// With --restore-from: use the last backups up to this time [default: the latest]
     #[arg(long, value_name = "TIME", requires = "restore_from")]
     at: Option<String>,
+    /// With --restore-from: the cluster to restore, if several have written to the target
+    #[arg(long, value_name = "ID", requires = "restore_from")]
+    from_cluster: Option<String>,
     /// With --restore-from: leave backups paused, because the original cluster still writes to the target
     #[arg(long, requires = "restore_from")]
     trial: bool,
@@ -66,6 +72,7 @@ pub async fn volumes(client: &Client, args: VolumeArgs) -> Result<()> {
     let options = [
         ("at", &at),
         ("snapshot", &args.snapshot),
+        ("fromCluster", &args.from_cluster),
         ("as", &args.renamed),
         ("node", &args.node),
         ("target", &args.target),
@@ -147,7 +154,8 @@ pub async fn state(
     check_private(context)?;
     let (at, access) = (moment(args.at.as_deref())?, args.access.complete(address, &passphrase.existing()?)?);
     let client = autostart::connect_or_start(context.endpoint.clone()).await?;
-    let (headers, file) = client.post_for_bytes("/swarm/backup/fetch", &[("at", at.as_deref())], &access).await?;
+    let choice = [("at", at.as_deref()), ("fromCluster", args.from_cluster.as_deref())];
+    let (headers, file) = client.post_for_bytes("/swarm/backup/fetch", &choice, &access).await?;
     let target = headers.get("swarm-backup-target").and_then(|name| name.to_str().ok()).unwrap_or_default().to_owned();
     let state =
         open(Path::new(address), file.into(), &Sensitive::new(text(&access, "/Passphrase").as_bytes().to_vec()))?;

@@ -27,8 +27,8 @@ const BACKUPS: Table = Table {
 };
 
 const SNAPSHOTS: Table = Table {
-    headers: &[("ID", "ID"), ("Time", "TIME"), ("Size", "SIZE"), ("Content", "CONTENT")],
-    template: "{{.ID}}\t{{.Time}}\t{{.Size}}\t{{.Content}}",
+    headers: &[("ID", "ID"), ("Time", "TIME"), ("Size", "SIZE"), ("Content", "CONTENT"), ("Cluster", "CLUSTER")],
+    template: "{{.ID}}\t{{.Time}}\t{{.Size}}\t{{.Content}}\t{{.Cluster}}",
     quiet: "ID",
     ..Table::OURS
 };
@@ -82,7 +82,8 @@ pub fn summary(backups: &[Value]) -> String {
 pub async fn snapshots(client: &Client, path: &str, query: Query<'_>, args: &FormatArgs) -> Result<()> {
     let row = |one: &Value| {
         let (id, size) = (format!("{:.8}", text(one, "/ID")), human_size(int(one, "/Size"), 3));
-        json!({ "ID": id, "Time": seconds(text(one, "/Time")), "Size": size, "Content": text(one, "/Content") })
+        let (time, content, cluster) = (seconds(text(one, "/Time")), text(one, "/Content"), text(one, "/Cluster"));
+        json!({ "ID": id, "Time": time, "Size": size, "Content": content, "Cluster": cluster })
     };
     SNAPSHOTS.print(&client.list(path, query).await?.iter().map(row).collect::<Vec<_>>(), &args.output())
 }

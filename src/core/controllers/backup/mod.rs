@@ -11,6 +11,7 @@ pub mod snapshot;
 pub mod status;
 #[cfg(test)]
 mod tests;
+pub mod writer;
 
 pub use protocol::{Location, Operation, Progress, Reply, Save, Saved, Stage, Verify};
 

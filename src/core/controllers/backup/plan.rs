@@ -1,5 +1,6 @@
 //! When each duty is due, and the request that carries it out.
 
+use super::writer::Ancestry;
 use super::{Operation, Save, Subject, Verify};
 use crate::image::Named;
 use crate::model::*;
@@ -31,6 +32,8 @@ pub enum Request {
         cluster: ClusterId,
         images: Vec<(String, PlatformImage)>,
         is_scheduled: bool,
+        /// See [`Ancestry::tags`].
+        tags: Vec<String>,
     },
 }
 
@@ -114,16 +117,24 @@ impl Subject<'_> {
 
     /// The request for the duty. `together` are the volumes of a backup, this one among them.
     pub fn request(&self, view: &View, duty: Duty, together: &[&Self]) -> Result<Request, Obstacle> {
-        let (location, cluster) = (self.location(), view.cluster().ok_or(Obstacle::Wait)?.id);
+        let (location, ancestry) = (self.location(), Ancestry::of(view.cluster().ok_or(Obstacle::Wait)?));
+        let (cluster, tags) = (ancestry.cluster, ancestry.tags(view.index()));
         let node = self.owner.map(|_| self.copy(view)).transpose()?.map(|(node, _)| node);
         let mut records = together.iter().filter_map(|one| one.record(view));
         let is_scheduled = records.all(|record| record.backup.requested <= record.backup.served);
         let operation = match (duty, self.owner) {
             (Duty::Check, _) => Operation::Check(location),
-            (Duty::Retention, _) => Operation::Forget { location, cluster, keep: self.keep() },
+            (Duty::Retention, _) => Operation::Forget { location, cluster, keep: self.keep(), epochs: ancestry.epochs },
             (Duty::Backup, None) => {
                 let (target, images) = (self.target.name.clone(), needed_images(view));
-                return Ok(Request::SaveCluster { target, access: location.access, cluster, images, is_scheduled });
+                return Ok(Request::SaveCluster {
+                    target,
+                    access: location.access,
+                    cluster,
+                    images,
+                    is_scheduled,
+                    tags,
+                });
             }
             (Duty::Backup, Some((service, policy))) => {
                 let task =
@@ -140,6 +151,7 @@ impl Subject<'_> {
                     policy: policy.clone(),
                     task,
                     is_scheduled,
+                    tags: vec![tags; together.len()],
                 }))
             }
             (Duty::Verification, owner) => {

@@ -3,7 +3,7 @@
 use super::snapshot::Snapshot;
 use crate::model::{BackupPolicy, CurrentCopy, Retention, TargetAccess, Task};
 use crate::volume_move::{NeededImage, Pass};
-use crate::{ClusterId, TaskId};
+use crate::{ClusterId, TaskId, WallTime};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -33,6 +33,9 @@ pub enum Operation {
         location: Location,
         cluster: ClusterId,
         keep: Retention,
+        /// See [`crate::model::Cluster::epochs`].
+        #[serde(default)]
+        epochs: Vec<WallTime>,
     },
     Check(Location),
     Verify(Box<Verify>),
@@ -54,6 +57,9 @@ pub struct Save {
     /// See [`super::snapshot::SCHEDULED`].
     #[serde(default)]
     pub is_scheduled: bool,
+    /// Further tags of each volume's snapshot.
+    #[serde(default)]
+    pub tags: Vec<Vec<String>>,
 }
 
 /// Restores the last good snapshot to a scratch directory, and runs a command on it.

@@ -1,11 +1,13 @@
-//! The snapshots that stay whatever a policy's `keep` says.
+//! Decides which snapshots stay.
 //!
-//! `keep` takes the last snapshot of each period, and the last one is the worst when data has just been lost.
+//! A policy's `keep` takes the last snapshot of each period, as restic's `forget` does. The last one is the worst when
+//! data has just been lost, so some others are [protected].
 
 use super::snapshot::Snapshot;
 use crate::WallTime;
+use crate::model::Retention;
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 const MANUAL_TIME: Duration = Duration::from_secs(24 * 3600);
@@ -23,6 +25,37 @@ pub enum Protection {
     BeforeShrink,
     /// Without it, the shrink would no longer show once the volume has grown again.
     AfterShrink,
+}
+
+/// The IDs of those among a cluster's snapshots in one repository that are not [`kept`].
+pub fn expired<'a>(snapshots: impl Iterator<Item = &'a Snapshot>, keep: Retention, now: WallTime) -> Vec<String> {
+    let all: Vec<&Snapshot> = snapshots.collect();
+    let kept = kept(&all, keep, now);
+    all.iter().filter(|one| !kept.contains(&*one.id)).map(|one| one.id.clone()).collect()
+}
+
+/// The IDs of the snapshots that `keep` selects, of the protected ones, and of the newest.
+pub fn kept<'a>(snapshots: &[&'a Snapshot], keep: Retention, now: WallTime) -> BTreeSet<&'a str> {
+    let mut series = snapshots.to_vec();
+    series.sort_by_key(|one| Reverse(one.order()));
+    let mut kept: BTreeSet<&str> = protected(snapshots.iter().copied(), now).into_keys().collect();
+    kept.extend(series.first().map(|newest| newest.id.as_str()));
+    for (rule, (_, count)) in keep.counts().enumerate() {
+        let periods: Vec<_> = (0..).zip(&series).map(|(place, one)| periods(place, one.time)[rule]).collect();
+        // The oldest also counts as the last of a period, so that a young repository reaches back as far as it can.
+        let is_last = |at: &usize| *at == 0 || periods[at - 1] != periods[*at] || at + 1 == series.len();
+        kept.extend((0..series.len()).filter(is_last).take(count as usize).map(|at| series[at].id.as_str()));
+    }
+    kept
+}
+
+/// Numbers the periods of [`Retention::NAMES`] that a snapshot is in, in UTC. `place` is its place in the series.
+fn periods(place: i64, time: WallTime) -> [i64; 6] {
+    let (hour, day) = (time.0.div_euclid(3_600_000), time.0.div_euclid(86_400_000));
+    let date = jiff::tz::Offset::UTC.to_datetime(jiff::Timestamp::from_millisecond(time.0).unwrap_or_default());
+    let (year, month) = (i64::from(date.year()), i64::from(date.month()));
+    // Weeks begin on Monday, and day 0 was a Thursday.
+    [place, hour, day, (day + 3).div_euclid(7), year * 12 + month, year]
 }
 
 /// The IDs of the protected ones among a cluster's snapshots in one repository.
@@ -57,6 +90,24 @@ mod tests {
             all = all.iter().filter(|one| one.time == time || kept.contains_key(&*one.id)).cloned().collect();
         }
         all.iter().map(|one| one.id.parse().unwrap()).collect()
+    }
+
+    #[test]
+    fn keep_takes_the_last_of_each_period() {
+        // Noon of each of 400 days from Thursday, 1 January 1970.
+        let time = |day: i64| WallTime(day * 86_400_000 + 43_200_000);
+        let one =
+            |day: i64| Snapshot { id: day.to_string(), time: time(day), size_bytes: 1, tags: vec![SCHEDULED.into()] };
+        let all: Vec<Snapshot> = (0..400).map(one).collect();
+        let days = |counts| {
+            let kept = kept(&Vec::from_iter(&all), Retention::of(counts), time(400));
+            Vec::from_iter(kept.iter().map(|id| id.parse::<i64>().unwrap()).collect::<BTreeSet<_>>())
+        };
+        assert_eq!(days([2, 0, 3, 0, 0, 0]), [397, 398, 399]);
+        assert_eq!(days([0, 0, 0, 3, 0, 0]), [388, 395, 399]);
+        assert_eq!(days([0, 0, 0, 0, 3, 0]), [364, 395, 399]);
+        assert_eq!(days([0, 0, 0, 0, 0, 5]), [0, 364, 399]);
+        assert_eq!(days([u32::MAX, 0, 0, 0, 0, 0]).len(), 400);
     }
 
     #[test]

@@ -1,8 +1,9 @@
 //! restic's snapshots, and what their tags say.
 //!
-//! Retention applies only to snapshots with the cluster's tag, so a new cluster never expires those of a lost one. An
-//! image is stored once, without that tag, and stays while a snapshot of some cluster's state needs it.
+//! Retention applies only to the cluster's [own](super::writer) snapshots, so a new cluster never expires those of a lost
+//! one. An image is stored once, without a cluster's tag, and stays while a snapshot of some cluster's state needs it.
 
+use super::writer::Writer;
 use crate::{ClusterId, WallTime};
 use serde::{Deserialize, Serialize};
 
@@ -54,6 +55,25 @@ impl Snapshot {
         self.tags.iter().any(|tag| tag == SCHEDULED)
     }
 
+    pub fn writer(&self) -> Option<Writer> {
+        Some(Writer { cluster: self.number("cluster=")?, epoch: WallTime(self.number("epoch=").unwrap_or(0)) })
+    }
+
+    /// The store's log index when it was started. Format version 3 does not say.
+    pub fn index(&self) -> Option<u64> {
+        self.number("index=")
+    }
+
+    /// Orders one cluster's snapshots, even if a host's clock was wrong.
+    pub fn order(&self) -> impl Ord + use<> {
+        (self.writer().map(|writer| writer.epoch), self.index(), self.time)
+    }
+
+    /// Whether it is from no later than the end of the second `at`.
+    pub fn is_up_to(&self, at: Option<WallTime>) -> bool {
+        at.is_none_or(|at| self.time.0.div_euclid(1000) <= at.0.div_euclid(1000))
+    }
+
     /// The space that a restored copy takes, which holes make less than its size. Format version 3 does not say.
     pub fn allocated_bytes(&self) -> Option<u64> {
         self.number("allocated=")
@@ -80,8 +100,7 @@ impl Snapshot {
 
 /// The newest snapshot of a volume or of the state, up to the end of the second `at`.
 pub fn latest(snapshots: &[Snapshot], at: Option<WallTime>) -> Option<&Snapshot> {
-    let is_early = |one: &&Snapshot| at.is_none_or(|at| one.time.0.div_euclid(1000) <= at.0.div_euclid(1000));
-    snapshots.iter().filter(|one| one.image().is_none()).filter(is_early).max_by_key(|one| one.time)
+    snapshots.iter().filter(|one| one.image().is_none() && one.is_up_to(at)).max_by_key(|one| one.order())
 }
 
 /// The IDs of the snapshots whose image no snapshot of a state needs.

@@ -82,6 +82,7 @@ pub fn restore(
     changes.extend(cluster.map(|mut cluster| {
         // They may have been used since the backup.
         Arc::make_mut(&mut cluster).single_use_tokens.clear();
+        crate::control::backup::begin_epoch(Arc::make_mut(&mut cluster), now);
         Change::Replace(Object::Cluster(cluster))
     }));
 

@@ -199,6 +199,9 @@ pub struct Cluster {
     /// Sorted by stack.
     #[serde(default)]
     pub quotas: Vec<super::StackQuota>,
+    /// When it was restored from a backup, oldest first. See `backup::writer`. Format version 4.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub epochs: Vec<crate::WallTime>,
 }
 
 impl Cluster {
@@ -219,6 +222,7 @@ impl Cluster {
             single_use_tokens: Vec::new(),
             sealed_unlock_key: Sensitive::default(),
             feature_level: 0,
+            epochs: Vec::new(),
             image_policy: Arc::default(),
             alerting: Arc::default(),
             quotas: Vec::new(),

@@ -13,6 +13,7 @@ use runtime::volumes::transfer::{TransferError, Transfers};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+use swarm_core::backup::writer::Ancestry;
 use swarm_core::backup::{Location, Operation, Progress, Reply};
 use tokio::sync::OwnedMutexGuard;
 
@@ -99,9 +100,9 @@ impl BoundBackups {
             Operation::List(location) => {
                 return Ok(Reply::Snapshots(Restic::new(self, location).await?.snapshots().await?));
             }
-            Operation::Forget { location, cluster, keep } => {
+            Operation::Forget { location, cluster, keep, epochs } => {
                 let _turn = self.turn(&location.volume).await;
-                Restic::new(self, location).await?.forget(cluster, keep).await?;
+                Restic::new(self, location).await?.forget(&Ancestry { cluster, epochs }, keep).await?;
             }
             Operation::Check(location) => {
                 let _turn = self.turn(&location.volume).await;

@@ -11,11 +11,12 @@ use runtime::spec::{ContainerSpec, Mount, Network, ProcessSpec};
 use serde_json::Value;
 use std::path::Path;
 use std::time::Duration;
-use swarm_core::backup::snapshot::{Snapshot, allocated_tag, cluster_tag, unneeded_images};
+use swarm_core::WallTime;
+use swarm_core::backup::snapshot::{Snapshot, allocated_tag, unneeded_images};
+use swarm_core::backup::writer::Ancestry;
 use swarm_core::backup::{Location, retention};
 use swarm_core::model::{Retention, TargetAccess};
 use swarm_core::volume_move::NeededImage;
-use swarm_core::{ClusterId, WallTime};
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
@@ -232,36 +233,13 @@ impl<'a> Restic<'a> {
         self.checked(report).map(drop)
     }
 
-    pub async fn forget(&self, cluster: ClusterId, keep: Retention) -> Result<(), Failure> {
-        self.remove(&self.expired(cluster, keep).await?).await?;
-        if self.location.volume.is_empty() {
-            self.remove(&unneeded_images(&self.snapshots().await?)).await?;
-        }
-        Ok(())
-    }
-
-    /// The IDs of the cluster's snapshots that neither `keep` nor [`retention`] keeps.
-    async fn expired(&self, cluster: ClusterId, keep: Retention) -> Result<Vec<String>, Failure> {
-        let (tag, counts) = (cluster_tag(cluster), keep.counts().map(|(name, count)| format!("--keep-{name}={count}")));
-        let counts: Vec<String> = counts.collect();
-        let args = ["forget", "--dry-run", "--no-lock", "--group-by", "", "--tag", &tag];
-        let args: Vec<&str> = args.into_iter().chain(counts.iter().map(String::as_str)).collect();
-        let report = self.checked(self.transfer(&args, None, None).await?)?;
-        let group = &report.json()[0];
-        // restic prints nothing if no snapshot has the tag.
-        if report.result.is_empty() || group.get("remove").is_some_and(Value::is_null) {
-            return Ok(Vec::new());
-        }
-        let (kept, dropped) = (read_snapshots(&group["keep"])?, read_snapshots(&group["remove"])?);
-        let protected = retention::protected(kept.iter().chain(&dropped), wall_time(OffsetDateTime::now_utc()));
-        let (repository, mut expired) = (self.location.path(), Vec::new());
-        for Snapshot { id, .. } in &dropped {
-            match protected.get(id.as_str()) {
-                Some(reason) => tracing::info!(repository, snapshot = id, ?reason, "keeping an expired snapshot"),
-                None => expired.push(id.clone()),
-            }
-        }
-        Ok(expired)
+    pub async fn forget(&self, own: &Ancestry, keep: Retention) -> Result<(), Failure> {
+        let mut all = self.snapshots().await?;
+        let expired =
+            retention::expired(all.iter().filter(|one| own.owns(one)), keep, wall_time(OffsetDateTime::now_utc()));
+        self.remove(&expired).await?;
+        all.retain(|one| !expired.contains(&one.id));
+        self.remove(&unneeded_images(&all)).await
     }
 
     async fn remove(&self, ids: &[String]) -> Result<(), Failure> {

@@ -65,8 +65,11 @@ impl BoundBackups {
             .chain((policy.mode == BackupMode::Command).then(|| DUMP.to_owned()))
             .chain(save.is_scheduled.then(|| SCHEDULED.to_owned()));
         let (tags, mut snapshots): (Vec<String>, Vec<String>) = (tags.collect(), Vec::new());
-        for ((restic, directory), (name, _)) in repositories.iter().zip(&captured.directories).zip(&save.volumes) {
+        for (at, ((restic, directory), (name, _))) in
+            repositories.iter().zip(&captured.directories).zip(&save.volumes).enumerate()
+        {
             let Some(turn) = turns.iter().find(|turn| turn.volume == *name) else { continue };
+            let tags: Vec<String> = tags.iter().chain(save.tags.get(at).into_iter().flatten()).cloned().collect();
             snapshots.push(within(left(), restic.backup(directory, &tags, captured.time, turn)).await?);
         }
         after.run().await?;
