@@ -38,6 +38,8 @@ pub enum FileContent {
     /// The plaintext of the cluster's backup. It is encrypted with the target's passphrase before it reaches a disk.
     State(Sensitive<Vec<u8>>),
     Image(Upload),
+    /// As JSON. Its repository is created if need be.
+    Manifest(Vec<u8>),
 }
 
 /// restic on one host. Dropping a call stops it. Every failure says its cause and, where there is one, the remedy.

@@ -6,9 +6,10 @@ use crate::backend::{Failure, FileContent};
 use crate::peer::images::images_of;
 use crate::peer::volumes::{run_backup, snapshots};
 use swarm_core::NodeId;
+use swarm_core::backup::manifest::Draft;
 use swarm_core::backup::plan::Request;
 use swarm_core::backup::snapshot::{SCHEDULED, image_tag, state_tags};
-use swarm_core::backup::{Location, Reply, Saved};
+use swarm_core::backup::{Location, Operation, Reply, Saved};
 use swarm_core::controller::CallError;
 use swarm_core::model::PlatformImage;
 
@@ -23,9 +24,31 @@ pub async fn run(ports: Ports, request: Request) -> Result<Saved, CallError> {
         Request::SaveCluster { target, access, cluster, images, is_scheduled, mut tags } => {
             tags.extend(state_tags(cluster, &target, images.iter().map(|(_, image)| image.id.as_str())));
             tags.extend(is_scheduled.then(|| SCHEDULED.to_owned()));
-            on(own, save_cluster(&ports, Location { access, volume: String::new() }, tags, &images)).await
+            on(own, save_cluster(&ports, Location::of_volume(&access, ""), tags, &images)).await
+        }
+        Request::SaveManifest(location, draft) => on(own, save_manifest(&ports, location, draft)).await,
+        Request::Expire { manifests, expiry, node, mut forget } => {
+            let listed = on(own, snapshots(&ports, manifests.clone())).await?;
+            if let Operation::Forget { location, named, .. } = &mut forget {
+                let expired;
+                (expired, *named) = expiry.apply(&listed, &location.volume, ports.cluster.now());
+                on(own, run_backup(&ports, None, Operation::Remove(manifests, expired))).await?;
+            }
+            on(node.unwrap_or(own), run_backup(&ports, node, forget)).await.map(|_| Saved::default())
         }
     }
+}
+
+async fn save_manifest(ports: &Ports, location: Location, draft: Draft) -> Result<Saved, Failure> {
+    let manifest = draft.complete(&snapshots(ports, location.clone()).await?);
+    let manifest = manifest.ok_or_else(|| Failure::Internal("it would name no snapshot".to_owned()))?;
+    let json = serde_json::to_vec_pretty(&manifest).map_err(|error| Failure::Internal(error.to_string()))?;
+    ports
+        .local
+        .backups()?
+        .save_file(location, FileContent::Manifest(json), manifest.tags())
+        .await
+        .map(|_| Saved::default())
 }
 
 /// The state is saved even if an image could not be, and the backup then counts as failed.

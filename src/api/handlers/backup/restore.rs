@@ -45,7 +45,7 @@ fn target_of<'a>(call: &Call, view: &'a View, volume: &str) -> Result<&'a Backup
 }
 
 fn location(target: &BackupTarget, volume: &str) -> Location {
-    Location { access: target.access.clone(), volume: volume.to_owned() }
+    Location::of_volume(&target.access, volume)
 }
 
 /// `GET /cluster-volumes/{name}/snapshots`, oldest first.
@@ -242,7 +242,7 @@ pub async fn fetch_state(mut call: Call) -> Outcome {
         ));
     }
     let mut body = call.object().await?;
-    let location = Location { access: merge_target_access(&mut body, TargetAccess::default())?, volume: String::new() };
+    let location = Location::of_volume(&merge_target_access(&mut body, TargetAccess::default())?, "");
     body.finish()?;
     spec::target_access(&location.access)?;
     let (address, name) = (&location.access.address, call.query.text("fromCluster"));

@@ -42,7 +42,7 @@ pub async fn update(mut call: Call, name: &str) -> Outcome {
     if target.access.address != old.access.address {
         run_backup(&call.ports, None, Operation::Connect(target.access.clone())).await?;
     } else if target.access != old.access {
-        snapshots(&call.ports, Location { access: target.access.clone(), volume: String::new() }).await?;
+        snapshots(&call.ports, Location::of_volume(&target.access, "")).await?;
     }
     decide_and_submit(&call, |view, now| Ok(control::update_target(view, target.clone(), now)?)).await?;
     empty(StatusCode::NO_CONTENT)

@@ -2,6 +2,7 @@
 //!
 //! A restore is a [volume move](crate::volume_move) whose data comes from a snapshot.
 
+pub mod manifest;
 pub mod plan;
 mod protocol;
 pub mod recovery;
@@ -15,10 +16,10 @@ pub mod writer;
 
 pub use protocol::{Location, Operation, Progress, Reply, Save, Saved, Stage, Verify};
 
-use crate::model::{BackupPolicy, BackupTarget, Repository, Service, Task};
+use crate::model::{BackupPolicy, BackupTarget, Repository, Service, Task, stack_of};
 use crate::spec::{self, Refusal};
 use crate::store::View;
-use crate::{RepositoryId, TargetId, template};
+use crate::{RepositoryId, TargetId, feature, template};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -37,6 +38,16 @@ pub fn find_target<'a>(view: &'a View, name: &str) -> Result<&'a Arc<BackupTarge
     view.backup_target(TargetId::of(name)).ok_or_else(|| {
         Refusal::NotFound(format!("no such backup target: {name}; create it with \"swarm backup target create\""))
     })
+}
+
+/// What is backed up and restored together: the service's stack, or the service itself if it has none.
+pub fn unit_of(service: &Service) -> &str {
+    stack_of(&service.spec.labels).unwrap_or(&service.spec.name)
+}
+
+/// The number of the stack's present revision; 0 if it has no history.
+pub fn revision_of(view: &View, stack: &str) -> u64 {
+    view.stack_by_name(stack).and_then(|stack| stack.revisions.first()).map_or(0, |revision| revision.number)
 }
 
 /// All that is to be backed up. Of several services that ask for one volume, the one that owns it counts.
@@ -84,7 +95,12 @@ impl<'a> Subject<'a> {
     }
 
     pub fn location(&self) -> Location {
-        Location { access: self.target.access.clone(), volume: self.volume.clone() }
+        Location::of_volume(&self.target.access, &self.volume)
+    }
+
+    /// The stack whose manifests name its snapshots. `None` for the cluster, and below feature level 4.
+    pub fn stack(&self, view: &View) -> Option<&'a str> {
+        self.owner.filter(|_| feature::level(view) >= 4).map(|(service, _)| unit_of(service))
     }
 
     /// The newest task of the owner that mounts the volume, preferably one that runs.

@@ -1,13 +1,15 @@
 //! When each duty is due, and the request that carries it out.
 
+use super::manifest::{Draft, Expiry};
+use super::snapshot::{INCIDENTAL, Snapshot, stack_tags};
 use super::writer::Ancestry;
-use super::{Operation, Save, Subject, Verify};
+use super::{Location, Operation, Save, Subject, Verify, revision_of, subjects};
 use crate::image::Named;
 use crate::model::*;
 use crate::schedule::{CORRECTION_MIN, Calendar};
 use crate::store::View;
 use crate::volume_move::plan::needed_image;
-use crate::{ClusterId, NodeId, WallTime, copies, volume};
+use crate::{ClusterId, NodeId, RepositoryId, WallTime, copies, volume};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -34,6 +36,14 @@ pub enum Request {
         is_scheduled: bool,
         /// See [`Ancestry::tags`].
         tags: Vec<String>,
+    },
+    SaveManifest(Location, Draft),
+    /// Removes a stack's expired manifests, and then has `node` run `forget` without the snapshots that the others name.
+    Expire {
+        manifests: Location,
+        expiry: Expiry,
+        node: Option<NodeId>,
+        forget: Operation,
     },
 }
 
@@ -91,7 +101,12 @@ impl Subject<'_> {
         };
         let delay = RETRY_DELAY.saturating_mul(1 << attempts.failures.saturating_sub(1).min(16)).min(RETRY_DELAY_MAX);
         let again = match attempts.failures {
-            0 => (duty == Duty::Backup && self.is_outdated(view)).then_some(CHANGE_INTERVAL),
+            0 => (duty == Duty::Backup && self.is_outdated(view)).then(|| {
+                // Otherwise a restore of everything would give the newer data to the older code.
+                let has_newer_data =
+                    view.repositories().any(|it| it.target == record.target && it.index > record.index);
+                if has_newer_data { Duration::ZERO } else { CHANGE_INTERVAL }
+            }),
             _ => Some(delay),
         };
         scheduled.into_iter().chain(attempts.last.zip(again).map(|(last, delay)| last + delay)).min()
@@ -117,6 +132,17 @@ impl Subject<'_> {
 
     /// The request for the duty. `together` are the volumes of a backup, this one among them.
     pub fn request(&self, view: &View, duty: Duty, together: &[&Self]) -> Result<Request, Obstacle> {
+        self.request_with(view, duty, together, |_| true)
+    }
+
+    /// As [`Self::request`], where only some of the volumes are due.
+    pub(super) fn request_with(
+        &self,
+        view: &View,
+        duty: Duty,
+        together: &[&Self],
+        is_due: impl Fn(&Self) -> bool,
+    ) -> Result<Request, Obstacle> {
         let (location, ancestry) = (self.location(), Ancestry::of(view.cluster().ok_or(Obstacle::Wait)?));
         let (cluster, tags) = (ancestry.cluster, ancestry.tags(view.index()));
         let node = self.owner.map(|_| self.copy(view)).transpose()?.map(|(node, _)| node);
@@ -124,7 +150,14 @@ impl Subject<'_> {
         let is_scheduled = records.all(|record| record.backup.requested <= record.backup.served);
         let operation = match (duty, self.owner) {
             (Duty::Check, _) => Operation::Check(location),
-            (Duty::Retention, _) => Operation::Forget { location, cluster, keep: self.keep(), epochs: ancestry.epochs },
+            (Duty::Retention, _) => {
+                let (keep, epochs) = (self.keep(), ancestry.epochs.clone());
+                let forget = Operation::Forget { location, cluster, keep, epochs, named: Vec::new() };
+                let Some(stack) = self.stack(view) else { return Ok(Request::Run(node, forget)) };
+                let keep = self.siblings(view).iter().map(|it| (it.volume.clone(), it.keep())).collect();
+                let manifests = Location::of_manifests(&self.target.access, stack);
+                return Ok(Request::Expire { manifests, expiry: Expiry { own: ancestry, keep }, node, forget });
+            }
             (Duty::Backup, None) => {
                 let (target, images) = (self.target.name.clone(), needed_images(view));
                 return Ok(Request::SaveCluster {
@@ -144,14 +177,28 @@ impl Subject<'_> {
                 }
                 let volumes = together.iter().map(|one| Ok((one.volume.clone(), one.copy(view)?.1)));
                 let volumes = volumes.collect::<Result<_, Obstacle>>()?;
+                let tags_of = |one: &&Self| {
+                    let of_stack = one.stack(view).map(|stack| stack_tags(stack, revision_of(view, stack)));
+                    let incidental = (of_stack.is_some() && !is_due(one)).then(|| INCIDENTAL.to_owned());
+                    tags.iter().cloned().chain(of_stack.into_iter().flatten()).chain(incidental).collect()
+                };
+                let others = together.iter().filter(|one| one.id() != self.id()).filter_map(|one| one.owner);
+                let (mut policy, companions): (_, Vec<_>) =
+                    (policy.clone(), others.map(|(_, it)| it.clone()).collect());
+                // One freeze must suit them all, and one upload follows the other.
+                for other in &companions {
+                    policy.max_freeze = policy.max_freeze.min(other.max_freeze);
+                    policy.timeout = policy.timeout.max(other.timeout);
+                }
                 Operation::Save(Box::new(Save {
                     access: location.access,
                     cluster,
                     volumes,
-                    policy: policy.clone(),
+                    policy,
                     task,
                     is_scheduled,
-                    tags: vec![tags; together.len()],
+                    tags: together.iter().map(tags_of).collect(),
+                    companions,
                 }))
             }
             (Duty::Verification, owner) => {
@@ -166,6 +213,21 @@ impl Subject<'_> {
             }
         };
         Ok(Request::Run(node, operation))
+    }
+
+    /// The volumes of its stack that go to its target, this one among them.
+    fn siblings<'v>(&self, view: &'v View) -> Vec<Subject<'v>> {
+        let is_sibling = |it: &Subject<'_>| it.target.id == self.target.id && it.stack(view) == self.stack(view);
+        subjects(view).into_values().filter(is_sibling).collect()
+    }
+
+    /// The request for the manifest that completes the backups of its stack, which have made these `new` snapshots.
+    pub(super) fn manifest(&self, view: &View, mut new: BTreeMap<RepositoryId, Snapshot>) -> Option<Request> {
+        let (own, stack) = (Ancestry::of(view.cluster()?), self.stack(view)?);
+        let revision = new.values().filter_map(Snapshot::revision).max().unwrap_or_else(|| revision_of(view, stack));
+        let tags = own.all_tags(view.index()).into_iter().chain(stack_tags(stack, revision)).collect();
+        let volumes = self.siblings(view).into_iter().map(|it| (it.volume.clone(), new.remove(&it.id()))).collect();
+        Some(Request::SaveManifest(Location::of_manifests(&self.target.access, stack), Draft { own, tags, volumes }))
     }
 
     /// The node and the copy to back up. A copy that no task may start on must not become the latest snapshot.

@@ -13,12 +13,34 @@ pub struct Location {
     pub access: TargetAccess,
     /// Empty for the cluster's repository.
     pub volume: String,
+    /// Set for the repository of a stack's manifests, which only the node that needs it opens.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub stack: String,
 }
 
 impl Location {
+    /// `volume` is empty for the cluster's repository.
+    pub fn of_volume(access: &TargetAccess, volume: &str) -> Self {
+        Self { access: access.clone(), volume: volume.to_owned(), stack: String::new() }
+    }
+
+    pub fn of_manifests(access: &TargetAccess, stack: &str) -> Self {
+        Self { stack: stack.to_owned(), ..Self::of_volume(access, "") }
+    }
+
     /// Below the target's address.
     pub fn path(&self) -> String {
-        if self.volume.is_empty() { "cluster".to_owned() } else { format!("volumes/{}", self.volume) }
+        match (self.volume.as_str(), self.stack.as_str()) {
+            ("", "") => "cluster".to_owned(),
+            // A stack's name is a label, which may be any text.
+            ("", stack) => {
+                let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"_-".contains(&byte);
+                let encode =
+                    |byte: u8| if is_plain(byte) { char::from(byte).to_string() } else { format!(".{byte:02x}") };
+                format!("stacks/{}", stack.bytes().map(encode).collect::<String>())
+            }
+            (volume, _) => format!("volumes/{volume}"),
+        }
     }
 }
 
@@ -36,7 +58,12 @@ pub enum Operation {
         /// See [`crate::model::Cluster::epochs`].
         #[serde(default)]
         epochs: Vec<WallTime>,
+        /// The IDs of the snapshots that manifests name, which stay.
+        #[serde(default)]
+        named: Vec<String>,
     },
+    /// Removes the snapshots with these IDs.
+    Remove(Location, Vec<String>),
     Check(Location),
     Verify(Box<Verify>),
     Stage(Box<Stage>),
@@ -60,6 +87,9 @@ pub struct Save {
     /// Further tags of each volume's snapshot.
     #[serde(default)]
     pub tags: Vec<Vec<String>>,
+    /// The policies of the other volumes, whose `before` and `after` run too.
+    #[serde(default)]
+    pub companions: Vec<BackupPolicy>,
 }
 
 /// Restores the last good snapshot to a scratch directory, and runs a command on it.
@@ -98,6 +128,9 @@ pub struct Saved {
     /// In the order of the request's volumes.
     pub snapshots: Vec<String>,
     pub frozen: Duration,
+    /// The same snapshots in full. Empty from a node of an earlier release.
+    #[serde(default)]
+    pub details: Vec<Snapshot>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -40,6 +40,7 @@ pub fn kept<'a>(snapshots: &[&'a Snapshot], keep: Retention, now: WallTime) -> B
     series.sort_by_key(|one| Reverse(one.order()));
     let mut kept: BTreeSet<&str> = protected(snapshots.iter().copied(), now).into_keys().collect();
     kept.extend(series.first().map(|newest| newest.id.as_str()));
+    series.retain(|one| !one.is_incidental());
     for (rule, (_, count)) in keep.counts().enumerate() {
         let periods: Vec<_> = (0..).zip(&series).map(|(place, one)| periods(place, one.time)[rule]).collect();
         // The oldest also counts as the last of a period, so that a young repository reaches back as far as it can.

@@ -1,20 +1,25 @@
 //! The controller that runs each repository's duties and records how they end.
 //!
 //! Only ended attempts are stored, so a new leader repeats one that was interrupted. A late request adds a snapshot of
-//! a copy that its node has checked, or applies a retention that the user had set.
+//! a copy that its node has checked or a manifest of such snapshots, or applies a retention that the user had set.
+//!
+//! A volume's backup has succeeded only once a [manifest](super::manifest) names its snapshot.
 
 use super::plan::{Obstacle, Request};
+use super::snapshot::Snapshot;
 use super::{Saved, Subject, subjects};
 use crate::controller::{CallError, Controller, Effects, Input, Now, OpId, WriteOutcome};
 use crate::model::{Duty, Repository, TaskStatus};
 use crate::store::{Change, ObjectRef, Precondition, Txn, View};
-use crate::{Mono, NodeId, RepositoryId, WallTime};
+use crate::{Mono, NodeId, RepositoryId, TargetId, WallTime};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// Requests at a time on one node. Each takes about 100 MB and up to all cores.
 const PER_NODE_MAX: usize = 2;
 const CHANGES_MAX: usize = 256;
+/// How long a finished backup waits for the others of its stack, so that one manifest names them all.
+const MANIFEST_DELAY: Duration = Duration::from_secs(60);
 /// The clock may be set meanwhile.
 const SLEEP_MAX: Duration = Duration::from_secs(60);
 
@@ -27,10 +32,28 @@ struct Attempt {
     index: u64,
     /// The users' requests up to its start.
     serves: u64,
+    /// Of a backup that needs a manifest.
+    stack: Option<StackKey>,
 }
 
-/// A backup's snapshot and how long it froze containers, or the error.
-type Outcome = Result<(String, Duration), String>;
+/// A target and a stack.
+type StackKey = (TargetId, String);
+
+/// What a backup has stored. Other duties have the default.
+#[derive(Clone, Debug, Default)]
+struct Stored {
+    snapshot: Snapshot,
+    frozen: Duration,
+}
+
+type Outcome = Result<Stored, String>;
+
+/// The finished backups of one stack that no manifest names yet.
+#[derive(Debug)]
+struct Unlisted {
+    since: Mono,
+    backups: Vec<(Attempt, Stored)>,
+}
 
 #[derive(Debug)]
 struct Job {
@@ -41,6 +64,9 @@ struct Job {
 #[derive(Debug, Default)]
 pub struct Runner {
     jobs: BTreeMap<OpId, Job>,
+    unlisted: BTreeMap<StackKey, Unlisted>,
+    /// The manifests that are being written.
+    manifests: BTreeMap<OpId, (StackKey, Unlisted)>,
     /// Kept until the store shows them.
     ended: BTreeMap<RepositoryId, (Attempt, Outcome)>,
     is_writing: bool,
@@ -61,7 +87,13 @@ impl Controller for Runner {
                     effects.succeeded();
                 }
                 let attempts = self.jobs.remove(&op).map(|job| job.attempts).unwrap_or_default();
-                self.end(attempts, &result.map_err(|error| error.message));
+                let result = result.map_err(|error| error.message);
+                for (attempt, stored) in self.manifests.remove(&op).into_iter().flat_map(|(_, it)| it.backups) {
+                    let listed =
+                        result.clone().map(|_| stored).map_err(|why| format!("its manifest was not saved: {why}"));
+                    self.ended.insert(attempt.repository, (attempt, listed));
+                }
+                self.end(now, attempts, &result);
             }
             Input::Written(_, outcome) => {
                 self.is_writing = false;
@@ -79,20 +111,27 @@ impl Controller for Runner {
         };
         let unwanted = self.jobs.extract_if(.., |_, job| job.attempts.iter().any(is_unwanted));
         unwanted.for_each(|(op, _)| effects.cancel(op));
-        self.start(now, view, &subjects, effects);
+        self.unlisted.values_mut().for_each(|it| it.backups.retain(|(attempt, _)| !is_unwanted(attempt)));
+        let unfinished = self.start(now, view, &subjects, effects);
+        self.save_manifests(now, view, &subjects, &unfinished, effects);
         self.write(now, view, &subjects, effects);
     }
 }
 
 impl Runner {
+    /// Returns the stacks that have a backup which runs, or is due and has to wait.
     fn start(
         &mut self,
         now: Now,
         view: &View,
         subjects: &BTreeMap<RepositoryId, Subject<'_>>,
         effects: &mut Effects<Request>,
-    ) {
-        let running = self.jobs.values().flat_map(|job| &job.attempts).map(|attempt| attempt.repository);
+    ) -> BTreeSet<StackKey> {
+        let attempts = || self.jobs.values().flat_map(|job| &job.attempts);
+        let mut unfinished: BTreeSet<StackKey> = attempts().filter_map(|attempt| attempt.stack.clone()).collect();
+        let unlisted =
+            self.unlisted.values().chain(self.manifests.values().map(|(_, it)| it)).flat_map(|it| &it.backups);
+        let running = attempts().chain(unlisted.map(|(attempt, _)| attempt)).map(|attempt| attempt.repository);
         let mut busy: BTreeSet<RepositoryId> = running.chain(self.ended.keys().copied()).collect();
         let idle = subjects.values().filter(|subject| !busy.contains(&subject.id()));
         let duties = idle.flat_map(|subject| Duty::ALL.map(|duty| (duty, subject)));
@@ -111,29 +150,71 @@ impl Runner {
             let together: Vec<&Subject<'_>> = subjects.values().filter(is_with).collect();
             let attempt = |one: &&Subject<'_>| {
                 let serves = one.record(view).filter(|record| !busy.contains(&record.id))?.attempts(duty).requested;
-                Some(Attempt { repository: one.id(), duty, started: now.leader, index: view.index(), serves })
+                let stack = one.stack(view).filter(|_| duty == Duty::Backup).map(|it| (one.target.id, it.to_owned()));
+                Some(Attempt { repository: one.id(), duty, started: now.leader, index: view.index(), serves, stack })
             };
             let attempts = together.iter().map(attempt).collect::<Option<Vec<_>>>();
             // The others wait for the one that is busy, or they might never be idle at the same time.
             busy.extend(together.iter().map(|one| one.id()));
             let Some(attempts) = attempts else { continue };
-            match subject.request(view, duty, &together) {
+            let is_due = |one: &Subject<'_>| one.due(view, duty, now.leader).is_some_and(|at| at <= now.leader);
+            match subject.request_with(view, duty, &together, is_due) {
                 Ok(request) => {
-                    let node = if let Request::Run(node, _) = &request { *node } else { None };
+                    unfinished.extend(attempts.iter().filter_map(|attempt| attempt.stack.clone()));
+                    let node =
+                        if let Request::Run(node, _) | Request::Expire { node, .. } = &request { *node } else { None };
                     if self.jobs.values().filter(|job| job.node == node).count() < PER_NODE_MAX {
                         self.jobs.insert(effects.call(request), Job { node, attempts });
                     }
                 }
-                Err(Obstacle::Fail(reason)) => self.end(attempts, &Err(reason)),
+                Err(Obstacle::Fail(reason)) => self.end(now, attempts, &Err(reason)),
                 Err(Obstacle::Wait) => {}
+            }
+        }
+        unfinished
+    }
+
+    fn end(&mut self, now: Now, attempts: Vec<Attempt>, result: &Result<Saved, String>) {
+        for (at, attempt) in attempts.into_iter().enumerate() {
+            let own = |saved: &Saved| {
+                let id = saved.snapshots.get(at).cloned().unwrap_or_default();
+                let bare = Snapshot { id, time: attempt.started, ..Snapshot::default() };
+                Stored { snapshot: saved.details.get(at).cloned().unwrap_or(bare), frozen: saved.frozen }
+            };
+            match (result.as_ref().map(own).map_err(String::clone), attempt.stack.clone()) {
+                (Ok(stored), Some(stack)) => {
+                    let unlisted =
+                        self.unlisted.entry(stack).or_insert(Unlisted { since: now.mono, backups: Vec::new() });
+                    unlisted.backups.push((attempt, stored));
+                }
+                (outcome, _) => drop(self.ended.insert(attempt.repository, (attempt, outcome))),
             }
         }
     }
 
-    fn end(&mut self, attempts: Vec<Attempt>, result: &Result<Saved, String>) {
-        for (at, attempt) in attempts.into_iter().enumerate() {
-            let own = |saved: Saved| (saved.snapshots.get(at).cloned().unwrap_or_default(), saved.frozen);
-            self.ended.insert(attempt.repository, (attempt, result.clone().map(own)));
+    /// One at a time for each stack, since each builds on the last.
+    fn save_manifests(
+        &mut self,
+        now: Now,
+        view: &View,
+        subjects: &BTreeMap<RepositoryId, Subject<'_>>,
+        unfinished: &BTreeSet<StackKey>,
+        effects: &mut Effects<Request>,
+    ) {
+        for (stack, unlisted) in std::mem::take(&mut self.unlisted) {
+            let Some(subject) = unlisted.backups.first().and_then(|(it, _)| subjects.get(&it.repository)) else {
+                continue;
+            };
+            let is_free =
+                self.manifests.len() < PER_NODE_MAX && self.manifests.values().all(|(other, _)| *other != stack);
+            if !is_free || unfinished.contains(&stack) && !effects.is_due(unlisted.since + MANIFEST_DELAY, now) {
+                self.unlisted.insert(stack, unlisted);
+                continue;
+            }
+            let new = unlisted.backups.iter().map(|(attempt, stored)| (attempt.repository, stored.snapshot.clone()));
+            if let Some(request) = subject.manifest(view, new.collect()) {
+                self.manifests.insert(effects.call(request), (stack, unlisted));
+            }
         }
     }
 
@@ -180,10 +261,10 @@ impl Attempt {
         let attempts = new.attempts_mut(self.duty);
         (attempts.last, attempts.served) = (Some(self.started), self.serves);
         match result {
-            Ok((snapshot, frozen)) => {
+            Ok(Stored { snapshot, frozen }) => {
                 (attempts.succeeded, attempts.failures, attempts.error) = (Some(self.started), 0, String::new());
                 if self.duty == Duty::Backup {
-                    (new.index, new.snapshot, new.frozen) = (self.index, snapshot.clone(), *frozen);
+                    (new.index, new.snapshot, new.frozen) = (self.index, snapshot.id.clone(), *frozen);
                 }
             }
             Err(error) => {

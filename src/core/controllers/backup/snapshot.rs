@@ -12,6 +12,8 @@ pub const DUMP: &str = "dump";
 pub const DUMP_FILE: &str = "dump";
 /// No user asked for the snapshot. Those of format version 3 have no such tag, and count as made by hand.
 pub const SCHEDULED: &str = "scheduled";
+/// The volume was not due, and was only frozen together with one that was. Its own retention ignores the snapshot.
+pub const INCIDENTAL: &str = "incidental";
 /// The files of the cluster's snapshots.
 pub const STATE_FILE: &str = "cluster.backup";
 pub const IMAGE_FILE: &str = "image.tar";
@@ -26,6 +28,11 @@ pub struct Snapshot {
 
 pub fn cluster_tag(cluster: ClusterId) -> String {
     format!("cluster={cluster}")
+}
+
+/// Of a volume's snapshot or a manifest that was started while the stack had this revision.
+pub fn stack_tags(stack: &str, revision: u64) -> [String; 2] {
+    [format!("stack={stack}"), format!("revision={revision}")]
 }
 
 /// Of a snapshot whose files took this much space on their disk.
@@ -53,6 +60,19 @@ impl Snapshot {
 
     pub fn is_scheduled(&self) -> bool {
         self.tags.iter().any(|tag| tag == SCHEDULED)
+    }
+
+    pub fn is_incidental(&self) -> bool {
+        self.tags.iter().any(|tag| tag == INCIDENTAL)
+    }
+
+    /// The stack whose manifests name it, if its backup was completed.
+    pub fn stack(&self) -> Option<&str> {
+        self.values("stack=").next()
+    }
+
+    pub fn revision(&self) -> Option<u64> {
+        self.number("revision=")
     }
 
     pub fn writer(&self) -> Option<Writer> {

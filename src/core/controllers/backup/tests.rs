@@ -50,7 +50,7 @@ impl Scene {
                 names.sort_unstable();
                 format!("save {}", names.join("+"))
             }
-            Request::Run(Some(_), Operation::Forget { .. }) => "forget".to_owned(),
+            Request::Expire { node: Some(_), .. } => "forget".to_owned(),
             Request::Run(Some(_), Operation::Verify(verify)) => format!("verify {}", verify.snapshot),
             _ => return None,
         })
@@ -144,6 +144,46 @@ fn a_failed_backup_is_reported_and_retried_ever_more_rarely() {
 fn the_volumes_of_one_task_are_frozen_together() {
     assert_eq!(Scene::new(&["data", "wal"], |_| ()).saves(HOUR / 2), ["2 save data+wal"]);
     assert_eq!(Scene::new(&["data", "wal"], |policy| policy.mode = BackupMode::Live).saves(HOUR / 2).len(), 2);
+}
+
+#[test]
+fn a_volume_that_is_only_frozen_with_another_keeps_its_own_policy() {
+    let mut scene = Scene::new(&["data", "wal"], |policy| {
+        if policy.volume == "data" {
+            (policy.schedule, policy.max_freeze, policy.before) =
+                ("@weekly".into(), Duration::from_secs(1), vec!["sync".into()]);
+        }
+    });
+    scene.run(HOUR / 2);
+    scene.harness.now.leader = WallTime(0) + Duration::from_secs(HOUR);
+    let mut saves = Vec::new();
+    scene.harness.run(60, |request| {
+        saves.extend(if let Request::Run(_, Operation::Save(save)) = request { Some(save) } else { None });
+        Ok(Saved::default())
+    });
+    let [save] = &saves[..] else { panic!("{saves:?}") };
+    let incidental =
+        save.volumes.iter().zip(&save.tags).filter(|(_, tags)| tags.contains(&snapshot::INCIDENTAL.into()));
+    assert_eq!(incidental.map(|((name, _), _)| name.as_str()).collect::<Vec<_>>(), ["data"]);
+    assert_eq!(
+        (save.policy.max_freeze, &save.companions[0].before[..]),
+        (Duration::from_secs(1), &["sync".to_owned()][..])
+    );
+}
+
+#[test]
+fn one_manifest_follows_a_stacks_backups_and_without_it_they_have_failed() {
+    let mut scene = Scene::new(&["a", "b", "c"], |policy| policy.mode = BackupMode::Live);
+    scene.run(60);
+    scene.harness.now.leader = WallTime(0) + Duration::from_secs(600);
+    let mut manifests = Vec::new();
+    scene.harness.run(60, |request| {
+        let Request::SaveManifest(_, draft) = request else { return Ok(Saved::default()) };
+        manifests.push(draft.volumes.values().flatten().count());
+        Err(CallError { node: NodeId(1), kind: CallErrorKind::Failed, message: "full".into() })
+    });
+    assert_eq!(manifests, [3]);
+    assert_eq!(scene.problems().iter().filter(|it| it.ends_with("its manifest was not saved: full")).count(), 3);
 }
 
 #[test]

@@ -86,7 +86,7 @@ impl Move {
         let source = crate::control::volume::find(view, name)?.restore();
         let source = source.ok_or_else(|| Refusal::NotNow(format!("volume {name} is not being restored")))?;
         let access = crate::backup::find_target(view, &source.target)?.access.clone();
-        let location = Location { access, volume: source.volume.clone() };
+        let location = Location::of_volume(&access, &source.volume);
         Ok(Stage { location, snapshot: source.snapshot.clone(), name: name.to_owned(), move_id: self.id() })
     }
 

@@ -73,6 +73,11 @@ impl BoundBackups {
         Arc::new(Turn { backups: self.clone(), volume: volume.to_owned(), _guard: guard })
     }
 
+    /// A volume's name has no slash, so the path of a stack's repository differs from all of them.
+    async fn turn_at(&self, location: &Location) -> Arc<Turn> {
+        if location.stack.is_empty() { self.turn(&location.volume).await } else { self.turn(&location.path()).await }
+    }
+
     async fn on_disk<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Transfers) -> Result<T, TransferError> + Send + 'static,
@@ -95,14 +100,18 @@ impl BoundBackups {
         match operation {
             Operation::Connect(access) => {
                 let _turn = self.turn("").await;
-                Restic::new(self, Location { access, volume: String::new() }).await?.connect().await?;
+                Restic::new(self, Location::of_volume(&access, "")).await?.connect().await?;
             }
             Operation::List(location) => {
                 return Ok(Reply::Snapshots(Restic::new(self, location).await?.snapshots().await?));
             }
-            Operation::Forget { location, cluster, keep, epochs } => {
+            Operation::Forget { location, cluster, keep, epochs, named } => {
                 let _turn = self.turn(&location.volume).await;
-                Restic::new(self, location).await?.forget(&Ancestry { cluster, epochs }, keep).await?;
+                Restic::new(self, location).await?.forget(&Ancestry { cluster, epochs }, keep, &named).await?;
+            }
+            Operation::Remove(location, ids) => {
+                let _turn = self.turn_at(&location).await;
+                Restic::new(self, location).await?.remove(&ids).await?;
             }
             Operation::Check(location) => {
                 let _turn = self.turn(&location.volume).await;

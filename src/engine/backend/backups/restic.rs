@@ -172,7 +172,7 @@ impl<'a> Restic<'a> {
 
     /// The cluster's repository shows that this is the target, and not the empty mount point of one.
     async fn check_target(&self) -> Result<(), Failure> {
-        let location = Location { volume: String::new(), ..self.location.clone() };
+        let location = Location::of_volume(&self.location.access, "");
         let cluster = Self { backups: self.backups, location, image: self.image.clone() };
         cluster.checked(cluster.query(&["cat", "config", "--no-lock"]).await?).map(drop)
     }
@@ -186,14 +186,15 @@ impl<'a> Restic<'a> {
         read_snapshots(&self.checked(report)?.json())
     }
 
-    /// Stores `data` as it was at `time`, and returns the snapshot's ID.
+    /// Stores `data` as it was at `time`, and returns the snapshot.
     pub async fn backup(
         &self,
         data: &Path,
         tags: &[String],
         time: OffsetDateTime,
         turn: &Turn,
-    ) -> Result<String, Failure> {
+    ) -> Result<Snapshot, Failure> {
+        let taken = wall_time(time);
         let time = format!(
             "{} {:02}:{:02}:{:02}.{:03}",
             time.date(),
@@ -214,8 +215,9 @@ impl<'a> Restic<'a> {
         if let Some(incomplete) = snapshot.as_ref().filter(|_| report.code != 0) {
             self.checked(self.transfer(&["forget", incomplete], None, None).await?)?;
         }
-        self.checked(report)?;
-        snapshot.ok_or_else(|| Failure::Internal("restic did not report a snapshot".to_owned()))
+        let size_bytes = self.checked(report)?.json()["total_bytes_processed"].as_u64().unwrap_or(0);
+        let id = snapshot.ok_or_else(|| Failure::Internal("restic did not report a snapshot".to_owned()))?;
+        Ok(Snapshot { id, time: taken, size_bytes, tags: tags.to_vec() })
     }
 
     /// Creates `_data` in `directory`. It takes no lock, so neither a full target nor a lost node's lock is in its way.
@@ -233,16 +235,17 @@ impl<'a> Restic<'a> {
         self.checked(report).map(drop)
     }
 
-    pub async fn forget(&self, own: &Ancestry, keep: Retention) -> Result<(), Failure> {
+    pub async fn forget(&self, own: &Ancestry, keep: Retention, named: &[String]) -> Result<(), Failure> {
         let mut all = self.snapshots().await?;
-        let expired =
+        let mut expired =
             retention::expired(all.iter().filter(|one| own.owns(one)), keep, wall_time(OffsetDateTime::now_utc()));
+        expired.retain(|id| !named.contains(id));
         self.remove(&expired).await?;
         all.retain(|one| !expired.contains(&one.id));
         self.remove(&unneeded_images(&all)).await
     }
 
-    async fn remove(&self, ids: &[String]) -> Result<(), Failure> {
+    pub async fn remove(&self, ids: &[String]) -> Result<(), Failure> {
         for ids in ids.chunks(IDS_PER_COMMAND) {
             tracing::info!(repository = self.location.path(), snapshots = ?ids, "removing expired snapshots");
             let args: Vec<&str> = ["forget", "--prune"].into_iter().chain(ids.iter().map(String::as_str)).collect();
@@ -270,7 +273,9 @@ impl<'a> Restic<'a> {
         if report.code != LOCKED {
             return Ok(report);
         }
-        self.checked(self.query(&["unlock"]).await?)?;
+        // Only the tags of a manifest are read, and no prune can harm those.
+        let unlock = if self.location.stack.is_empty() { &["unlock"][..] } else { &["unlock", "--remove-all"] };
+        self.checked(self.query(unlock).await?)?;
         let waiting = [&["--retry-lock=1m"], args].concat();
         within(TRANSFER_TIMEOUT, self.run(&waiting, mount, progress, TRANSFER_RETRIES)).await
     }

@@ -15,9 +15,9 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use swarm_core::backup::snapshot::{DUMP, DUMP_FILE, IMAGE_FILE, SCHEDULED, STATE_FILE, cluster_tag};
-use swarm_core::backup::{Location, Save, Saved};
-use swarm_core::model::{BackupMode, CopyContent};
+use swarm_core::backup::snapshot::{DUMP, DUMP_FILE, IMAGE_FILE, SCHEDULED, STATE_FILE, Snapshot, cluster_tag};
+use swarm_core::backup::{Location, Save, Saved, manifest};
+use swarm_core::model::{BackupMode, BackupPolicy, CopyContent};
 use swarm_core::units::format_duration;
 use time::OffsetDateTime;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
@@ -46,7 +46,7 @@ impl BoundBackups {
         }
         turns.iter().for_each(|turn| turn.report("connecting", 0, 0));
         for (name, _) in &save.volumes {
-            let restic = Restic::new(self, Location { access: save.access.clone(), volume: name.clone() }).await?;
+            let restic = Restic::new(self, Location::of_volume(&save.access, name)).await?;
             restic.prepare().await?;
             repositories.push(restic);
         }
@@ -55,7 +55,9 @@ impl BoundBackups {
         // `after` undoes what `before` did, so it also runs after a failure, and when the request is dropped.
         let after = After(Some((self.clone(), save.clone())));
         let captured = within(left(), async {
-            self.hook(save, "before", &policy.before).await?;
+            for command in commands(save, |policy| &policy.before) {
+                self.hook(save, "before", command).await?;
+            }
             self.capture(save, &turns).await
         });
         let captured = captured.await?;
@@ -64,16 +66,16 @@ impl BoundBackups {
             .into_iter()
             .chain((policy.mode == BackupMode::Command).then(|| DUMP.to_owned()))
             .chain(save.is_scheduled.then(|| SCHEDULED.to_owned()));
-        let (tags, mut snapshots): (Vec<String>, Vec<String>) = (tags.collect(), Vec::new());
+        let (tags, mut details): (Vec<String>, Vec<Snapshot>) = (tags.collect(), Vec::new());
         for (at, ((restic, directory), (name, _))) in
             repositories.iter().zip(&captured.directories).zip(&save.volumes).enumerate()
         {
             let Some(turn) = turns.iter().find(|turn| turn.volume == *name) else { continue };
             let tags: Vec<String> = tags.iter().chain(save.tags.get(at).into_iter().flatten()).cloned().collect();
-            snapshots.push(within(left(), restic.backup(directory, &tags, captured.time, turn)).await?);
+            details.push(within(left(), restic.backup(directory, &tags, captured.time, turn)).await?);
         }
         after.run().await?;
-        Ok(Saved { snapshots, frozen: captured.frozen })
+        Ok(Saved { snapshots: details.iter().map(|one| one.id.clone()).collect(), frozen: captured.frozen, details })
     }
 
     async fn capture(&self, save: &Save, turns: &[Arc<Turn>]) -> Result<Captured, Failure> {
@@ -267,7 +269,8 @@ impl BoundBackups {
         content: FileContent,
         tags: Vec<String>,
     ) -> Result<String, Failure> {
-        let (turn, time) = (self.turn(&location.volume).await, OffsetDateTime::now_utc());
+        let (turn, time) = (self.turn_at(&location).await, OffsetDateTime::now_utc());
+        let restic = Restic::new(self, location.clone()).await?;
         let scratch = self.on_disk(|transfers| transfers.scratch()).await?;
         match content {
             FileContent::State(state) => {
@@ -283,9 +286,22 @@ impl BoundBackups {
                 let archive = StreamReader::new(archive.into_stream());
                 self.spool(archive, &scratch.data().join(IMAGE_FILE), &turn, "exporting an image").await?;
             }
+            FileContent::Manifest(json) => {
+                restic.prepare().await?;
+                tokio::fs::write(scratch.data().join(manifest::FILE), json).await.map_err(|error| internal(&error))?;
+            }
         }
-        Restic::new(self, location).await?.backup(&scratch.data(), &tags, time, &turn).await
+        Ok(restic.backup(&scratch.data(), &tags, time, &turn).await?.id)
     }
+}
+
+/// One kind of command of all the volumes' policies. One that several of them have runs once.
+fn commands(save: &Save, kind: fn(&BackupPolicy) -> &Vec<String>) -> Vec<&[String]> {
+    let mut all: Vec<&[String]> = Vec::new();
+    for command in [&save.policy].into_iter().chain(&save.companions).map(kind) {
+        all.extend((!all.contains(&&command[..])).then_some(&command[..]));
+    }
+    all
 }
 
 /// The last lines of a stream, on one line.
@@ -311,7 +327,13 @@ impl After {
 
     fn spawn(&mut self) -> Option<tokio::task::JoinHandle<Result<(), Failure>>> {
         let (backups, save) = self.0.take()?;
-        let hook = async move { within(AFTER_TIMEOUT, backups.hook(&save, "after", &save.policy.after)).await };
+        let hook = async move {
+            let mut result = Ok(());
+            for command in commands(&save, |policy| &policy.after).into_iter().rev() {
+                result = result.and(within(AFTER_TIMEOUT, backups.hook(&save, "after", command)).await);
+            }
+            result
+        };
         Some(tokio::runtime::Handle::try_current().ok()?.spawn(hook))
     }
 }
