@@ -329,7 +329,8 @@ message!(VolumeMove => pb::VolumeMove { to, phase, started, restore });
 enumeration!(GiveUpReason => pb::GiveUpReason { Released, Adoption, Restore, Unwritten, Replaceable });
 message!(GivenUpCopy => pb::GivenUpCopy { disk, lineage, reason });
 message!(Volume => pb::Volume {
-    id, name, node, owner, stale, forks, moving, error, released, current, disk, given_up, is_given_up; meta
+    id, name, node, owner, stale, forks, moving, error, released, current, disk, given_up, is_given_up,
+    restore_failed; meta
 });
 message!(CurrentCopy => pb::CurrentCopy { lineage, parent, generation, adopted, cancelled, is_empty });
 enumeration!(CopyOrigin => pb::CopyOrigin { Image, Local, Move });
@@ -348,8 +349,10 @@ message!(BackupPolicy => pb::BackupPolicy {
 });
 message!(Attempts => pb::Attempts { requested, served, last, succeeded, failures, error });
 message!(Repository => pb::Repository {
-    id, target, volume, index, snapshot, frozen; meta, backup, retention, check, verification
+    id, target, volume, index, snapshot, frozen; meta, backup, retention, check, verification; content
 });
+message!(RepositoryContent => pb::RepositoryContent { id, recreated, lineage, size_bytes, shrink });
+message!(Shrink => pb::Shrink { noticed, snapshot, size_bytes });
 message!(RestoreSource => pb::RestoreSource { target, volume, snapshot });
 
 /// A mode must be there; as `required`, for callers that hold the generated message.

@@ -1807,6 +1807,8 @@ pub struct Volume {
     pub given_up: ::prost::alloc::vec::Vec<GivenUpCopy>,
     #[prost(bool, tag = "14")]
     pub is_given_up: bool,
+    #[prost(int64, optional, tag = "15")]
+    pub restore_failed: ::core::option::Option<i64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GivenUpCopy {
@@ -2357,6 +2359,31 @@ pub struct Repository {
     pub snapshot: ::prost::alloc::string::String,
     #[prost(uint64, tag = "11")]
     pub frozen: u64,
+    /// Feature level 4.
+    #[prost(message, optional, tag = "12")]
+    pub content: ::core::option::Option<RepositoryContent>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RepositoryContent {
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    #[prost(int64, optional, tag = "2")]
+    pub recreated: ::core::option::Option<i64>,
+    #[prost(fixed64, tag = "3")]
+    pub lineage: u64,
+    #[prost(uint64, tag = "4")]
+    pub size_bytes: u64,
+    #[prost(message, optional, tag = "5")]
+    pub shrink: ::core::option::Option<Shrink>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Shrink {
+    #[prost(int64, tag = "1")]
+    pub noticed: i64,
+    #[prost(string, tag = "2")]
+    pub snapshot: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "3")]
+    pub size_bytes: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RestoreSource {

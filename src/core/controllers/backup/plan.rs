@@ -20,6 +20,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(60);
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(3600);
 /// Between backups of the cluster that follow its changes.
 const CHANGE_INTERVAL: Duration = Duration::from_secs(300);
+/// A backup does not notice that data which it reuses is gone, so a check also follows each one.
 const CHECK_INTERVAL: Duration = Duration::from_secs(7 * 24 * 3600);
 
 /// Work for the executor.
@@ -97,6 +98,7 @@ impl Subject<'_> {
             (Duty::Backup | Duty::Verification, Some(last)) => calendar?.next(last),
             // Also after a failed backup, which a lower retention may help.
             (Duty::Retention, last) => (last < record.backup.last).then_some(now),
+            (Duty::Check, last) if last < record.backup.succeeded => Some(now),
             (Duty::Check, last) => Some(last.unwrap_or(record.meta.created.wall) + CHECK_INTERVAL),
         };
         let delay = RETRY_DELAY.saturating_mul(1 << attempts.failures.saturating_sub(1).min(16)).min(RETRY_DELAY_MAX);

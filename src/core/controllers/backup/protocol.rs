@@ -131,6 +131,9 @@ pub struct Saved {
     /// The same snapshots in full. Empty from a node of an earlier release.
     #[serde(default)]
     pub details: Vec<Snapshot>,
+    /// restic's IDs of their repositories, likewise.
+    #[serde(default)]
+    pub repositories: Vec<String>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

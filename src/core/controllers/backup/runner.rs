@@ -34,6 +34,8 @@ struct Attempt {
     serves: u64,
     /// Of a backup that needs a manifest.
     stack: Option<StackKey>,
+    /// Of the volume's current copy, or 0.
+    lineage: u64,
 }
 
 /// A target and a stack.
@@ -44,6 +46,7 @@ type StackKey = (TargetId, String);
 struct Stored {
     snapshot: Snapshot,
     frozen: Duration,
+    repository: Option<String>,
 }
 
 type Outcome = Result<Stored, String>;
@@ -151,7 +154,17 @@ impl Runner {
             let attempt = |one: &&Subject<'_>| {
                 let serves = one.record(view).filter(|record| !busy.contains(&record.id))?.attempts(duty).requested;
                 let stack = one.stack(view).filter(|_| duty == Duty::Backup).map(|it| (one.target.id, it.to_owned()));
-                Some(Attempt { repository: one.id(), duty, started: now.leader, index: view.index(), serves, stack })
+                let lineage =
+                    view.volume_by_name(&one.volume).and_then(|it| it.current.as_ref()).map_or(0, |it| it.lineage);
+                Some(Attempt {
+                    repository: one.id(),
+                    duty,
+                    started: now.leader,
+                    index: view.index(),
+                    serves,
+                    stack,
+                    lineage,
+                })
             };
             let attempts = together.iter().map(attempt).collect::<Option<Vec<_>>>();
             // The others wait for the one that is busy, or they might never be idle at the same time.
@@ -179,7 +192,11 @@ impl Runner {
             let own = |saved: &Saved| {
                 let id = saved.snapshots.get(at).cloned().unwrap_or_default();
                 let bare = Snapshot { id, time: attempt.started, ..Snapshot::default() };
-                Stored { snapshot: saved.details.get(at).cloned().unwrap_or(bare), frozen: saved.frozen }
+                Stored {
+                    snapshot: saved.details.get(at).cloned().unwrap_or(bare),
+                    frozen: saved.frozen,
+                    repository: saved.repositories.get(at).cloned(),
+                }
             };
             match (result.as_ref().map(own).map_err(String::clone), attempt.stack.clone()) {
                 (Ok(stored), Some(stack)) => {
@@ -261,8 +278,12 @@ impl Attempt {
         let attempts = new.attempts_mut(self.duty);
         (attempts.last, attempts.served) = (Some(self.started), self.serves);
         match result {
-            Ok(Stored { snapshot, frozen }) => {
+            Ok(Stored { snapshot, frozen, repository }) => {
                 (attempts.succeeded, attempts.failures, attempts.error) = (Some(self.started), 0, String::new());
+                // Managers of earlier releases would drop the field.
+                if let Some(id) = repository.as_ref().filter(|_| self.stack.is_some()) {
+                    new.content = super::status::content_after(old, id, self.lineage, snapshot);
+                }
                 if self.duty == Duty::Backup {
                     (new.index, new.snapshot, new.frozen) = (self.index, snapshot.id.clone(), *frozen);
                 }

@@ -1,14 +1,59 @@
 //! What needs attention about backups.
 
+use super::snapshot::Snapshot;
 use super::{Subject, subjects};
 use crate::WallTime;
-use crate::model::{Duty, Repository, Retention};
+use crate::model::{Duty, Problem, ProblemKind, Repository, RepositoryContent, Retention, Shrink};
 use crate::store::View;
 use crate::units::rough_duration;
 use std::time::Duration;
 
 /// How long after its due time a duty may still be running.
 const LATENESS_MIN: Duration = Duration::from_secs(3600);
+
+/// How long something that happened once is reported.
+const ALARM_TIME: Duration = Duration::from_secs(24 * 3600);
+/// A smaller loss is a shrink only if almost nothing is left.
+const SHRINK_BYTES_MIN: u64 = 1 << 20;
+
+/// [`Repository::content`] after a good backup, which stored `snapshot` of the copy `lineage` in the repository `id`.
+pub(super) fn content_after(old: &Repository, id: &str, lineage: u64, snapshot: &Snapshot) -> RepositoryContent {
+    let (known, size_bytes) = (&old.content, snapshot.size_bytes);
+    let has_shrunk_from = |before: u64| {
+        size_bytes < before.div_ceil(2) && (before - size_bytes >= SHRINK_BYTES_MIN || size_bytes <= before / 10)
+    };
+    let earlier = known.shrink.clone().filter(|it| snapshot.time.since(it.noticed) < ALARM_TIME);
+    let latest = Shrink { noticed: snapshot.time, snapshot: old.snapshot.clone(), size_bytes: known.size_bytes };
+    // A restore, an adoption and a release give another lineage, and a user has asked for each of them.
+    let shrink =
+        earlier.into_iter().chain([latest]).find(|it| lineage == known.lineage && has_shrunk_from(it.size_bytes));
+    let is_recreated = !known.id.is_empty() && known.id != id;
+    let recreated = if is_recreated { Some(snapshot.time) } else { known.recreated };
+    RepositoryContent { id: id.to_owned(), recreated, lineage, size_bytes, shrink }
+}
+
+/// The volumes that have shrunk and the restores that have failed, within the last day.
+pub fn alarms(view: &View, now: WallTime) -> Vec<Problem> {
+    let shrunk = view.repositories().filter_map(|record| {
+        let shrink = record.content.shrink.as_ref().filter(|it| now.since(it.noticed) < ALARM_TIME)?;
+        view.volume_by_name(&record.volume)?.current.as_ref().filter(|it| it.lineage == record.content.lineage)?;
+        let (name, before, after) = (&record.volume, shrink.size_bytes, record.content.size_bytes);
+        let message = format!("it shrank from {before} to {after} bytes between two backups");
+        let remedy = format!(
+            "if that was not meant, \"swarm volume restore --snapshot {:.8} {name}\" goes back to the earlier data, \
+             without what was written since; otherwise mute this problem",
+            shrink.snapshot
+        );
+        Some(Problem::new(ProblemKind::Volume, name, "shrunk", shrink.noticed, message, remedy))
+    });
+    let failed = view.volumes().filter(|it| !it.error.is_empty()).filter_map(|volume| {
+        let since = volume.restore_failed.filter(|since| now.since(*since) < ALARM_TIME)?;
+        let (message, remedy) =
+            (format!("its restore failed: {}", volume.error), "try again, or take an earlier snapshot with --at");
+        Some(Problem::new(ProblemKind::Backup, &volume.name, "restore", since, message, remedy.to_owned()))
+    });
+    shrunk.chain(failed).collect()
+}
 
 /// Each with the name of its volume, or of its target for the cluster's backup.
 pub fn problems(view: &View, now: WallTime) -> Vec<(String, String)> {
@@ -31,7 +76,7 @@ impl Subject<'_> {
             return Some("this manager does not know its schedule's time zone, so it is not backed up".to_owned());
         }
         let record = self.record(view)?;
-        Duty::ALL.into_iter().find_map(|duty| {
+        let of_duties = Duty::ALL.into_iter().find_map(|duty| {
             let (attempts, name) = (record.attempts(duty), duty.name());
             let good = match attempts.succeeded {
                 Some(at) => format!("the last good one started {} ago", rough_duration(now.since(at))),
@@ -45,7 +90,14 @@ impl Subject<'_> {
                     Some(format!("the {name} on {target} failed, and {good}: {}{}", attempts.error, self.advice(duty)))
                 }
             }
-        })
+        });
+        let recreated = record.content.recreated.filter(|at| now.since(*at) < ALARM_TIME);
+        of_duties.or(recreated.map(|at| {
+            let ago = rough_duration(now.since(at));
+            format!(
+                "its repository on {target} was deleted, and created again {ago} ago; the earlier snapshots are gone"
+            )
+        }))
     }
 
     /// What follows the error of a failed duty.
@@ -53,7 +105,10 @@ impl Subject<'_> {
         match (duty, self.owner) {
             (Duty::Retention, Some(_)) => "; if the target forbids deletion, set keep: all in the volume's x-backup",
             (Duty::Retention, None) => "; if the target forbids deletion, update it with --keep all",
-            (Duty::Backup | Duty::Verification | Duty::Check, _) => "",
+            (Duty::Check, _) => {
+                "; if the repository is damaged, its snapshots may not restore: move it aside and back up again"
+            }
+            (Duty::Backup | Duty::Verification, _) => "",
         }
     }
 

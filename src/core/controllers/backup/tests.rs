@@ -210,6 +210,31 @@ fn a_paused_target_gets_nothing_and_a_request_runs_once() {
 }
 
 #[test]
+fn a_shrink_and_a_new_repository_are_reported_for_a_day_and_each_backup_is_checked() {
+    let mut scene = Scene::new(&["data"], |_| ());
+    scene.run(60);
+    let mut back_up = |hour: u64, size_bytes, repository: &str| {
+        let (time, mut checks) = (WallTime(0) + Duration::from_secs(hour * HOUR), 0);
+        scene.harness.now.leader = time;
+        scene.harness.run(120, |request| {
+            checks += usize::from(matches!(request, Request::Run(Some(_), Operation::Check(_))));
+            let details = vec![Snapshot { id: format!("s{hour}"), time, size_bytes, tags: Vec::new() }];
+            Ok(Saved { details, repositories: vec![repository.into()], ..Saved::default() })
+        });
+        assert_eq!(checks, 1);
+        let alarms = status::alarms(&scene.harness.store.view(), time).into_iter().map(|it| it.remedy);
+        alarms.chain(scene.problems()).collect::<String>()
+    };
+    assert_eq!([back_up(1, 1000, "one"), back_up(2, 400, "one")], ["", ""]);
+    for hour in [3, 4] {
+        assert!(back_up(hour, 0, "one").contains("restore --snapshot s2 data"));
+    }
+    assert_eq!(back_up(5, 400, "one"), "");
+    assert!(back_up(6, 400, "two").contains("the earlier snapshots are gone"));
+    assert_eq!(back_up(31, 400, "two"), "");
+}
+
+#[test]
 fn a_backup_that_never_ends_is_overdue() {
     let mut scene = Scene::new(&["data"], |_| ());
     scene.run(HOUR / 2);

@@ -294,7 +294,7 @@ impl Job {
             Step::Begin => {
                 if let Some(Cancellation { reason, is_occupied }) = &self.cancellation {
                     return commit(plan, effects, |name| {
-                        let txn = control::cancel_move(view, name, reason, now.leader)?;
+                        let txn = control::fail_move(view, name, reason, now.leader)?;
                         Ok(if *is_occupied { plan::without_stale(txn, to) } else { txn })
                     });
                 }

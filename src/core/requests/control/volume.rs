@@ -179,11 +179,21 @@ pub fn finish_move_with(view: &View, name: &str, stamp: Option<&CopyStamp>, now:
 
 /// Gives the move up; the tasks run on the source again. `error` says why, and is kept until the next move.
 pub fn cancel_move(view: &View, name: &str, error: &str, now: WallTime) -> Result<Txn, Refusal> {
+    Ok(replace(without_move(view, name, error)?, now))
+}
+
+/// As [`cancel_move`], when nobody has asked for that. A restore that fails means that a backup may be useless.
+pub fn fail_move(view: &View, name: &str, error: &str, now: WallTime) -> Result<Txn, Refusal> {
+    let restore_failed = find(view, name)?.restore().filter(|_| feature::level(view) >= 4).map(|_| now);
+    Ok(replace(Volume { restore_failed, ..without_move(view, name, error)? }, now))
+}
+
+fn without_move(view: &View, name: &str, error: &str) -> Result<Volume, Refusal> {
     let old = find(view, name)?;
     if old.moving.is_none() {
         return not_now(format!("volume {name} is not being moved"));
     }
-    let mut new = Volume { moving: None, error: error.to_owned(), ..old.clone() };
+    let mut new = Volume { moving: None, error: error.to_owned(), restore_failed: None, ..old.clone() };
     TaskStatus::cut(&mut new.error);
     // The last pass may have put a complete copy in place.
     let to = old.cutover().filter(|moving| moving.restore.is_none()).map(|moving| moving.to);
@@ -192,7 +202,7 @@ pub fn cancel_move(view: &View, name: &str, error: &str, now: WallTime) -> Resul
         current.cancelled.insert(0, moving.id(old.node));
         current.cancelled.truncate(CANCELLED_MAX);
     }
-    Ok(replace(new, now))
+    Ok(new)
 }
 
 /// Notes that the old copy on `node` has been removed.

@@ -31,6 +31,7 @@ pub(super) fn problems(view: &View, now: WallTime) -> Vec<Problem> {
         .chain(images)
         .chain(hidden)
         .chain(backups)
+        .chain(backup::status::alarms(view, now))
         .collect()
 }
 

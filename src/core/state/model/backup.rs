@@ -104,6 +104,30 @@ pub struct Repository {
     /// The ID of the last good backup, and for how long that froze containers.
     pub snapshot: String,
     pub frozen: Duration,
+    /// Feature level 4.
+    #[serde(default)]
+    pub content: RepositoryContent,
+}
+
+/// What the last good backup found, and what was alarming about it or an earlier one.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RepositoryContent {
+    /// restic's ID of the repository.
+    pub id: String,
+    /// When a backup last found another ID.
+    pub recreated: Option<WallTime>,
+    /// Of the copy that was backed up.
+    pub lineage: u64,
+    pub size_bytes: u64,
+    pub shrink: Option<Shrink>,
+}
+
+/// The last good backup before a volume lost most of its data.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Shrink {
+    pub noticed: WallTime,
+    pub snapshot: String,
+    pub size_bytes: u64,
 }
 
 /// A kind of work on a repository.
@@ -239,6 +263,7 @@ impl Repository {
             index: 0,
             snapshot: String::new(),
             frozen: Duration::ZERO,
+            content: RepositoryContent::default(),
         }
     }
 

@@ -97,6 +97,9 @@ pub struct Volume {
     /// The data has been given up, whether or not `released` has tasks. Feature level 4.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_given_up: bool,
+    /// When a restore last failed; `error` says why until the next move. Feature level 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restore_failed: Option<WallTime>,
 }
 
 impl Volume {
@@ -117,6 +120,7 @@ impl Volume {
             disk: None,
             given_up: Vec::new(),
             is_given_up: false,
+            restore_failed: None,
         }
     }
 

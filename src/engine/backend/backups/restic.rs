@@ -54,6 +54,8 @@ struct Report {
     code: i32,
     /// The last line of stdout, apart from progress.
     result: String,
+    /// Of the repository, from `cat config`, which prints each field on a line of its own.
+    id: String,
     /// The first error about a file, and the last one of any kind.
     file_error: String,
     error: String,
@@ -81,7 +83,10 @@ impl Report {
             }
             (Some("error"), _) => {}
             _ if line.is_empty() => {}
-            (_, Output::Stdout) => line.clone_into(&mut self.result),
+            (_, Output::Stdout) => match line.strip_prefix("\"id\":") {
+                Some(id) => id.trim_matches([' ', '"', ',']).clone_into(&mut self.id),
+                None => line.clone_into(&mut self.result),
+            },
             (_, Output::Stderr) => match line.split_once("returned error, retrying after ") {
                 Some((_, rest)) => {
                     self.retries += 1;
@@ -161,13 +166,14 @@ impl<'a> Restic<'a> {
         }
     }
 
-    /// Fails early if a backup could not be stored. Creates a volume's repository.
-    pub async fn prepare(&self) -> Result<(), Failure> {
+    /// Fails early if a backup could not be stored. Creates a volume's repository, and returns its ID.
+    pub async fn prepare(&self) -> Result<String, Failure> {
         match self.query(&["cat", "config", "--no-lock"]).await? {
             report if report.code == NO_REPOSITORY => self.check_target().await?,
-            report => return self.checked(report).map(drop),
+            report => return self.checked(report).map(|report| report.id),
         }
-        self.checked(self.query(&["init"]).await?).map(drop)
+        tracing::info!(repository = self.location.path(), "creating a backup repository");
+        Ok(self.checked(self.query(&["init"]).await?)?.json()["id"].as_str().unwrap_or_default().to_owned())
     }
 
     /// The cluster's repository shows that this is the target, and not the empty mount point of one.
@@ -255,7 +261,8 @@ impl<'a> Restic<'a> {
     }
 
     pub async fn check(&self) -> Result<(), Failure> {
-        self.checked(self.transfer(&["check"], None, None).await?).map(drop)
+        // Its exclusive lock would outlive a host that dies meanwhile, and stop the backups.
+        self.checked(self.transfer(&["check", "--no-lock", "--with-cache"], None, None).await?).map(drop)
     }
 
     async fn query(&self, args: &[&str]) -> Result<Report, Failure> {

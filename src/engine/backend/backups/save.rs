@@ -40,14 +40,14 @@ struct Captured {
 
 impl BoundBackups {
     pub(super) async fn save(&self, save: &Save) -> Result<Saved, Failure> {
-        let (policy, mut turns, mut repositories) = (&save.policy, Vec::new(), Vec::new());
+        let (policy, mut turns, mut repositories, mut ids) = (&save.policy, Vec::new(), Vec::new(), Vec::new());
         for name in save.volumes.iter().map(|(name, _)| name).collect::<BTreeSet<_>>() {
             turns.push(self.turn(name).await);
         }
         turns.iter().for_each(|turn| turn.report("connecting", 0, 0));
         for (name, _) in &save.volumes {
             let restic = Restic::new(self, Location::of_volume(&save.access, name)).await?;
-            restic.prepare().await?;
+            ids.push(restic.prepare().await?);
             repositories.push(restic);
         }
         let began = Instant::now();
@@ -75,7 +75,12 @@ impl BoundBackups {
             details.push(within(left(), restic.backup(directory, &tags, captured.time, turn)).await?);
         }
         after.run().await?;
-        Ok(Saved { snapshots: details.iter().map(|one| one.id.clone()).collect(), frozen: captured.frozen, details })
+        Ok(Saved {
+            snapshots: details.iter().map(|one| one.id.clone()).collect(),
+            frozen: captured.frozen,
+            details,
+            repositories: ids,
+        })
     }
 
     async fn capture(&self, save: &Save, turns: &[Arc<Turn>]) -> Result<Captured, Failure> {
