@@ -411,6 +411,14 @@ paths:
       responses:
         "200": {description: "The backup, including all secrets", schema: {type: string, format: binary}}
         default: {$ref: "#/responses/error"}
+  /swarm/drill:
+    delete:
+      operationId: DrillEnd
+      summary: "Ends a [restore drill](restore.md#practise-a-restore), and resumes backups, notifications and schedules."
+      x-access: full
+      responses:
+        "204": {description: Ended.}
+        default: {$ref: "#/responses/error"}
   /swarm/restore:
     post:
       operationId: SwarmRestore
@@ -424,6 +432,7 @@ paths:
         - {name: dataPathAddr, in: query, type: string}
         - {name: availability, in: query, type: string, enum: [active, pause, drain]}
         - {name: discardNewer, in: query, type: boolean, description: Stop containers that are newer than the backup}
+        - {name: drill, in: query, type: boolean, description: "Pause backups, notifications and schedules"}
       responses:
         "200": {description: What was restored, schema: {$ref: "#/definitions/RestoreReport"}}
         default: {$ref: "#/responses/error"}

@@ -86,6 +86,8 @@ pub struct RestoreRequest {
     pub availability: Availability,
     /// Go ahead although containers that are newer than the backup will be stopped.
     pub discard_newer: bool,
+    /// See [`swarm_core::model::Cluster::drill`].
+    pub is_drill: bool,
     pub backup: Backup,
 }
 

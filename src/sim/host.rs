@@ -163,6 +163,7 @@ fn cluster(asks: Asks) -> Cluster {
         alerting: Default::default(),
         quotas: Vec::new(),
         epochs: Vec::new(),
+        drill: None,
         feature_level: if asks.volumes || asks.elected { feature::LEVEL } else { 0 },
     }
 }

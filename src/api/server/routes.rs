@@ -96,6 +96,7 @@ pub static ROUTES: &[Route] = routes! { |call, server, name|
     POST   "swarm/backup"              Full,           Never     => backup::create(call);
     POST   "swarm/backup/fetch"        Full,           Never     => backup::restore::fetch_state(call);
     POST   "swarm/restore"             Full,           Never     => backup::restore(call);
+    DELETE "swarm/drill"               Full,           Never     => backup::end_drill(call);
     POST   "swarm/upgrade"             Full,           Never     => upgrade::start(call);
     POST   "swarm/upgrade/plan"        Full,           Never     => upgrade::plan(call);
     POST   "binary/*"                  Full,           Internal  => upgrade::peer::serve(call, name);

@@ -172,6 +172,7 @@ impl FakeCluster {
             alerting: Default::default(),
             quotas: Vec::new(),
             epochs: Vec::new(),
+            drill: None,
             feature_level: swarm_core::feature::LEVEL,
         };
         let platform = Platform { os: "linux".into(), architecture: "amd64".into() };

@@ -15,7 +15,15 @@ impl Host {
     async fn restore(&self, backup: &Backup, discard_newer: bool) -> Result<RestoreReport, RestoreError> {
         let (listen, advertise, availability) = (self.listen(), self.ip, Availability::Active);
         let backup = backup.clone();
-        let request = RestoreRequest { listen, advertise, data_path: advertise, availability, discard_newer, backup };
+        let request = RestoreRequest {
+            listen,
+            advertise,
+            data_path: advertise,
+            availability,
+            discard_newer,
+            is_drill: false,
+            backup,
+        };
         match self.node().restore(request).await {
             Ok((_, report)) => Ok(report),
             Err(NodeError::Member(MemberError::Restore(error))) => Err(error),

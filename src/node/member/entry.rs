@@ -90,6 +90,7 @@ impl Member {
             alerting: Default::default(),
             quotas: Vec::new(),
             epochs: Vec::new(),
+            drill: None,
         };
         let state = MemberState {
             listen,

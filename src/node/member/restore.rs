@@ -58,9 +58,15 @@ impl Member {
         let mut own = new_node(node, NodeRole::Manager, request.availability, String::new(), request.advertise, now);
         own.raft = Some(RaftMember { raft_id, voter: true });
         own.description = Some(swarm_core::feature::advertise(options.description_at(cluster.spec.data_path_port)));
-        let restored = restore(&old, own, &survivors, random_key()?, now).map_err(RestoreError::Inconsistent)?;
+        let mut restored = restore(&old, own, &survivors, random_key()?, now).map_err(RestoreError::Inconsistent)?;
         if !restored.displaced.is_empty() && !request.discard_newer {
             return Err(RestoreError::NewerTasks { displaced: restored.displaced }.into());
+        }
+        // Part of the first state, so that the copy never acts as the original.
+        if request.is_drill {
+            let drill = swarm_core::control::backup::set_drill(&restored.store.view(), true, now)
+                .map_err(|_| RestoreError::NoCluster)?;
+            restored.store.apply(restored.store.view().index() + 1, 0, &drill).map_err(RestoreError::Inconsistent)?;
         }
         let report = report(&old, &survivors, &restored);
 

@@ -193,6 +193,8 @@ pub struct Cluster {
     /// Format version 4.
     #[prost(int64, repeated, tag = "160")]
     pub epochs: ::prost::alloc::vec::Vec<i64>,
+    #[prost(int64, optional, tag = "161")]
+    pub drill: ::core::option::Option<i64>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct NodeSpec {

@@ -380,6 +380,7 @@ fn alerted(text: &str, number: u64) -> Cluster {
         alerting: Arc::new(Alerting { channels: channels.into(), mutes }),
         quotas: vec![StackQuota { stack: text.into(), tasks: number, nano_cpus: 2, memory_bytes: 3 }],
         epochs: vec![WallTime(7)],
+        drill: Some(WallTime(8)),
         ..Cluster::new(swarm_core::ClusterId(1), ClusterSpec::default(), ClusterCa::default())
     }
 }

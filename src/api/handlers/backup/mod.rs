@@ -5,9 +5,10 @@ pub mod restore;
 pub mod targets;
 
 use crate::backend::{RestoreRequest, SwarmState};
+use crate::handlers::services::decide_and_submit;
 use crate::json::parse_availability;
 use crate::server::error::ApiError;
-use crate::server::request::{Call, Outcome, ok};
+use crate::server::request::{Call, Outcome, empty, ok};
 use crate::server::role::require_manager;
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use axum::response::IntoResponse as _;
@@ -43,6 +44,7 @@ pub async fn restore(mut call: Call) -> Outcome {
         data_path_addr: call.query.text("dataPathAddr").to_owned(),
         availability,
         discard_newer,
+        is_drill: call.query.strict_flag("drill")?,
         state: swarm_core::Sensitive::new(state),
     };
     let report = call.ports.cluster.restore(request).await?;
@@ -54,4 +56,10 @@ pub async fn restore(mut call: Call) -> Outcome {
         "AdoptedTasks": report.adopted,
         "DiscardedTasks": report.discarded,
     }))
+}
+
+/// `DELETE /swarm/drill`.
+pub async fn end_drill(call: Call) -> Outcome {
+    decide_and_submit(&call, |view, now| Ok(swarm_core::control::backup::set_drill(view, false, now)?)).await?;
+    empty(axum::http::StatusCode::NO_CONTENT)
 }

@@ -50,6 +50,8 @@ pub enum BackupCommand {
     Snapshots(SnapshotsArgs),
     /// Restore the volumes and cluster images that were lost with their nodes
     Restore(RestoreArgs),
+    /// Turn a restore drill into the real cluster: resume backups, notifications and schedules
+    EndDrill,
 }
 
 #[derive(Debug, Args)]
@@ -96,6 +98,11 @@ pub async fn run(context: &Context, command: BackupCommand) -> Result<()> {
         BackupCommand::Snapshots(args) => {
             let path = format!("{}/snapshots", target::path(&args.target));
             return scheduled::snapshots(&context.client().await?, &path, &[], &args.format).await;
+        }
+        BackupCommand::EndDrill => {
+            context.client().await?.delete("/swarm/drill", &[]).await.map_err(hint_upgrade)?;
+            write_out("The drill has ended. Backups, notifications and schedules are running.\n");
+            return Ok(());
         }
         BackupCommand::Restore(args) => {
             return recover::lost(&context.client().await?, &args.target, args.at.as_deref()).await;

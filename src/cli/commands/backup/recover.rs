@@ -56,7 +56,7 @@ pub struct ClusterArgs {
     /// With --restore-from: the cluster to restore, if several have written to the target
     #[arg(long, value_name = "ID", requires = "restore_from")]
     from_cluster: Option<String>,
-    /// With --restore-from: leave backups paused, because the original cluster still writes to the target
+    /// With --restore-from: make a drill, which writes no backup, sends no notification and starts no scheduled job
     #[arg(long, requires = "restore_from")]
     trial: bool,
     #[command(flatten)]
@@ -160,7 +160,8 @@ pub async fn state(
     let state =
         open(Path::new(address), file.into(), &Sensitive::new(text(&access, "/Passphrase").as_bytes().to_vec()))?;
     let backup = checked(Path::new(address), &state)?;
-    let is_locked = restore_state(&client, &backup, state, query, "").await?;
+    let query = [query, &[("drill", args.trial.then_some("true"))]].concat();
+    let is_locked = restore_state(&client, &backup, state, &query, "").await?;
     Ok(Recovery { client, is_locked, target, access, at, is_trial: args.trial })
 }
 
@@ -191,7 +192,7 @@ impl Recovery {
         drop(watch);
         let failures = restore_lost(client, name, self.at.as_deref()).await.map_err(unfinished)?;
         if self.is_trial {
-            write_out("Backups stay paused.\n");
+            write_out("This is a drill: backups, notifications and schedules stay paused.\n");
             return tell(failures);
         }
         for target in client.list("/backup-targets", &[]).await? {

@@ -68,6 +68,10 @@ impl Subject<'_> {
     /// The most urgent one. A paused target is reported once, with the cluster.
     pub fn problem(&self, view: &View, now: WallTime) -> Option<String> {
         let target = &self.target.name;
+        if view.is_drill() {
+            let message = "this cluster is a restore drill, so backups, notifications and schedules are paused";
+            return self.owner.is_none().then(|| message.to_owned());
+        }
         if self.target.paused {
             let resume = format!("swarm backup target update --resume {target}");
             return self.owner.is_none().then(|| format!("paused, so nothing is backed up; run \"{resume}\""));

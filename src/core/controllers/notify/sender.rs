@@ -50,6 +50,11 @@ impl Sender {
             if state.call.is_some() {
                 continue;
             }
+            // What happens in a drill is no news afterwards either.
+            if cluster.drill.is_some() {
+                state.delivery.sent = Some(record.last_notice);
+                continue;
+            }
             if channel.kind == ChannelKind::Heartbeat {
                 is_beat_due |= effects.is_due(state.repeat_at.max(state.send_at), now);
                 continue;

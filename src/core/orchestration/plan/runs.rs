@@ -28,7 +28,7 @@ pub(super) fn advance(view: &View, service: &Service, now: WallTime, plan: &mut 
             None => {}
         }
     }
-    if let Some(next) = edit.advance(schedule, now) {
+    if let Some(next) = (!view.is_drill()).then(|| edit.advance(schedule, now)).flatten() {
         plan.wake(next);
     }
     plan.add(edit.change().into_iter().collect());

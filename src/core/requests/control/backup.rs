@@ -4,11 +4,13 @@ use super::{Refusal, txn};
 use crate::backup::{Subject, find_target};
 use crate::model::*;
 use crate::schedule::{Calendar, ScheduleError};
-use crate::store::{Change, ObjectRef, Precondition, Txn, View};
+use crate::store::{Change, Object, ObjectRef, Precondition, Txn, View};
 use crate::volume_move::plan::with_companions;
 use crate::{NodeId, VolumeId, WallTime, feature, spec, volume};
 
 const TARGETS_MAX: usize = 16;
+const IS_DRILL: &str = "this cluster is a restore drill, which writes no backups; if it is to replace the original, run \
+                        \"swarm backup end-drill\"";
 
 pub fn create_target(view: &View, target: BackupTarget, now: WallTime) -> Result<Txn, Refusal> {
     feature::require_level(view, 3, "a backup target")?;
@@ -35,6 +37,9 @@ pub fn update_target(view: &View, target: BackupTarget, now: WallTime) -> Result
 }
 
 fn check(view: &View, target: &BackupTarget) -> Result<(), Refusal> {
+    if view.is_drill() && !target.paused {
+        return Err(Refusal::NotNow(IS_DRILL.to_owned()));
+    }
     spec::backup_target(target)?;
     if !target.access.session_token.expose().is_empty() {
         feature::require_of_managers(view, 4, "a session token")?;
@@ -73,6 +78,9 @@ pub fn request(view: &View, subjects: &[Subject<'_>], duty: Duty, now: WallTime)
     let mut all = txn(now, Vec::new(), Vec::new());
     for subject in subjects {
         let name = &subject.target.name;
+        if view.is_drill() {
+            return Err(Refusal::NotNow(IS_DRILL.to_owned()));
+        }
         if subject.target.paused {
             let resume = format!("swarm backup target update --resume {name}");
             return Err(Refusal::NotNow(format!("backup target {name} is paused; run \"{resume}\"")));
@@ -94,7 +102,20 @@ pub fn begin_epoch(cluster: &mut Cluster, now: WallTime) {
 
 /// The changes that keep a restored cluster from writing to the targets of its original.
 pub fn pause_targets(view: &View) -> impl Iterator<Item = Change> {
-    view.backup_targets().map(|target| Change::Replace(BackupTarget { paused: true, ..(**target).clone() }.into()))
+    set_paused(view, true)
+}
+
+pub(crate) fn set_paused(view: &View, paused: bool) -> impl Iterator<Item = Change> {
+    view.backup_targets().map(move |target| Change::Replace(BackupTarget { paused, ..(**target).clone() }.into()))
+}
+
+/// Makes the cluster a [drill](Cluster::drill), or a real cluster again, and pauses or resumes all its targets.
+pub fn set_drill(view: &View, is_drill: bool, now: WallTime) -> Result<Txn, Refusal> {
+    let old = view.cluster().filter(|cluster| is_drill || cluster.drill.is_some());
+    let old = old.ok_or_else(|| Refusal::NotNow("this cluster is not a restore drill".to_owned()))?;
+    let new = Cluster { drill: is_drill.then_some(now), ..(**old).clone() };
+    let changes = set_paused(view, is_drill).chain([Change::Replace(Object::Cluster(new.into()))]).collect();
+    Ok(txn(now, vec![Precondition::Version(ObjectRef::Cluster, old.meta.version)], changes))
 }
 
 /// Begins to restore volumes, each given by its name and its source, on `to`. They are put in place together.

@@ -202,6 +202,10 @@ pub struct Cluster {
     /// When it was restored from a backup, oldest first. See `backup::writer`. Format version 4.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub epochs: Vec<crate::WallTime>,
+    /// Since when it is a copy for practice, which writes no backup, sends no notification and starts no scheduled run.
+    /// Format version 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub drill: Option<crate::WallTime>,
 }
 
 impl Cluster {
@@ -223,6 +227,7 @@ impl Cluster {
             sealed_unlock_key: Sensitive::default(),
             feature_level: 0,
             epochs: Vec::new(),
+            drill: None,
             image_policy: Arc::default(),
             alerting: Arc::default(),
             quotas: Vec::new(),

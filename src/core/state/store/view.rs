@@ -246,6 +246,11 @@ impl View {
         self.stack(StackId(*self.names.get(&(Named::Stack, name.to_owned()))?))
     }
 
+    /// See [`Cluster::drill`].
+    pub fn is_drill(&self) -> bool {
+        self.cluster().is_some_and(|cluster| cluster.drill.is_some())
+    }
+
     /// Earlier specs of a service that are kept.
     pub fn spec_history_limit(&self) -> u32 {
         self.cluster().map_or(ClusterSpec::default().spec_history_limit, |cluster| cluster.spec.spec_history_limit)
