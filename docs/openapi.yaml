@@ -2461,6 +2461,7 @@ definitions:
       Snapshot: {$ref: "#/definitions/Snapshot"}
       KeptAs: {type: string, x-nullable: true, description: The new name of the copy that is replaced}
       KeptOn: {type: string, x-nullable: true, description: The node that keeps the previous copy}
+      Warnings: {type: array, items: {type: string}, description: "Of the whole request, in its first entry"}
   ClusterVolume:
     type: object
     description: A volume that no node is recorded to hold has only Name and Copies.

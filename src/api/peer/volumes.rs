@@ -10,8 +10,12 @@ use axum::body::Body;
 use axum::http::{Method, StatusCode};
 use std::sync::Arc;
 use swarm_core::NodeId;
+use swarm_core::backup::choice::Catalog;
 use swarm_core::backup::snapshot::Snapshot;
 use swarm_core::backup::{Location, Operation, Reply};
+
+/// At a time. Each runs restic.
+const LISTINGS_MAX: usize = 4;
 
 /// The volumes of any node. Other nodes can be reached from a manager only.
 pub fn volumes_of(ports: &Ports, node: NodeId) -> Result<Arc<dyn VolumeData>, Failure> {
@@ -35,6 +39,22 @@ pub async fn snapshots(ports: &Ports, location: Location) -> Result<Vec<Snapshot
     match run_backup(ports, None, Operation::List(location)).await? {
         Reply::Snapshots(snapshots) => Ok(snapshots),
         other => Err(Failure::Internal(format!("unexpected reply to a listing: {other:?}"))),
+    }
+}
+
+/// Lists the repositories that `needed` names, until it names no new one.
+pub async fn catalog(ports: &Ports, needed: impl Fn(&Catalog) -> Vec<Location>) -> Catalog {
+    let mut catalog = Catalog::default();
+    loop {
+        let missing: Vec<Location> =
+            needed(&catalog).into_iter().filter(|it| !catalog.has(it)).take(LISTINGS_MAX).collect();
+        if missing.is_empty() {
+            return catalog;
+        }
+        let listed = futures_util::future::join_all(missing.iter().map(|it| snapshots(ports, it.clone()))).await;
+        for (location, listed) in missing.iter().zip(listed) {
+            catalog.insert(location, listed.map_err(|error| error.to_string()));
+        }
     }
 }
 

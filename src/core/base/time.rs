@@ -36,6 +36,11 @@ impl Sub<Mono> for Mono {
 pub struct WallTime(pub i64);
 
 impl WallTime {
+    /// In UTC, without a fraction.
+    pub fn rfc3339(self) -> String {
+        jiff::Timestamp::from_second(self.0.div_euclid(1000)).unwrap_or_default().to_string()
+    }
+
     /// Time since `earlier`, zero if `earlier` is later (clocks of two hosts may disagree).
     pub fn since(self, earlier: WallTime) -> Duration {
         Duration::from_millis(u64::try_from(self.0.saturating_sub(earlier.0)).unwrap_or(0))

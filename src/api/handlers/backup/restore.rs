@@ -4,7 +4,7 @@ use crate::backend::{ImageIntake, SwarmState};
 use crate::executors::{images, unfenced};
 use crate::handlers::services::decide_and_submit;
 use crate::json::{merge_target_access, parse_moment_ns, rfc3339_ms, write_snapshot};
-use crate::peer::volumes::snapshots;
+use crate::peer::volumes::{catalog, snapshots};
 use crate::server::error::ApiError;
 use crate::server::lookup;
 use crate::server::request::{Call, Outcome, ok};
@@ -13,7 +13,9 @@ use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse as _;
 use serde_json::{Value, json};
-use swarm_core::backup::snapshot::{IMAGE_FILE, STATE_FILE, Snapshot, latest};
+use std::collections::BTreeMap;
+use swarm_core::backup::choice::{Choice, Wanted};
+use swarm_core::backup::snapshot::{IMAGE_FILE, STATE_FILE, Snapshot};
 use swarm_core::backup::writer::{self, Ambiguous, Whose};
 use swarm_core::backup::{Location, find_target, recovery, subjects};
 use swarm_core::control::backup::start_restore;
@@ -64,21 +66,34 @@ pub async fn list_of_cluster(call: Call, name: &str) -> Outcome {
     ok(found.iter().filter(|one| one.image().is_none()).map(write_snapshot).collect::<Vec<_>>())
 }
 
-/// The snapshot whose ID starts with the request's `snapshot`, or else the last one up to its `at`.
-async fn choose(call: &Call, location: Location) -> Result<Snapshot, ApiError> {
-    let (at, id, what) = (moment(call)?, call.query.text("snapshot"), format!("volume {}", location.volume));
-    let (view, address) = (call.view().await?, location.access.address.clone());
-    let cluster = view.cluster().ok_or_else(|| ApiError::unavailable("the cluster is being created"))?;
-    let (whose, all) = (Whose::of(cluster, call.query.text("fromCluster")), snapshots(&call.ports, location).await?);
-    let is_meant = |one: &&Snapshot| if id.is_empty() { whose.admits(one) } else { one.id.starts_with(id) };
-    let found: Vec<Snapshot> = all.iter().filter(is_meant).cloned().collect();
-    if !id.is_empty() && found.len() != 1 {
-        return Err(ApiError::not_found(format!(
-            "{} snapshots of {what} have an ID that starts with {id}",
+/// The snapshot whose ID starts with `id`, whichever cluster wrote it.
+async fn by_id(call: &Call, target: &BackupTarget, volume: &str, id: &str) -> Result<Choice, ApiError> {
+    let mut found = snapshots(&call.ports, location(target, volume)).await?;
+    found.retain(|snapshot| snapshot.id.starts_with(id));
+    match &found[..] {
+        [only] => Ok(Choice { snapshots: [(volume.to_owned(), only.clone())].into(), ..Choice::default() }),
+        _ => Err(ApiError::not_found(format!(
+            "{} snapshots of volume {volume} have an ID that starts with {id}",
             found.len()
-        )));
+        ))),
     }
-    latest(&found, at).cloned().ok_or_else(|| no_snapshot(&address, &what, &found, whose.hint(&all, None)))
+}
+
+/// Snapshots of all the volumes, from the last complete backup up to the request's `at`.
+async fn choose(call: &Call, view: &View, target: &BackupTarget, names: &[String]) -> Result<Choice, ApiError> {
+    let cluster = view.cluster().ok_or_else(|| ApiError::unavailable("the cluster is being created"))?;
+    let (whose, frozen) =
+        (Whose::of(cluster, call.query.text("fromCluster")), recovery::frozen_together(view, target.id));
+    let wanted = Wanted {
+        access: &target.access,
+        volumes: names.iter().cloned().collect(),
+        frozen,
+        whose: &whose,
+        at: moment(call)?,
+    };
+    let listed = catalog(&call.ports, |listed| wanted.repositories(listed)).await;
+    let mut choice = wanted.choose(&listed).map_err(|error| ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, error))?;
+    choice.missing.pop_first().map_or(Ok(choice), |(_, why)| Err(ApiError::not_found(why)))
 }
 
 fn no_snapshot(address: &str, what: &str, found: &[Snapshot], hint: Option<String>) -> ApiError {
@@ -96,7 +111,7 @@ pub async fn volumes(call: Call) -> Outcome {
     if names.is_empty() || names.len() > 1 && !(renamed.is_empty() && call.query.text("snapshot").is_empty()) {
         return Err(ApiError::bad("name one volume, or several without --as and --snapshot"));
     }
-    let mut chosen = Vec::new();
+    let mut by_target: BTreeMap<&str, (&BackupTarget, Vec<String>)> = BTreeMap::new();
     for volume in &names {
         let (target, name) = (target_of(&call, &view, volume)?, if renamed.is_empty() { volume } else { renamed });
         spec::volume_name(name)?;
@@ -104,15 +119,36 @@ pub async fn volumes(call: Call) -> Outcome {
         if name != volume && exists {
             return Err(conflict(format!("volume {name} exists already; choose another name for --as")));
         }
-        let snapshot = choose(&call, location(target, volume)).await?;
-        if snapshot.is_dump() && name == volume {
-            return Err(conflict(dump_remedy(volume)));
+        by_target.entry(&target.name).or_insert((target, Vec::new())).1.push(volume.clone());
+    }
+    let (mut chosen, mut warnings) = (Vec::new(), Vec::new());
+    for (target, volumes) in by_target.into_values() {
+        let choice = match call.query.text("snapshot") {
+            "" => choose(&call, &view, target, &volumes).await?,
+            id => by_id(&call, target, &names[0], id).await?,
+        };
+        warnings.extend(choice.warnings);
+        for (volume, snapshot) in choice.snapshots {
+            let name = if renamed.is_empty() { &volume } else { renamed };
+            if snapshot.is_dump() && name == volume {
+                return Err(conflict(dump_remedy(&volume)));
+            }
+            chosen.push(Chosen::new(name, target, &volume, snapshot));
         }
-        chosen.push(Chosen::new(name, target, volume, snapshot));
+        for set in recovery::frozen_together(&view, target.id).iter().filter(|_| renamed.is_empty()) {
+            let (named, left): (Vec<_>, Vec<_>) = set.iter().partition(|name| volumes.contains(name));
+            warnings.extend(named.first().zip(left.first()).map(|(named, left)| {
+                format!("volume {named} is backed up together with {left}, which is not restored and may not fit it")
+            }));
+        }
     }
     let node = Some(call.query.text("node")).filter(|node| !node.is_empty());
     let node = node.map(|node| lookup::node(&view, node).map(|node| node.id)).transpose()?;
-    ok(start(&call, &chosen, node).await?)
+    let mut started = start(&call, &chosen, node).await?;
+    if let Some(first) = started.first_mut().filter(|_| !warnings.is_empty()) {
+        first["Warnings"] = warnings.into();
+    }
+    ok(started)
 }
 
 fn dump_remedy(volume: &str) -> String {
@@ -180,16 +216,16 @@ pub async fn everything(call: Call, name: &str) -> Outcome {
             Err(error) => errors.push(format!("cluster image {name} was not restored: {}", error.message)),
         }
     }
-    let groups = recovery::lost_volumes(&view, target.id);
+    let (groups, mut warnings) = (recovery::lost_volumes(&view, target.id), Vec::new());
     for names in &groups {
         let restore = async {
-            let mut chosen = Vec::new();
-            for name in names {
-                let snapshot = choose(&call, location(target, name)).await?;
+            let (mut chosen, choice) = (Vec::new(), choose(&call, &view, target, names).await?);
+            warnings.extend(choice.warnings);
+            for (name, snapshot) in choice.snapshots {
                 if snapshot.is_dump() {
-                    return Err(conflict(dump_remedy(name)));
+                    return Err(conflict(dump_remedy(&name)));
                 }
-                chosen.push(Chosen::new(name, target, name, snapshot));
+                chosen.push(Chosen::new(&name, target, &name, snapshot));
             }
             start(&call, &chosen, None).await
         };
@@ -206,9 +242,8 @@ pub async fn everything(call: Call, name: &str) -> Outcome {
             "volume {volume} is lost and is not backed up to {name}; \"swarm volume release {volume}\" starts its tasks without its data"
         )
     };
-    ok(
-        json!({ "Images": loaded, "Volumes": started, "Errors": errors, "Warnings": left.map(warning).collect::<Vec<_>>() }),
-    )
+    warnings.extend(left.map(warning));
+    ok(json!({ "Images": loaded, "Volumes": started, "Errors": errors, "Warnings": warnings }))
 }
 
 /// Makes this manager a holder of the image, and copies it on from there.

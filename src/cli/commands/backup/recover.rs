@@ -80,6 +80,7 @@ pub async fn volumes(client: &Client, args: VolumeArgs) -> Result<()> {
     let names = args.names.iter().map(|name| ("name", Some(name.as_str())));
     let query: Vec<_> = names.chain(options.map(|(key, value)| (key, value.as_deref()))).collect();
     let started = client.post("/cluster-volumes/restore", &query, None).await?;
+    texts(&started, "/0/Warnings").iter().for_each(|warning| eprintln!("warning: {}", escape::line(warning)));
     tell(if args.detach { Vec::new() } else { follow(client, list(&started, "")).await? })
 }
 

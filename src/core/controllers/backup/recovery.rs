@@ -3,11 +3,11 @@
 use super::subjects;
 use crate::copies::Verdict;
 use crate::image::copies::is_ready;
-use crate::model::{PlatformImage, Volume};
+use crate::model::{BackupMode, PlatformImage, Volume};
 use crate::store::View;
 use crate::volume_move::plan::{candidates, with_companions};
 use crate::{NodeId, TargetId, copies};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Whether the volume's data is out of reach: its node is lost or does not have it, and no other node does.
 pub fn is_lost(view: &View, record: &Volume) -> bool {
@@ -21,6 +21,17 @@ pub fn lost_volumes(view: &View, target: TargetId) -> BTreeSet<Vec<String>> {
     let records: Vec<_> = records.collect();
     let is_listed = |name: &String| records.iter().any(|record| record.name == *name);
     records.iter().map(|record| with_companions(view, record).into_iter().filter(is_listed).collect()).collect()
+}
+
+/// The sets of volumes that one freeze backs up to `target`.
+pub fn frozen_together(view: &View, target: TargetId) -> Vec<BTreeSet<String>> {
+    let mut sets: BTreeMap<_, BTreeSet<String>> = BTreeMap::new();
+    for subject in subjects(view).into_values().filter(|it| it.target.id == target) {
+        if let Some((service, _)) = subject.owner.filter(|(_, policy)| policy.mode == BackupMode::Freeze) {
+            sets.entry((service.id, subject.task(view).map(|task| task.slot))).or_default().insert(subject.volume);
+        }
+    }
+    sets.into_values().filter(|set| set.len() > 1).collect()
 }
 
 /// The needed cluster images that no ready node holds.

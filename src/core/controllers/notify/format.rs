@@ -1,7 +1,6 @@
 //! Renders a [`Message`] for each kind of channel. Names and errors come from users, and stay plain text in all.
 
 use super::Message;
-use crate::WallTime;
 use crate::model::{ChannelKind, Notice, NoticeEvent, Problem, Severity};
 use base64::Engine as _;
 use serde_json::{Value, json};
@@ -53,7 +52,7 @@ pub fn render(message: &Message, sender: &str) -> Rendered {
 pub fn problem(problem: &Problem) -> Value {
     json!({
         "ID": problem.id(), "Kind": problem.kind.as_str(), "Name": problem.name, "Stack": problem.stack,
-        "Severity": problem.severity.as_str(), "Since": rfc3339(problem.since), "Message": problem.message,
+        "Severity": problem.severity.as_str(), "Since": problem.since.rfc3339(), "Message": problem.message,
         "Remedy": problem.remedy, "Recovering": problem.is_recovering,
     })
 }
@@ -61,7 +60,7 @@ pub fn problem(problem: &Problem) -> Value {
 fn webhook(message: &Message, sender: &str) -> Value {
     let notice = |notice: &Notice| {
         json!({
-            "Number": notice.number, "Time": rfc3339(notice.time), "Event": notice.event.as_str(),
+            "Number": notice.number, "Time": notice.time.rfc3339(), "Event": notice.event.as_str(),
             "Incident": notice.incident, "Title": notice.title, "Omitted": notice.omitted,
             "Problems": notice.problems.iter().map(problem).collect::<Value>(),
         })
@@ -86,7 +85,7 @@ fn alerts(message: &Message) -> Value {
         let starts = notice.problems.first().map_or(message.time, |first| first.since.min(message.time));
         let ends = if notice.event == NoticeEvent::Resolved { message.time } else { message.time + ALERT_LIFETIME };
         let annotations = json!({ "summary": line(&notice.title), "description": details(notice).trim_end() });
-        json!({ "labels": labels, "annotations": annotations, "startsAt": rfc3339(starts), "endsAt": rfc3339(ends) })
+        json!({ "labels": labels, "annotations": annotations, "startsAt": starts.rfc3339(), "endsAt": ends.rfc3339() })
     };
     message.notices.iter().map(alert).collect()
 }
@@ -121,7 +120,7 @@ fn details(notice: &Notice) -> String {
         text += &format!("and {} more; see \"swarm status\"\n", notice.omitted);
     }
     if let Some(first) = notice.problems.first().filter(|_| notice.event == NoticeEvent::Opened) {
-        text += &format!("Since {}. Remedy: {}\n", rfc3339(first.since), line(&first.remedy));
+        text += &format!("Since {}. Remedy: {}\n", first.since.rfc3339(), line(&first.remedy));
     }
     text
 }
@@ -153,8 +152,4 @@ fn header_text(text: &str) -> String {
         true => text.to_owned(),
         false => format!("=?UTF-8?B?{}?=", base64::engine::general_purpose::STANDARD.encode(text)),
     }
-}
-
-fn rfc3339(time: WallTime) -> String {
-    jiff::Timestamp::from_second(time.0.div_euclid(1000)).unwrap_or_default().to_string()
 }
