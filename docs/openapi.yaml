@@ -1368,6 +1368,14 @@ paths:
       responses:
         "200": {description: One for each repository, schema: {type: array, items: {$ref: "#/definitions/Backup"}}}
         default: {$ref: "#/responses/error"}
+  /backups/missing:
+    get:
+      operationId: BackupMissing
+      summary: Lists the volumes and host directories that services write to and no backup covers.
+      x-access: cluster read
+      responses:
+        "200": {description: The data, schema: {type: array, items: {$ref: "#/definitions/Unprotected"}}}
+        default: {$ref: "#/responses/error"}
   /backup-targets:
     get:
       operationId: BackupTargetList
@@ -2452,6 +2460,13 @@ definitions:
       Size: {type: integer, format: int64}
       Content: {type: string, enum: [files, dump, cluster]}
       Cluster: {type: string, x-nullable: true, description: The cluster that wrote it}
+  Unprotected:
+    type: object
+    properties:
+      Stack: {type: string}
+      Service: {type: string}
+      Name: {type: string, description: "A volume's name, or a path on a host"}
+      IsHostDirectory: {type: boolean}
   VolumeRestore:
     type: object
     properties:

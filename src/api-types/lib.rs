@@ -1,6 +1,7 @@
 //! What the API's server and its clients share: JSON forms, errors, detach keys and the rules for browsers. No I/O.
 #![forbid(unsafe_code)]
 
+pub mod backups;
 pub mod browser;
 pub mod detach;
 pub mod encoding;

@@ -304,6 +304,7 @@ pub static ROUTES: &[Route] = routes! { |call, server, name|
     POST   "cluster-volumes/restore"   Full,           Never     => backup::restore::volumes(call);
 
     GET    "backups"                   Read(Cluster),  Never     => backup::targets::status(call);
+    GET    "backups/missing"           Read(Cluster),  Never     => backup::targets::missing(call);
     GET    "backup-targets"            Read(Cluster),  Never     => backup::targets::list(call);
     POST   "backup-targets/*/create"   Full,           Never     => backup::targets::create(call, name);
     POST   "backup-targets/*/update"   Full,           Never     => backup::targets::update(call, name);

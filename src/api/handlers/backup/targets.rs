@@ -7,11 +7,12 @@ use crate::peer::fan_out::within;
 use crate::peer::volumes::{run_backup, snapshots};
 use crate::server::error::ApiError;
 use crate::server::request::{Call, Outcome, empty, ok};
+use api_types::backups::Unprotected;
 use axum::http::StatusCode;
 use serde_json::{Value, json};
 use std::time::Duration;
 use swarm_core::NodeId;
-use swarm_core::backup::{Location, Operation, Reply, Subject, find_target, subjects};
+use swarm_core::backup::{Location, Operation, Reply, Subject, coverage, find_target, subjects};
 use swarm_core::control::backup as control;
 use swarm_core::model::{BackupTarget, Duty, TargetAccess};
 use swarm_core::store::View;
@@ -68,6 +69,12 @@ pub async fn status(call: Call) -> Outcome {
         listed.push(written);
     }
     ok(listed)
+}
+
+/// `GET /backups/missing`.
+pub async fn missing(call: Call) -> Outcome {
+    let found = coverage::unprotected(&call.view().await?, |_| true);
+    ok(json!(found.into_iter().map(Unprotected::from).collect::<Vec<_>>()))
 }
 
 /// The cluster's come first.

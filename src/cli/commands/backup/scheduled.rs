@@ -7,8 +7,11 @@ use crate::client::{Client, Query};
 use crate::commands::common::tell;
 use crate::error::{CliError, Result};
 use crate::json::{flag, int, text};
-use crate::output::table::Table;
+use crate::output::escape;
+use crate::output::table::{Table, write_out};
 use crate::units::{ago, go_duration, human_size};
+use api_types::backups::Unprotected;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use time::OffsetDateTime;
 
@@ -60,7 +63,29 @@ pub async fn ls(client: &Client, args: &FormatArgs) -> Result<()> {
         })
     };
     let backups = client.list("/backups", &[]).await.map_err(hint_upgrade)?;
-    BACKUPS.print(&backups.iter().map(row).collect::<Vec<_>>(), &args.output())
+    BACKUPS.print(&backups.iter().map(row).collect::<Vec<_>>(), &args.output())?;
+    if !args.is_default() {
+        return Ok(());
+    }
+    let missing: Vec<Unprotected> = match client.get("/backups/missing").await {
+        // A daemon of an earlier release.
+        Err(error) if error.is_not_found() => Vec::new(),
+        response => decode(response?)?,
+    };
+    if !missing.is_empty() {
+        let line =
+            |one: &Unprotected| format!("  {}\n", escape::line(&format!("{} (service {})", one.name, one.service)));
+        write_out(&format!("\nData without a backup:\n{}", missing.iter().map(line).collect::<String>()));
+        write_out(
+            "A top-level \"x-backup: TARGET\" in a Compose file covers all its volumes, but no host directory.\n",
+        );
+    }
+    Ok(())
+}
+
+pub(super) fn decode<T: DeserializeOwned>(response: Value) -> Result<T> {
+    serde_json::from_value(response)
+        .map_err(|error| CliError::usage(format!("the daemon's response is invalid: {error}")))
 }
 
 /// The line of `swarm status`; empty without backups.

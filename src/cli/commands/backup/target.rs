@@ -135,6 +135,10 @@ fn parse_keep(text: &str) -> std::result::Result<Value, String> {
 }
 
 impl FormatArgs {
+    pub(super) fn is_default(&self) -> bool {
+        self.format.is_none() && !self.quiet
+    }
+
     pub fn output(&self) -> Output<'_> {
         Output { quiet: self.quiet, format: self.format.as_deref() }
     }

@@ -3,6 +3,7 @@
 //! A restore is a [volume move](crate::volume_move) whose data comes from a snapshot.
 
 pub mod choice;
+pub mod coverage;
 pub mod manifest;
 pub mod plan;
 mod protocol;

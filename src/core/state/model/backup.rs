@@ -243,6 +243,11 @@ impl BackupPolicy {
         }
     }
 
+    /// Whether it is for the volume that a mount names `source`.
+    pub fn covers(&self, source: &str) -> bool {
+        self.volume == source
+    }
+
     /// One of its cron expressions, in its time zone.
     pub fn schedule_of(&self, cron: &str) -> Schedule {
         Schedule { cron: cron.to_owned(), timezone: self.timezone.clone(), ..Schedule::default() }

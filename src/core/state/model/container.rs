@@ -62,6 +62,14 @@ pub enum MountSource {
 }
 
 impl MountSource {
+    /// As the spec has it, so it may be a template. `None` for an anonymous volume too.
+    pub fn volume_name(&self) -> Option<&str> {
+        match self {
+            Self::Volume { name, .. } if !name.is_empty() => Some(name),
+            Self::Volume { .. } | Self::Bind { .. } | Self::Tmpfs { .. } => None,
+        }
+    }
+
     /// A named volume with the default driver and no options.
     pub fn volume(name: &str) -> Self {
         Self::Volume {
