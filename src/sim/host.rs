@@ -164,6 +164,8 @@ fn cluster(asks: Asks) -> Cluster {
         quotas: Vec::new(),
         epochs: Vec::new(),
         drill: None,
+        restores: Vec::new(),
+        held: Vec::new(),
         feature_level: if asks.volumes || asks.elected { feature::LEVEL } else { 0 },
     }
 }

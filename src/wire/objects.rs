@@ -25,7 +25,7 @@ message!(AccessScope => pb::AccessScope { read_only, stacks, scheduler });
 message!(AccessToken => pb::AccessToken { id, name, digest, created, expires; scope });
 message!(Cluster => pb::Cluster {
     id, gossip_keys, access_tokens, single_use_tokens, sealed_unlock_key, ca_rotation, feature_level, quotas,
-    epochs, drill;
+    epochs, drill, restores, held;
     meta, spec, ca, worker_secret, manager_secret; image_policy, alerting
 });
 
@@ -354,6 +354,13 @@ message!(Repository => pb::Repository {
 message!(RepositoryContent => pb::RepositoryContent { id, recreated, lineage, size_bytes, shrink });
 message!(Shrink => pb::Shrink { noticed, snapshot, size_bytes });
 message!(RestoreSource => pb::RestoreSource { target, volume, snapshot });
+enumeration!(RestoreScope => pb::RestoreScope { Stack, Lost, Cluster, Volumes });
+enumeration!(RestoreStep => pb::RestoreStep { Queued, Downloading, Stopping, Installing, Starting, Done, Failed });
+message!(RestoreOrder => pb::RestoreOrder { scope, stack, copy, target, at, from });
+message!(RestoreRun => pb::RestoreRun { id, started, ended, is_planned, images, stacks, warnings, errors; order });
+message!(ImageRestore => pb::ImageRestore { name, id, target, snapshot, has_ended });
+message!(StackRestore => pb::StackRestore { name, step, volumes, images, held, reruns, is_holding, is_incomplete, errors });
+message!(VolumeRestore => pb::VolumeRestore { name, node, time, size_bytes, lineage, kept_as, kept_on, is_downloaded; source });
 
 /// A mode must be there; as `required`, for callers that hold the generated message.
 pub(crate) fn task_status(pb: Option<pb::TaskStatus>, name: &'static str) -> Result<TaskStatus, WireError> {

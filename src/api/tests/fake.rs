@@ -173,6 +173,8 @@ impl FakeCluster {
             quotas: Vec::new(),
             epochs: Vec::new(),
             drill: None,
+            restores: Vec::new(),
+            held: Vec::new(),
             feature_level: swarm_core::feature::LEVEL,
         };
         let platform = Platform { os: "linux".into(), architecture: "amd64".into() };

@@ -91,6 +91,8 @@ impl Member {
             quotas: Vec::new(),
             epochs: Vec::new(),
             drill: None,
+            restores: Vec::new(),
+            held: Vec::new(),
         };
         let state = MemberState {
             listen,

@@ -195,6 +195,10 @@ pub struct Cluster {
     pub epochs: ::prost::alloc::vec::Vec<i64>,
     #[prost(int64, optional, tag = "161")]
     pub drill: ::core::option::Option<i64>,
+    #[prost(message, repeated, tag = "162")]
+    pub restores: ::prost::alloc::vec::Vec<RestoreRun>,
+    #[prost(bytes = "vec", repeated, tag = "163")]
+    pub held: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct NodeSpec {
@@ -2397,6 +2401,97 @@ pub struct RestoreSource {
     pub snapshot: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RestoreOrder {
+    #[prost(enumeration = "RestoreScope", tag = "1")]
+    pub scope: i32,
+    #[prost(string, tag = "2")]
+    pub stack: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub copy: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub target: ::prost::alloc::string::String,
+    #[prost(int64, optional, tag = "5")]
+    pub at: ::core::option::Option<i64>,
+    #[prost(string, tag = "6")]
+    pub from: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RestoreRun {
+    #[prost(uint64, tag = "1")]
+    pub id: u64,
+    #[prost(message, optional, tag = "2")]
+    pub order: ::core::option::Option<RestoreOrder>,
+    #[prost(int64, tag = "3")]
+    pub started: i64,
+    #[prost(int64, optional, tag = "4")]
+    pub ended: ::core::option::Option<i64>,
+    #[prost(bool, tag = "5")]
+    pub is_planned: bool,
+    #[prost(message, repeated, tag = "6")]
+    pub images: ::prost::alloc::vec::Vec<ImageRestore>,
+    #[prost(message, repeated, tag = "7")]
+    pub stacks: ::prost::alloc::vec::Vec<StackRestore>,
+    #[prost(string, repeated, tag = "8")]
+    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "9")]
+    pub errors: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ImageRestore {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub id: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub target: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub snapshot: ::prost::alloc::string::String,
+    #[prost(bool, tag = "5")]
+    pub has_ended: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct StackRestore {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(enumeration = "RestoreStep", tag = "2")]
+    pub step: i32,
+    #[prost(message, repeated, tag = "3")]
+    pub volumes: ::prost::alloc::vec::Vec<VolumeRestore>,
+    #[prost(string, repeated, tag = "4")]
+    pub images: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(bytes = "vec", repeated, tag = "5")]
+    pub held: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+    #[prost(string, repeated, tag = "6")]
+    pub reruns: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(bool, tag = "7")]
+    pub is_holding: bool,
+    #[prost(bool, tag = "8")]
+    pub is_incomplete: bool,
+    #[prost(string, repeated, tag = "9")]
+    pub errors: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct VolumeRestore {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(bytes = "vec", tag = "2")]
+    pub node: ::prost::alloc::vec::Vec<u8>,
+    #[prost(message, optional, tag = "3")]
+    pub source: ::core::option::Option<RestoreSource>,
+    #[prost(int64, tag = "4")]
+    pub time: i64,
+    #[prost(uint64, tag = "5")]
+    pub size_bytes: u64,
+    #[prost(fixed64, tag = "6")]
+    pub lineage: u64,
+    #[prost(string, tag = "7")]
+    pub kept_as: ::prost::alloc::string::String,
+    #[prost(bytes = "vec", optional, tag = "8")]
+    pub kept_on: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+    #[prost(bool, tag = "9")]
+    pub is_downloaded: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Problem {
     #[prost(enumeration = "ProblemKind", tag = "1")]
     pub kind: i32,
@@ -3927,6 +4022,85 @@ impl BackupMode {
             "BACKUP_MODE_FREEZE" => Some(Self::Freeze),
             "BACKUP_MODE_COMMAND" => Some(Self::Command),
             "BACKUP_MODE_LIVE" => Some(Self::Live),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum RestoreScope {
+    Unspecified = 0,
+    Stack = 1,
+    Lost = 2,
+    Cluster = 3,
+    Volumes = 4,
+}
+impl RestoreScope {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "RESTORE_SCOPE_UNSPECIFIED",
+            Self::Stack => "RESTORE_SCOPE_STACK",
+            Self::Lost => "RESTORE_SCOPE_LOST",
+            Self::Cluster => "RESTORE_SCOPE_CLUSTER",
+            Self::Volumes => "RESTORE_SCOPE_VOLUMES",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "RESTORE_SCOPE_UNSPECIFIED" => Some(Self::Unspecified),
+            "RESTORE_SCOPE_STACK" => Some(Self::Stack),
+            "RESTORE_SCOPE_LOST" => Some(Self::Lost),
+            "RESTORE_SCOPE_CLUSTER" => Some(Self::Cluster),
+            "RESTORE_SCOPE_VOLUMES" => Some(Self::Volumes),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum RestoreStep {
+    Unspecified = 0,
+    Queued = 1,
+    Downloading = 2,
+    Stopping = 3,
+    Installing = 4,
+    Starting = 5,
+    Done = 6,
+    Failed = 7,
+}
+impl RestoreStep {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "RESTORE_STEP_UNSPECIFIED",
+            Self::Queued => "RESTORE_STEP_QUEUED",
+            Self::Downloading => "RESTORE_STEP_DOWNLOADING",
+            Self::Stopping => "RESTORE_STEP_STOPPING",
+            Self::Installing => "RESTORE_STEP_INSTALLING",
+            Self::Starting => "RESTORE_STEP_STARTING",
+            Self::Done => "RESTORE_STEP_DONE",
+            Self::Failed => "RESTORE_STEP_FAILED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "RESTORE_STEP_UNSPECIFIED" => Some(Self::Unspecified),
+            "RESTORE_STEP_QUEUED" => Some(Self::Queued),
+            "RESTORE_STEP_DOWNLOADING" => Some(Self::Downloading),
+            "RESTORE_STEP_STOPPING" => Some(Self::Stopping),
+            "RESTORE_STEP_INSTALLING" => Some(Self::Installing),
+            "RESTORE_STEP_STARTING" => Some(Self::Starting),
+            "RESTORE_STEP_DONE" => Some(Self::Done),
+            "RESTORE_STEP_FAILED" => Some(Self::Failed),
             _ => None,
         }
     }

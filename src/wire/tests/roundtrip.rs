@@ -381,6 +381,8 @@ fn alerted(text: &str, number: u64) -> Cluster {
         quotas: vec![StackQuota { stack: text.into(), tasks: number, nano_cpus: 2, memory_bytes: 3 }],
         epochs: vec![WallTime(7)],
         drill: Some(WallTime(8)),
+        restores: vec![Arc::new(restore_run(text, number))],
+        held: vec![ServiceId(3)],
         ..Cluster::new(swarm_core::ClusterId(1), ClusterSpec::default(), ClusterCa::default())
     }
 }
@@ -768,5 +770,54 @@ fn maintenance_run(action: MaintenanceAction, text: &str) -> MaintenanceRun {
         step: Some(step),
         finished: vec![FinishedNode { node: NodeId(3), result }],
         attempts: 3,
+    }
+}
+
+fn restore_run(text: &str, number: u64) -> RestoreRun {
+    let (word, words) = (|| text.to_owned(), || vec![text.to_owned()]);
+    let source = RestoreSource { target: word(), volume: word(), snapshot: word() };
+    let (node, time, kept_on) = (NodeId(1), WallTime(2), Some(NodeId(3)));
+    let volume = VolumeRestore {
+        name: word(),
+        node,
+        source,
+        time,
+        size_bytes: number,
+        lineage: 4,
+        kept_as: word(),
+        kept_on,
+        is_downloaded: true,
+    };
+    let (step, held) = (RestoreStep::Installing, vec![ServiceId(3)]);
+    let stack = StackRestore {
+        name: word(),
+        step,
+        volumes: vec![volume],
+        images: words(),
+        held,
+        reruns: words(),
+        is_holding: true,
+        is_incomplete: true,
+        errors: words(),
+    };
+    let order = RestoreOrder {
+        scope: RestoreScope::Lost,
+        stack: word(),
+        copy: word(),
+        target: word(),
+        at: Some(time),
+        from: word(),
+    };
+    let images = vec![ImageRestore { name: word(), id: word(), target: word(), snapshot: word(), has_ended: true }];
+    RestoreRun {
+        id: number,
+        order,
+        started: time,
+        ended: Some(time),
+        is_planned: true,
+        images,
+        stacks: vec![stack],
+        warnings: words(),
+        errors: words(),
     }
 }

@@ -83,6 +83,11 @@ fn names(view: &View, service: &Service, policy: &BackupPolicy) -> Vec<String> {
             view.volume_by_name(&policy.volume).is_some() || view.tasks_of_service(service.id).next().is_some();
         return is_used.then(|| policy.volume.clone()).into_iter().collect();
     }
+    if view.holder(service.id).is_some() {
+        let planned = coverage::volumes_of(view, service).into_iter();
+        let planned = planned.filter(|(name, source)| policy.covers(source) && view.volume_by_name(name).is_some());
+        return planned.map(|(name, _)| name).collect();
+    }
     let mounted = view.tasks_of_service(service.id).flat_map(|task| spec::local_volumes(task));
     mounted.filter(|one| one.source == policy.volume).map(|one| one.name).collect()
 }

@@ -147,6 +147,10 @@ impl Subject<'_> {
     ) -> Result<Request, Obstacle> {
         let (location, ancestry) = (self.location(), Ancestry::of(view.cluster().ok_or(Obstacle::Wait)?));
         let (cluster, tags) = (ancestry.cluster, ancestry.tags(view.index()));
+        // Its volumes may be from different times.
+        if self.owner.is_some_and(|(service, _)| view.holder(service.id).is_some()) {
+            return Err(Obstacle::Wait);
+        }
         let node = self.owner.map(|_| self.copy(view)).transpose()?.map(|(node, _)| node);
         let mut records = together.iter().filter_map(|one| one.record(view));
         let is_scheduled = records.all(|record| record.backup.requested <= record.backup.served);

@@ -59,6 +59,8 @@ fn of_this_run<'a>(view: &'a View, service: &Service) -> impl Iterator<Item = &'
 /// The task went on from `New`; one that was given up before that only ever shows `Shutdown` or `Orphaned`.
 fn got_through(task: &Task) -> bool {
     match task.status.state {
+        // It may linger on a lost node, and says nothing about a service that a restore starts anew.
+        _ if task.desired == TaskState::Remove => false,
         TaskState::New => false,
         TaskState::Pending
         | TaskState::Assigned

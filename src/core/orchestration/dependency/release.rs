@@ -31,12 +31,17 @@ pub fn is_awaited(view: &View, service: &Service) -> bool {
 
 /// [`Service::one_shot`] for the version that replaces the present one.
 pub(crate) fn next_record(view: &View, service: &Service) -> OneShotRecord {
-    let completion =
-        Dependency { service: service.spec.name.clone(), condition: DependencyCondition::Completed, optional: false };
     let is_done = !service.spec.runs_with_release()
         || service.one_shot.skipped == Some(service.spec_version)
-        || unmet(view, &completion, false).is_ok();
+        || has_completed(view, service);
     service.one_shot.after(service.spec_version, is_done)
+}
+
+/// Whether the present version has completed in all its slots.
+pub fn has_completed(view: &View, service: &Service) -> bool {
+    let completion =
+        Dependency { service: service.spec.name.clone(), condition: DependencyCondition::Completed, optional: false };
+    unmet(view, &completion, false).is_ok()
 }
 
 /// Whether the present version of a job has failed and is not tried again.

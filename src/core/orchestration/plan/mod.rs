@@ -15,6 +15,7 @@ mod evict;
 mod expiry;
 mod given_up;
 mod global;
+mod held;
 mod job;
 mod moves;
 mod once;
@@ -42,6 +43,7 @@ pub use canary::update_message;
 pub use contents::{reap_contents, released_contents};
 pub use evict::evict;
 pub use given_up::{ended_slots, is_stopped_server, slots_left_behind};
+pub use held::has_stopped;
 pub use reap::{reap_attachments, reap_networks, reap_service, reap_strays};
 pub(crate) use rebalance::follower;
 pub use rebalance::{BUDGET_TIME, Budget, ROUND_MOVES_MAX, Shift, even_out, rebalance, rebalance_round};
@@ -167,6 +169,9 @@ fn run<R: RngCore>(view: &View, service: ServiceId, phase: Phase, now: WallTime,
     let Some(service) = view.service(service) else {
         return;
     };
+    if !service.removing && view.holder(service.id).is_some() {
+        return held::run(view, service, phase, now, plan);
+    }
     if service.spec.schedule.is_none() || service.removing {
         return run_phase(view, service, phase, now, rng, plan);
     }

@@ -138,6 +138,9 @@ fn seconds(time: Duration) -> String {
 
 /// Why `service` has fewer tasks than its user may expect, or stands still; `None` when neither is so.
 pub fn service_reason(view: &View, service: &Service) -> Option<String> {
+    if let Some(holder) = view.holder(service.id) {
+        return Some(super::held::reason(holder));
+    }
     if service.paused.is_some() {
         return Some(format!("paused until \"swarm service unpause {}\"", service.spec.name));
     }

@@ -6,12 +6,14 @@
 mod cluster;
 mod data;
 mod placement;
+mod readiness;
 mod restarts;
 mod services;
 mod waiting;
 
 pub use crate::model::{Problem, ProblemKind as Kind};
 pub use cluster::no_quorum;
+pub use readiness::{Readiness, readiness};
 pub use services::{OOM_SHOWN, oom_remedy, permanent_failure, problem_of};
 pub use waiting::{WAITING_REASONS, waiting_tasks};
 

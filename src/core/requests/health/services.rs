@@ -51,6 +51,18 @@ fn see_tasks(service: &Service) -> String {
 pub(super) fn examine(view: &View, service: &Service, now: WallTime, found: &mut Findings) -> bool {
     let new = |code, since, message| problem_of(view, service, code, since, message, see_tasks(service));
     found.problems.extend(super::placement::unshared_volume(view, service));
+    if let Some((run, stack)) = view.holder(service.id) {
+        let problem = new("restore", run.started, service_reason(view, service).unwrap_or_default());
+        let remedy = format!(
+            "restore the stack again or remove it; \"swarm backup cancel {}\" starts it on the data that it has",
+            run.id
+        );
+        match stack.step.has_ended() {
+            true => found.problems.push(Problem { remedy, ..problem.critical_if(true) }),
+            false => found.progress.push(problem),
+        }
+        return false;
+    }
     if let Some(since) = service.paused {
         let remedy = format!("run \"swarm service unpause {}\"", service.spec.name);
         found
@@ -211,7 +223,7 @@ fn describe(looping: &RestartLoop<'_>) -> String {
 }
 
 /// Since when tasks have been missing that are not just starting.
-fn overdue(view: &View, service: &Service, up: u64, now: WallTime) -> Option<WallTime> {
+pub(super) fn overdue(view: &View, service: &Service, up: u64, now: WallTime) -> Option<WallTime> {
     let tasks = || view.tasks_of_service(service.id);
     // It still holds the port, the volume or the memory that its replacement waits for.
     let is_making_room =
@@ -264,7 +276,7 @@ fn blocked_run(view: &View, job: &Service, now: WallTime) -> Option<String> {
     })
 }
 
-fn reasons(view: &View, service: &Service, now: WallTime) -> String {
+pub(super) fn reasons(view: &View, service: &Service, now: WallTime) -> String {
     let tasks = || view.tasks_of_service(service.id);
     // A reason may take a scan of all tasks.
     let missing = tasks().filter(|task| task.is_wanted() && !is_serving(view, task)).take(10 * REASONS_MAX);

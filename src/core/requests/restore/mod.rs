@@ -53,7 +53,7 @@ pub struct Displaced {
     pub reason: Mismatch,
 }
 
-/// The result of [`restore`].
+/// The result of [`restore()`].
 #[derive(Debug)]
 pub struct Restored {
     pub store: Store,
@@ -82,6 +82,9 @@ pub fn restore(
     changes.extend(cluster.map(|mut cluster| {
         // They may have been used since the backup.
         Arc::make_mut(&mut cluster).single_use_tokens.clear();
+        // Their moves are dropped, and their snapshots may not be the ones that are wanted now.
+        Arc::make_mut(&mut cluster).restores.clear();
+        Arc::make_mut(&mut cluster).held.clear();
         crate::control::backup::begin_epoch(Arc::make_mut(&mut cluster), now);
         Change::Replace(Object::Cluster(cluster))
     }));

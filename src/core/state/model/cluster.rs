@@ -206,6 +206,12 @@ pub struct Cluster {
     /// Format version 4.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drill: Option<crate::WallTime>,
+    /// Those under way and the latest that have ended, oldest first. Format version 4.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub restores: Vec<Arc<super::RestoreRun>>,
+    /// The services that those hold, sorted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub held: Vec<crate::ServiceId>,
 }
 
 impl Cluster {
@@ -228,6 +234,8 @@ impl Cluster {
             feature_level: 0,
             epochs: Vec::new(),
             drill: None,
+            restores: Vec::new(),
+            held: Vec::new(),
             image_policy: Arc::default(),
             alerting: Arc::default(),
             quotas: Vec::new(),

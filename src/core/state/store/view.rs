@@ -246,6 +246,18 @@ impl View {
         self.stack(StackId(*self.names.get(&(Named::Stack, name.to_owned()))?))
     }
 
+    /// See [`Cluster::restores`].
+    pub fn restores(&self) -> &[Arc<RestoreRun>] {
+        self.cluster().map_or(&[], |cluster| &cluster.restores)
+    }
+
+    /// The restore that keeps the service from having tasks, and its part for the service's stack.
+    pub fn holder(&self, service: ServiceId) -> Option<(&RestoreRun, &StackRestore)> {
+        self.cluster()?.held.binary_search(&service).ok()?;
+        let mut stacks = self.restores().iter().flat_map(|run| run.stacks.iter().map(move |stack| (&**run, stack)));
+        stacks.find(|(_, stack)| stack.is_holding && stack.held.contains(&service))
+    }
+
     /// See [`Cluster::drill`].
     pub fn is_drill(&self) -> bool {
         self.cluster().is_some_and(|cluster| cluster.drill.is_some())

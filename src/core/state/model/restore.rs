@@ -1,0 +1,122 @@
+//! A restore of stacks from their backups, as far as it has got. Format version 4.
+
+use super::RestoreSource;
+use crate::{NodeId, ServiceId, WallTime};
+use serde::{Deserialize, Serialize};
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum RestoreScope {
+    /// All volumes of one stack.
+    #[default]
+    Stack,
+    /// The volumes and cluster images that no node has.
+    Lost,
+    /// As `Lost`, after the cluster's state was restored. It waits for every stack, and resumes the backups.
+    Cluster,
+    /// Volumes that a user has named.
+    Volumes,
+}
+
+/// What a user has asked for.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RestoreOrder {
+    pub scope: RestoreScope,
+    pub stack: String,
+    /// The new stack that gets the data, if the original is to be left alone.
+    pub copy: String,
+    /// Empty: each volume's own.
+    pub target: String,
+    pub at: Option<WallTime>,
+    /// The cluster whose backups are taken. Empty: this one.
+    pub from: String,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RestoreRun {
+    pub id: u64,
+    pub order: RestoreOrder,
+    pub started: WallTime,
+    pub ended: Option<WallTime>,
+    /// Until then it has no images and no stacks.
+    pub is_planned: bool,
+    /// Both in the order in which they are fetched.
+    pub images: Vec<ImageRestore>,
+    pub stacks: Vec<StackRestore>,
+    pub warnings: Vec<String>,
+    /// Those that concern no single stack.
+    pub errors: Vec<String>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ImageRestore {
+    pub name: String,
+    pub id: String,
+    pub target: String,
+    pub snapshot: String,
+    /// It is back, or has failed.
+    pub has_ended: bool,
+}
+
+/// In order.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum RestoreStep {
+    #[default]
+    Queued,
+    /// The services still run on their present data.
+    Downloading,
+    Stopping,
+    Installing,
+    Starting,
+    Done,
+    Failed,
+}
+
+/// The part of a run for one stack, or for one service that has no stack.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StackRestore {
+    pub name: String,
+    pub step: RestoreStep,
+    pub volumes: Vec<VolumeRestore>,
+    /// The IDs of the run's images that its services need.
+    pub images: Vec<String>,
+    /// The services that have no task while `is_holding`. They then start as after a first deploy.
+    pub held: Vec<ServiceId>,
+    /// The names of those among them that had completed, and run again because the data is older.
+    pub reruns: Vec<String>,
+    pub is_holding: bool,
+    /// Its volumes may be from different times, so a failure leaves the services stopped.
+    pub is_incomplete: bool,
+    pub errors: Vec<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct VolumeRestore {
+    pub name: String,
+    pub node: NodeId,
+    pub source: RestoreSource,
+    /// Of the snapshot.
+    pub time: WallTime,
+    pub size_bytes: u64,
+    /// Of the restored copy. Set when its download starts, as are the next two.
+    pub lineage: u64,
+    /// The name that the replaced copy gets; empty if `node` has none.
+    pub kept_as: String,
+    /// Another node that has the present copy, and keeps it.
+    pub kept_on: Option<NodeId>,
+    pub is_downloaded: bool,
+}
+
+impl RestoreStep {
+    pub fn has_ended(self) -> bool {
+        self >= Self::Done
+    }
+}
+
+impl RestoreScope {
+    /// Whether it only restores what is gone, so that a volume that fails need not keep the others back.
+    pub fn is_recovery(self) -> bool {
+        matches!(self, Self::Lost | Self::Cluster)
+    }
+}
