@@ -223,10 +223,14 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
     (
         "backup",
         &[
+            "control",
             "controller",
             "copies",
+            "dependency",
             "feature",
+            "health",
             "image",
+            "plan",
             "schedule",
             "spec",
             "store",

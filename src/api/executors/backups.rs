@@ -2,13 +2,14 @@
 
 use super::on;
 use crate::Ports;
-use crate::backend::{Failure, FileContent};
+use crate::backend::{Failure, FileContent, ImageIntake};
 use crate::peer::images::images_of;
 use crate::peer::volumes::{run_backup, snapshots};
 use swarm_core::NodeId;
 use swarm_core::backup::manifest::Draft;
 use swarm_core::backup::plan::Request;
-use swarm_core::backup::snapshot::{SCHEDULED, image_tag, state_tags};
+use swarm_core::backup::restore::restorer;
+use swarm_core::backup::snapshot::{IMAGE_FILE, SCHEDULED, image_tag, state_tags};
 use swarm_core::backup::{Location, Operation, Reply, Saved};
 use swarm_core::controller::CallError;
 use swarm_core::model::PlatformImage;
@@ -37,6 +38,31 @@ pub async fn run(ports: Ports, request: Request) -> Result<Saved, CallError> {
             on(node.unwrap_or(own), run_backup(&ports, node, forget)).await.map(|_| Saved::default())
         }
     }
+}
+
+/// The executor of [`Restorer`](restorer::Restorer).
+pub async fn restore(ports: Ports, request: restorer::Request) -> Result<restorer::Response, CallError> {
+    let own = ports.cluster.status().node.unwrap_or(NodeId(0));
+    match request {
+        restorer::Request::List(location) => on(own, snapshots(&ports, location)).await.map(restorer::Response::Listed),
+        restorer::Request::LoadImage(location, image) => {
+            on(own, load_image(&ports, location, &image.snapshot, &image.name, &image.id)).await?;
+            Ok(restorer::Response::Loaded(own))
+        }
+    }
+}
+
+/// Loads the cluster image `name` with this ID on this node.
+pub(crate) async fn load_image(
+    ports: &Ports,
+    location: Location,
+    snapshot: &str,
+    name: &str,
+    id: &str,
+) -> Result<(), Failure> {
+    let archive = ports.local.backups()?.read_file(location, snapshot.to_owned(), IMAGE_FILE).await?;
+    let intake = ImageIntake { name: name.to_owned(), id: Some(id.to_owned()), reusable: None };
+    ports.local.image_data()?.receive(intake, archive).await.map(drop)
 }
 
 async fn save_manifest(ports: &Ports, location: Location, draft: Draft) -> Result<Saved, Failure> {

@@ -8,6 +8,7 @@ use node::node::Node;
 use std::os::fd::AsFd as _;
 use std::path::PathBuf;
 use std::sync::Arc;
+use swarm_core::backup::restore::restorer::Restorer;
 use swarm_core::backup::runner::Runner;
 use swarm_core::canary::Analyst;
 use swarm_core::image::{repair::Repair, survey::Survey};
@@ -40,6 +41,7 @@ impl Background<'_> {
         controllers.register(Mover::default, ports.clone(), volumes::transfer);
         controllers.register(Reserver::default, ports.clone(), volumes::send_list);
         controllers.register(Runner::default, ports.clone(), backups::run);
+        controllers.register(Restorer::default, ports.clone(), backups::restore);
         controllers.register(Repair::default, ports.clone(), images::replicate);
         controllers.register(Survey::default, ports.clone(), images::survey);
         controllers.register(UpgradeCleanup::default, ports.clone(), discard_binary);

@@ -1,7 +1,7 @@
 //! Listing snapshots, and restoring volumes, cluster images and the cluster's state from them.
 
-use crate::backend::{ImageIntake, SwarmState};
-use crate::executors::{images, unfenced};
+use crate::backend::SwarmState;
+use crate::executors::{backups, images, unfenced};
 use crate::handlers::services::decide_and_submit;
 use crate::json::{merge_target_access, parse_moment_ns, rfc3339_ms, write_snapshot};
 use crate::peer::volumes::{catalog, snapshots};
@@ -15,7 +15,8 @@ use axum::response::IntoResponse as _;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use swarm_core::backup::choice::{Choice, Wanted};
-use swarm_core::backup::snapshot::{IMAGE_FILE, STATE_FILE, Snapshot};
+use swarm_core::backup::restore::plan::dump_remedy;
+use swarm_core::backup::snapshot::{STATE_FILE, Snapshot};
 use swarm_core::backup::writer::{self, Ambiguous, Whose};
 use swarm_core::backup::{Location, find_target, recovery, subjects};
 use swarm_core::control::backup::start_restore;
@@ -151,14 +152,6 @@ pub async fn volumes(call: Call) -> Outcome {
     ok(started)
 }
 
-fn dump_remedy(volume: &str) -> String {
-    format!(
-        "the backup of volume {volume} is the output of its command; run \"swarm volume restore --as {volume}-dump \
-         {volume}\" first, then \"swarm volume release {volume}\" if its disk is lost, which starts its tasks without \
-         its data, and load the file dump from there"
-    )
-}
-
 struct Chosen {
     name: String,
     source: RestoreSource,
@@ -256,9 +249,7 @@ async fn load_image(
 ) -> Result<(), ApiError> {
     let snapshot = stored.iter().find(|one| one.image() == Some(&image.id));
     let snapshot = snapshot.ok_or_else(|| ApiError::not_found("it is not in the backup; upload it again"))?;
-    let archive = call.ports.local.backups()?.read_file(location(target, ""), snapshot.id.clone(), IMAGE_FILE).await?;
-    let intake = ImageIntake { name: name.to_owned(), id: Some(image.id.clone()), reusable: None };
-    call.ports.local.image_data()?.receive(intake, archive).await?;
+    backups::load_image(&call.ports, location(target, ""), &snapshot.id, name, &image.id).await?;
     let own = call.ports.cluster.status().node;
     let add = |holders: &mut Vec<NodeId>| holders.extend(own.filter(|own| !holders.contains(own)));
     decide_and_submit(call, |view, now| Ok(image::set_holders(view, name, &image.id, &add, now))).await?;

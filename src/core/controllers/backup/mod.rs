@@ -8,6 +8,7 @@ pub mod manifest;
 pub mod plan;
 mod protocol;
 pub mod recovery;
+pub mod restore;
 pub mod retention;
 pub mod runner;
 pub mod snapshot;

@@ -12,7 +12,7 @@
 
 use super::plan::{self, Move, RetryBudget};
 use super::{Arrival, Expected, Inventory, NeededImage, Pass, Seal};
-use crate::backup::Stage;
+use crate::backup::{Stage, restore};
 use crate::control::{Refusal, volume as control};
 use crate::controller::{CallError, CallErrorKind, Controller, Effects, Input, Now, OpId, WriteOutcome};
 use crate::model::{Availability, MovePhase, NodeState};
@@ -23,6 +23,7 @@ use std::time::Duration;
 
 /// While tasks are stopping, when every wait adds to their downtime.
 const CUTOVER_POLL_INTERVAL: Duration = Duration::from_millis(20);
+const GATE_POLL_INTERVAL: Duration = Duration::from_millis(100);
 const REPORT_POLLS_MAX: u32 = 500;
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
@@ -172,6 +173,8 @@ enum Step {
     /// Copy while the tasks run, until another pass would not shorten the last one.
     CopyLive,
     StopTasks,
+    /// Until a restore of a stack has downloaded its other volumes and stopped its tasks.
+    AwaitGate,
     AwaitStop,
     CopyLast,
     Install,
@@ -321,6 +324,20 @@ impl Job {
             }
             // The write of an earlier attempt timed out and was applied after all.
             Step::StopTasks if plan.phase(view) == Some(MovePhase::Cutover) => steps.push_back(Step::AwaitStop),
+            Step::StopTasks if names.iter().any(|name| restore::gate(view, name).is_some()) => {
+                steps.push_back(Step::AwaitGate);
+                if let Some(txn) = restore::downloaded(view, names, now.leader) {
+                    return Ok(State::Writing(effects.write(txn)));
+                }
+            }
+            Step::AwaitGate => {
+                check_nodes(plan, replica)?;
+                if names.iter().any(|name| restore::gate(replica, name).is_some()) {
+                    steps.push_back(Step::AwaitGate);
+                    return Ok(State::Ready(now.mono + GATE_POLL_INTERVAL));
+                }
+                steps.extend([Step::Read, Step::StopTasks]);
+            }
             Step::StopTasks => {
                 check_nodes(plan, view)?;
                 if !is_restore {

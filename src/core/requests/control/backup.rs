@@ -6,7 +6,7 @@ use crate::model::*;
 use crate::schedule::{Calendar, ScheduleError};
 use crate::store::{Change, Object, ObjectRef, Precondition, Txn, View};
 use crate::volume_move::plan::with_companions;
-use crate::{NodeId, VolumeId, WallTime, feature, spec, volume};
+use crate::{NodeId, ServiceId, VolumeId, WallTime, feature, spec, volume};
 
 const TARGETS_MAX: usize = 16;
 const IS_DRILL: &str = "this cluster is a restore drill, which writes no backups; if it is to replace the original, run \
@@ -125,6 +125,17 @@ pub fn start_restore(
     to: NodeId,
     now: WallTime,
 ) -> Result<Txn, Refusal> {
+    start_held_restore(view, volumes, to, &[], now)
+}
+
+/// As [`start_restore`], for a run that stops and starts the `held` services itself.
+pub(crate) fn start_held_restore(
+    view: &View,
+    volumes: &[(String, RestoreSource)],
+    to: NodeId,
+    held: &[ServiceId],
+    now: WallTime,
+) -> Result<Txn, Refusal> {
     feature::require_level(view, 3, "restoring a volume")?;
     let mut all = txn(now, vec![Precondition::Present(ObjectRef::Node(to))], Vec::new());
     for (name, source) in volumes {
@@ -140,7 +151,7 @@ pub fn start_restore(
         if let Some(obstacle) = volume::obstacle(view, to).filter(|_| !is_in_place) {
             return Err(cannot(format!("that node {obstacle}")));
         }
-        if let Some(why) = super::volume::cannot_restore(view, &new, to) {
+        if let Some(why) = super::volume::cannot_restore(view, &new, to, held) {
             return Err(cannot(why));
         }
         let is_left = |other: &String| volumes.iter().all(|(name, _)| name != other);

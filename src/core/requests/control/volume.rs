@@ -116,11 +116,12 @@ fn cannot_follow(view: &View, task: &Task, moved: &Volume, to: NodeId) -> Option
 }
 
 /// Why the volume's tasks could not be stopped and started again on a restored copy on `to`.
-pub(super) fn cannot_restore(view: &View, record: &Volume, to: NodeId) -> Option<String> {
+pub(super) fn cannot_restore(view: &View, record: &Volume, to: NodeId, held: &[ServiceId]) -> Option<String> {
     if let Some((service, _)) = record.forks.iter().find(|(_, node)| **node == to) {
         return Some(format!("service {service} has a separate copy there"));
     }
-    volume::users(view, &record.name).find_map(|task| cannot_follow(view, task, record, to))
+    let mut others = volume::users(view, &record.name).filter(|task| !held.contains(&task.service));
+    others.find_map(|task| cannot_follow(view, task, record, to))
 }
 
 /// A service whose minimum of available replicas keeps the volume's tasks from being stopped.

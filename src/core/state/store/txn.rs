@@ -267,3 +267,11 @@ pub enum Conflict {
     #[error(transparent)]
     Refused(crate::spec::Refusal),
 }
+
+impl Txn {
+    /// Adds a transaction that was decided on the same view, and changes other objects.
+    pub fn append(&mut self, other: Self) {
+        self.preconditions.extend(other.preconditions);
+        self.changes.extend(other.changes);
+    }
+}

@@ -1,0 +1,222 @@
+//! Takes each stack of a planned restore from one [`RestoreStep`] to the next.
+
+use super::{find, members, store};
+use crate::control::backup::{set_paused, start_held_restore};
+use crate::control::volume::cancel_move;
+use crate::health::{Readiness, readiness};
+use crate::model::*;
+use crate::spec::Refusal;
+use crate::store::{Txn, View};
+use crate::volume_move::plan::{Move, kept_name};
+use crate::{NodeId, WallTime, plan};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// Stacks of one run that download at a time. Each runs restic, and the first ones should be back first.
+const DOWNLOADS_MAX: usize = 4;
+/// How long a stack may have no service on its way before the restore reports those that do not run.
+const BLOCKED_TIME: Duration = Duration::from_secs(15);
+/// The same if some are failing. A database may take a while to replay its log, and its clients crash until then.
+const FAILING_TIME: Duration = Duration::from_secs(120);
+
+/// For each stack that is starting: since when its most hopeful service has had this readiness.
+pub type Stalls = BTreeMap<String, (Readiness, WallTime)>;
+
+/// Changes the run as far as `view` allows. Returns the changes of other objects that go with it.
+pub fn advance(view: &View, run: &mut RestoreRun, stalls: &mut Stalls, now: WallTime) -> Txn {
+    let (mut txn, members) = (Txn { wall: now, ..Txn::default() }, members(view));
+    let mut downloads = run.stacks.iter().filter(|stack| stack.step == RestoreStep::Downloading).count();
+    for (place, stack) in (0..).zip(&mut run.stacks) {
+        let mut step = Step { view, scope: run.order.scope, id: run.id, stack, txn: &mut txn };
+        let (before, name) = (step.stack.step, step.stack.name.clone());
+        match before {
+            RestoreStep::Queued if downloads < DOWNLOADS_MAX || step.stack.volumes.is_empty() => {
+                downloads += usize::from(!step.stack.volumes.is_empty());
+                // Moves that start at the same time between the same nodes are one move.
+                step.start(WallTime(now.0 + place)).unwrap_or_else(|refusal| step.fail(refusal.to_string()));
+            }
+            RestoreStep::Downloading | RestoreStep::Stopping | RestoreStep::Installing => {
+                step.replace_data(&run.images)
+            }
+            RestoreStep::Starting => step.wait(members.get(name.as_str()).map_or(&[], Vec::as_slice), stalls, now),
+            RestoreStep::Queued | RestoreStep::Done | RestoreStep::Failed => {}
+        }
+        if stack.step != before {
+            tracing::info!(restore = run.id, stack = name, step = ?stack.step, errors = stack.errors.join("; "), "a restore goes on");
+        }
+    }
+    if run.stacks.iter().all(|stack| stack.step.has_ended()) && run.images.iter().all(|image| image.has_ended) {
+        run.ended = Some(now);
+        if run.order.scope == RestoreScope::Cluster && !view.is_drill() {
+            txn.changes.extend(set_paused(view, false));
+        }
+    }
+    txn
+}
+
+/// Starts the downloads of a planned run at once, and fails if one of them cannot start.
+pub fn begin(view: &View, run: &mut RestoreRun, now: WallTime) -> Result<Txn, Refusal> {
+    let mut txn = Txn { wall: now, ..Txn::default() };
+    for (place, stack) in (0..).zip(&mut run.stacks) {
+        Step { view, scope: run.order.scope, id: run.id, stack, txn: &mut txn }.start(WallTime(now.0 + place))?;
+    }
+    Ok(txn)
+}
+
+/// Ends a run before it replaces more data. For one that has ended, starts the services that it has left stopped.
+pub fn cancel(view: &View, id: u64, now: WallTime) -> Result<Txn, Refusal> {
+    let (mut run, mut txn) = (find(view, id)?.clone(), Txn { wall: now, ..Txn::default() });
+    if let Some(stack) = run.stacks.iter().find(|stack| stack.step == RestoreStep::Installing) {
+        return Err(Refusal::NotNow(format!(
+            "restore {id} is putting the volumes of {} in place, which cannot be undone halfway; try again in a moment",
+            stack.name
+        )));
+    }
+    if run.ended.is_some() && !run.stacks.iter().any(|stack| stack.is_holding) {
+        return Err(Refusal::NotNow(format!("restore {id} has ended")));
+    }
+    for stack in &mut run.stacks {
+        stack.is_holding &= run.ended.is_none();
+        if !stack.step.has_ended() {
+            let error =
+                if stack.step == RestoreStep::Starting { "cancelled after its data was restored" } else { "cancelled" };
+            Step { view, scope: run.order.scope, id, stack, txn: &mut txn }.fail(error.to_owned());
+        }
+    }
+    if run.ended.is_none() && (!run.is_planned || run.images.iter().any(|image| !image.has_ended)) {
+        run.errors.push("cancelled".to_owned());
+    }
+    run.ended.get_or_insert(now);
+    Ok(store(view, run, txn))
+}
+
+struct Step<'a> {
+    view: &'a View,
+    scope: RestoreScope,
+    id: u64,
+    stack: &'a mut StackRestore,
+    txn: &'a mut Txn,
+}
+
+impl Step<'_> {
+    fn start(&mut self, started: WallTime) -> Result<(), Refusal> {
+        let (view, name) = (self.view, self.stack.name.clone());
+        let others = view.restores().iter().filter(|run| run.id != self.id);
+        let mut inherited = Vec::new();
+        for (id, other) in others.flat_map(|run| run.stacks.iter().filter(|it| it.name == name).map(|it| (run.id, it)))
+        {
+            let is_holding = other.is_holding && other.held.iter().any(|id| view.service(*id).is_some());
+            if (RestoreStep::Downloading..RestoreStep::Starting).contains(&other.step) {
+                return Err(Refusal::NotNow(format!(
+                    "restore {id} is at work on {name}; wait, or run \"swarm backup cancel {id}\""
+                )));
+            } else if is_holding && self.scope != RestoreScope::Stack {
+                return Err(Refusal::NotNow(format!(
+                    "restore {id} has left {name} incomplete; run \"swarm stack restore {name}\""
+                )));
+            }
+            inherited.extend(other.held.iter().filter(|id| is_holding && !self.stack.held.contains(id)));
+            self.stack.is_incomplete |= is_holding;
+        }
+        self.stack.held.append(&mut inherited);
+        let mut by_node: BTreeMap<NodeId, Vec<(String, RestoreSource)>> = BTreeMap::new();
+        self.stack
+            .volumes
+            .iter()
+            .for_each(|it| by_node.entry(it.node).or_default().push((it.name.clone(), it.source.clone())));
+        let starts =
+            by_node.iter().map(|(to, volumes)| start_held_restore(view, volumes, *to, &self.stack.held, started));
+        starts.collect::<Result<Vec<Txn>, Refusal>>()?.into_iter().for_each(|txn| self.txn.append(txn));
+        for volume in &mut self.stack.volumes {
+            let (name, to) = (&volume.name, volume.node);
+            let from = view.volume_by_name(name).map_or(to, |record| record.node);
+            volume.lineage = Move { from, to, started, names: Vec::new() }.restored(view, name).lineage;
+            if view.copies(name).any(|(node, copy)| node == to && copy.content != CopyContent::Removed) {
+                volume.kept_as = kept_name(name, started);
+            }
+            volume.kept_on = Some(from).filter(|node| *node != to && !view.is_node_lost(*node));
+        }
+        (self.stack.step, self.stack.is_holding) = (RestoreStep::Downloading, self.stack.is_incomplete);
+        Ok(())
+    }
+
+    fn replace_data(&mut self, images: &[ImageRestore]) {
+        let view = self.view;
+        let record = |volume: &VolumeRestore| view.volume_by_name(&volume.name);
+        let is_installed = |it: &VolumeRestore| {
+            record(it).and_then(|it| it.current.as_ref()).is_some_and(|now| now.lineage == it.lineage)
+        };
+        let is_moving = |it: &VolumeRestore| record(it).and_then(|record| record.restore()) == Some(&it.source);
+        for failed in self.stack.volumes.extract_if(.., |it| !is_moving(it) && !is_installed(it)).collect::<Vec<_>>() {
+            let why =
+                record(&failed).map(|it| it.error.as_str()).filter(|why| !why.is_empty()).unwrap_or("it was cancelled");
+            let error = format!("volume {} was not restored: {why}", failed.name);
+            if self.scope.is_recovery() {
+                self.stack.errors.push(error);
+            } else {
+                self.fail(error);
+            }
+        }
+        let stack = &mut *self.stack;
+        let has_images = images.iter().all(|image| image.has_ended || !stack.images.contains(&image.id));
+        let has_stopped = || stack.held.iter().filter_map(|id| view.service(*id)).all(|it| plan::has_stopped(view, it));
+        match stack.step {
+            RestoreStep::Downloading if has_images && stack.volumes.iter().all(|it| it.is_downloaded) => {
+                (stack.step, stack.is_holding) = (RestoreStep::Stopping, true);
+            }
+            RestoreStep::Stopping if has_stopped() => {
+                stack.is_incomplete |= stack.volumes.len() > 1;
+                stack.step = RestoreStep::Installing;
+            }
+            RestoreStep::Installing if !stack.volumes.iter().any(is_moving) => {
+                (stack.step, stack.is_holding, stack.is_incomplete) = (RestoreStep::Starting, false, false);
+            }
+            _ => {}
+        }
+    }
+
+    fn wait(&mut self, services: &[&Service], stalls: &mut Stalls, now: WallTime) {
+        let unready: Vec<_> =
+            services.iter().filter_map(|it| Some((&it.spec.name, readiness(self.view, it, now)?))).collect();
+        if let Some(best) = unready.iter().map(|(_, (readiness, _))| *readiness).max() {
+            let (last, since) = stalls.entry(self.stack.name.clone()).or_insert((best, now));
+            if *last != best && (best == Readiness::Starting || *last == Readiness::Starting) {
+                *since = now;
+            }
+            // Between two attempts, a failing task waits for a node for a moment.
+            *last = if *last == Readiness::Failing && best == Readiness::Blocked { *last } else { best };
+            let limit = match *last {
+                Readiness::Failed => Duration::ZERO,
+                Readiness::Blocked => BLOCKED_TIME,
+                Readiness::Failing => FAILING_TIME,
+                Readiness::Starting => return,
+            };
+            if now.since(*since) < limit {
+                return;
+            }
+        }
+        for (name, (_, why)) in unready {
+            let mut error = format!("service {name} does not run: {why}");
+            TaskStatus::cut(&mut error);
+            self.stack.errors.push(error);
+        }
+        self.stack.step = if self.stack.errors.is_empty() { RestoreStep::Done } else { RestoreStep::Failed };
+    }
+
+    /// Cancels the stack's moves, unless one may have replaced its volume already.
+    fn fail(&mut self, error: String) {
+        let is_own =
+            |it: &&VolumeRestore| self.view.volume_by_name(&it.name).and_then(|it| it.restore()) == Some(&it.source);
+        if matches!(self.stack.step, RestoreStep::Downloading | RestoreStep::Stopping) {
+            let cancel = |it: &VolumeRestore| cancel_move(self.view, &it.name, "", self.txn.wall).ok();
+            let all: Vec<Txn> = self.stack.volumes.iter().filter(is_own).filter_map(cancel).collect();
+            all.into_iter().for_each(|txn| self.txn.append(txn));
+        }
+        if self.stack.step < RestoreStep::Installing {
+            self.stack.volumes.clear();
+        }
+        self.stack.errors.push(error);
+        (self.stack.step, self.stack.is_holding) =
+            (RestoreStep::Failed, self.stack.is_holding && self.stack.is_incomplete);
+    }
+}

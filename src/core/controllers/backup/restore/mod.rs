@@ -1,0 +1,93 @@
+//! Restores stacks: their data, their images, and then their services.
+//!
+//! A [`RestoreRun`] is [planned](plan) once, and the [`Restorer`](restorer::Restorer) then [advances](advance) each of
+//! its stacks. All of a stack's snapshots are downloaded before any of its tasks is stopped, and all its tasks are stopped
+//! before any volume is replaced. The volumes themselves are restored by [moves](crate::volume_move).
+
+pub mod advance;
+pub mod plan;
+pub mod restorer;
+mod services;
+#[cfg(test)]
+mod tests;
+
+pub use services::{Affected, affected, members};
+
+use crate::model::{Cluster, RestoreOrder, RestoreRun, RestoreStep, StackRestore};
+use crate::spec::Refusal;
+use crate::store::{Change, Object, ObjectRef, Precondition, Txn, View};
+use crate::{WallTime, feature};
+use std::sync::Arc;
+
+/// Runs that have ended and are remembered.
+const ENDED_MAX: usize = 5;
+const ACTIVE_MAX: usize = 16;
+
+pub fn find(view: &View, id: u64) -> Result<&RestoreRun, Refusal> {
+    let found = view.restores().iter().find(|run| run.id == id).map(|run| &**run);
+    found.ok_or_else(|| Refusal::NotFound(format!("no such restore: {id}; \"swarm backup restores\" lists the latest")))
+}
+
+/// The run under way for this order. A client that has lost its connection asks again.
+pub fn under_way<'a>(view: &'a View, order: &RestoreOrder) -> Option<&'a RestoreRun> {
+    view.restores().iter().find(|run| run.ended.is_none() && run.order == *order).map(|run| &**run)
+}
+
+/// A run that is neither planned nor stored yet.
+pub fn new_run(view: &View, order: RestoreOrder, now: WallTime) -> Result<RestoreRun, Refusal> {
+    feature::require_of_managers(view, 4, "restoring a stack")?;
+    if view.restores().iter().filter(|run| run.ended.is_none()).count() >= ACTIVE_MAX {
+        return Err(Refusal::NotNow(format!("{ACTIVE_MAX} restores are under way; wait for one to end")));
+    }
+    let id = view.restores().iter().map(|run| run.id).max().unwrap_or(0) + 1;
+    Ok(RestoreRun { id, order, started: now, ..RestoreRun::default() })
+}
+
+/// Adds the write of `run` to `txn`. The stacks that it is at work on are taken from earlier runs.
+pub fn store(view: &View, run: RestoreRun, mut txn: Txn) -> Txn {
+    let Some(old) = view.cluster() else { return txn };
+    let is_taken = |stack: &StackRestore| {
+        let is_at_work = |it: &StackRestore| it.step > RestoreStep::Queued && !it.step.has_ended();
+        (stack.is_holding || stack.step == RestoreStep::Starting)
+            && run.stacks.iter().any(|it| it.name == stack.name && is_at_work(it))
+    };
+    let mut restores: Vec<Arc<RestoreRun>> = old.restores.iter().filter(|it| it.id != run.id).cloned().collect();
+    for other in restores.iter_mut().filter(|other| other.stacks.iter().any(is_taken)) {
+        for stack in Arc::make_mut(other).stacks.iter_mut().filter(|stack| is_taken(stack)) {
+            (stack.step, stack.is_holding) = (RestoreStep::Failed, false);
+            stack.errors.push(format!("restore {} has taken over", run.id));
+        }
+    }
+    restores.push(Arc::new(run));
+    restores.sort_by_key(|run| run.id);
+    let holds = |run: &RestoreRun| {
+        run.stacks.iter().filter(|it| it.is_holding).flat_map(|it| &it.held).any(|id| view.service(*id).is_some())
+    };
+    let ended: Vec<u64> =
+        restores.iter().rev().filter(|run| run.ended.is_some() && !holds(run)).map(|run| run.id).collect();
+    restores.retain(|run| !ended.iter().skip(ENDED_MAX).any(|id| *id == run.id));
+    let holding = restores.iter().flat_map(|run| &run.stacks).filter(|stack| stack.is_holding);
+    let mut held: Vec<_> = holding.flat_map(|stack| stack.held.iter().copied()).collect();
+    held.sort_unstable();
+    txn.preconditions.push(Precondition::Version(ObjectRef::Cluster, old.meta.version));
+    txn.changes.push(Change::Replace(Object::Cluster(Arc::new(Cluster { restores, held, ..(**old).clone() }))));
+    txn
+}
+
+/// The run that does not let this volume be replaced yet.
+pub fn gate<'a>(view: &'a View, name: &str) -> Option<&'a RestoreRun> {
+    let is_closed = |stack: &StackRestore| {
+        matches!(stack.step, RestoreStep::Downloading | RestoreStep::Stopping)
+            && stack.volumes.iter().any(|it| it.name == name)
+    };
+    view.restores().iter().find(|run| run.stacks.iter().any(is_closed)).map(|run| &**run)
+}
+
+/// Records that the volumes have reached their [`gate`]. `None` if that is known.
+pub fn downloaded(view: &View, names: &[String], now: WallTime) -> Option<Txn> {
+    let old = gate(view, names.first()?)?;
+    let mut run = old.clone();
+    let volumes = run.stacks.iter_mut().flat_map(|stack| &mut stack.volumes);
+    volumes.filter(|it| names.contains(&it.name)).for_each(|it| it.is_downloaded = true);
+    (run != *old).then(|| store(view, run, Txn { wall: now, ..Txn::default() }))
+}

@@ -1,0 +1,113 @@
+//! Decides which services a restore stops, and which completed ones run again.
+
+use crate::backup::snapshot::Snapshot;
+use crate::backup::writer::Whose;
+use crate::backup::{coverage, unit_of};
+use crate::dependency::release;
+use crate::model::{RestoreScope, Service, TaskState};
+use crate::store::View;
+use crate::{ServiceId, WallTime, health, plan, template};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// A snapshot of format version 3 has only a time, from another host's clock.
+const CLOCK_MARGIN: Duration = Duration::from_secs(60);
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Affected {
+    pub held: Vec<ServiceId>,
+    pub reruns: Vec<String>,
+    /// The services that have completed and do not run again.
+    pub completed: Vec<String>,
+    pub warnings: Vec<String>,
+}
+
+/// The services of each stack, or of each service that has none.
+pub fn members(view: &View) -> BTreeMap<&str, Vec<&Service>> {
+    let mut all: BTreeMap<&str, Vec<&Service>> = BTreeMap::new();
+    for service in view.services().filter(|it| !it.removing && it.spec.task.one_off.is_none()) {
+        all.entry(unit_of(service)).or_default().push(service);
+    }
+    all
+}
+
+/// Whether tasks of an earlier version still run. They would not come back after being held.
+pub(super) fn is_updating(view: &View, service: &Service) -> bool {
+    !service.spec.mode.is_job()
+        && view.tasks_of_service(service.id).any(|task| task.is_wanted() && !plan::is_current(view, service, task))
+}
+
+/// `volumes` has the snapshot that each volume gets, or `None` if it starts empty.
+pub fn affected(
+    view: &View,
+    services: &[&Service],
+    scope: RestoreScope,
+    whose: &Whose,
+    volumes: &BTreeMap<&str, Option<&Snapshot>>,
+) -> Affected {
+    let mounted: BTreeMap<ServiceId, _> = services.iter().map(|it| (it.id, coverage::volumes_of(view, it))).collect();
+    let has_completed =
+        |it: &Service| it.spec.can_complete() && it.spec.schedule.is_none() && release::has_completed(view, it);
+    let (mut found, mut held) = (Affected::default(), BTreeSet::new());
+    for service in services.iter().filter(|it| has_completed(it)) {
+        let name = &service.spec.name;
+        let is_behind = |(volume, snapshot): (&&str, &Option<&Snapshot>)| {
+            let users = services.iter().filter(|it| mounted[&it.id].contains_key(*volume)).map(|it| it.id).collect();
+            // One that names nothing may write to any of the stack's databases.
+            let is_unknown = service.spec.depends_on.is_empty() && mounted[&service.id].is_empty();
+            (is_unknown || with_dependents(services, users).contains(&service.id))
+                && snapshot.is_none_or(|snapshot| is_later(view, service, snapshot, whose))
+        };
+        let is_migration = service.spec.runs_with_release() || release::is_awaited(view, service);
+        if !volumes.iter().any(is_behind) || service.one_shot.skipped == Some(service.spec_version) {
+            found.completed.push(name.clone());
+        } else if is_migration {
+            found.reruns.push(name.clone());
+            held.insert(service.id);
+        } else {
+            found.completed.push(name.clone());
+            found.warnings.push(format!(
+                "service {name} completed after the backup and does not run again; \"swarm service update --force {name}\" runs it"
+            ));
+        }
+    }
+    let may_stop = |it: &Service| !found.completed.contains(&it.spec.name) && !is_updating(view, it);
+    let must_stop = |it: &Service| {
+        // The other replicas of a service with a volume for each slot go on serving.
+        let is_restored = |(name, source): (&String, &String)| {
+            volumes.contains_key(name.as_str())
+                && (crate::volume::is_singleton(&it.spec) || !template::task::is_template(source))
+        };
+        // Its failures so far would delay it, or have used up its attempts.
+        let is_out =
+            scope.is_recovery() && it.spec.schedule.is_none() && matches!(health::replicas(view, it), (0, 1..));
+        scope == RestoreScope::Stack || mounted[&it.id].iter().any(is_restored) || is_out
+    };
+    held.extend(services.iter().filter(|it| may_stop(it) && must_stop(it)).map(|it| it.id));
+    let all = with_dependents(services, held);
+    found.held = services.iter().filter(|it| all.contains(&it.id) && may_stop(it)).map(|it| it.id).collect();
+    found
+}
+
+/// Adds the services that depend on these or share their network, and so on.
+fn with_dependents(services: &[&Service], mut found: BTreeSet<ServiceId>) -> BTreeSet<ServiceId> {
+    let mut left: Vec<&Service> = services.iter().copied().filter(|it| found.contains(&it.id)).collect();
+    while let Some(next) = left.pop() {
+        let name = &next.spec.name;
+        let needs =
+            |it: &&Service| it.spec.task.network_of == *name || it.spec.depends_on.iter().any(|on| on.service == *name);
+        left.extend(services.iter().copied().filter(needs).filter(|it| found.insert(it.id)));
+    }
+    found
+}
+
+/// Whether the service may have completed after the snapshot was started.
+fn is_later(view: &View, service: &Service, snapshot: &Snapshot, whose: &Whose) -> bool {
+    let mut completed = view.tasks_of_service(service.id).filter(|task| task.status.state == TaskState::Complete);
+    let is_own = matches!(whose, Whose::Own(own) if own.owns(snapshot));
+    completed.any(|task| match snapshot.index() {
+        _ if !is_own => true,
+        Some(index) if task.ended_index > 0 => task.ended_index > index,
+        _ => task.ended.unwrap_or(WallTime(0)) + CLOCK_MARGIN > snapshot.time,
+    })
+}
