@@ -912,6 +912,26 @@ paths:
       responses:
         "204": {description: Removed}
         default: {$ref: "#/responses/error"}
+  /stacks/{id}/backup:
+    post:
+      operationId: StackBackup
+      summary: Starts a backup of the stack's volumes.
+      x-access: full
+      parameters:
+        - {$ref: "#/parameters/id"}
+      responses:
+        "200": {description: What was requested, schema: {type: array, items: {$ref: "#/definitions/BackupRequest"}}}
+        default: {$ref: "#/responses/error"}
+  /stacks/{id}/snapshots:
+    get:
+      operationId: StackSnapshots
+      summary: Lists the stack's complete backups, oldest first.
+      x-access: cluster read
+      parameters:
+        - {$ref: "#/parameters/id"}
+      responses:
+        "200": {description: The backups, schema: {type: array, items: {$ref: "#/definitions/StackSnapshot"}}}
+        default: {$ref: "#/responses/error"}
   /stacks/{id}/rollback:
     post:
       operationId: StackRollback
@@ -1367,6 +1387,52 @@ paths:
         - {name: progress, in: query, type: boolean, description: Asks the nodes how far the requested ones are}
       responses:
         "200": {description: One for each repository, schema: {type: array, items: {$ref: "#/definitions/Backup"}}}
+        default: {$ref: "#/responses/error"}
+  /restores:
+    get:
+      operationId: RestoreList
+      summary: Lists the restores under way and the last five that have ended.
+      x-access: cluster read
+      responses:
+        "200": {description: Oldest first, schema: {type: array, items: {$ref: "#/definitions/Restore"}}}
+        default: {$ref: "#/responses/error"}
+    post:
+      operationId: RestoreStart
+      summary: "Starts a [restore](restore.md). If the same one is under way, returns that."
+      x-access: full
+      parameters:
+        - {name: body, in: body, required: true, schema: {$ref: "#/definitions/RestoreRequest"}}
+      responses:
+        "200": {description: The restore, schema: {$ref: "#/definitions/Restore"}}
+        default: {$ref: "#/responses/error"}
+  /restores/plan:
+    post:
+      operationId: RestorePlan
+      summary: Returns what a restore would do, and changes nothing.
+      x-access: full
+      parameters:
+        - {name: body, in: body, required: true, schema: {$ref: "#/definitions/RestoreRequest"}}
+      responses:
+        "200": {description: The plan, schema: {$ref: "#/definitions/Restore"}}
+        default: {$ref: "#/responses/error"}
+  /restores/{id}:
+    get:
+      operationId: RestoreInspect
+      summary: Returns a restore with its progress.
+      x-access: cluster read
+      parameters:
+        - {$ref: "#/parameters/id"}
+      responses:
+        "200": {description: The restore, schema: {$ref: "#/definitions/Restore"}}
+        default: {$ref: "#/responses/error"}
+    delete:
+      operationId: RestoreCancel
+      summary: "Cancels a restore, or starts the services that a failed one has left stopped."
+      x-access: full
+      parameters:
+        - {$ref: "#/parameters/id"}
+      responses:
+        "204": {description: Cancelled.}
         default: {$ref: "#/responses/error"}
   /backups/missing:
     get:
@@ -2460,6 +2526,59 @@ definitions:
       Size: {type: integer, format: int64}
       Content: {type: string, enum: [files, dump, cluster]}
       Cluster: {type: string, x-nullable: true, description: The cluster that wrote it}
+  StackSnapshot:
+    type: object
+    properties:
+      ID: {type: string}
+      Time: {type: string}
+      Size: {type: integer, format: int64}
+      Revision: {type: integer, description: Of the stack}
+      Target: {type: string}
+      Cluster: {type: string, description: The cluster that wrote it}
+      IsOwn: {type: boolean, description: Whether a restore takes it without `FromCluster`}
+      Volumes: {type: array, items: {type: string}}
+  RestoreRequest:
+    type: object
+    properties:
+      Scope: {type: string, enum: [stack, lost, cluster, volumes], description: "The default is `stack`. `volumes` cannot be requested here."}
+      Stack: {type: string}
+      As: {type: string, description: The name of a new stack that gets the data}
+      Target: {type: string, description: "The default is each volume's own."}
+      At: {type: string, description: The last backup up to this Unix or RFC 3339 time}
+      FromCluster: {type: string}
+  Restore:
+    type: object
+    properties:
+      ID: {type: integer}
+      Request: {$ref: "#/definitions/RestoreRequest"}
+      State: {type: string, enum: [planning, running, succeeded, failed]}
+      Started: {type: string}
+      Images: {type: array, items: {type: object, properties: {Name: {type: string}, HasEnded: {type: boolean}}}}
+      Stacks: {type: array, items: {$ref: "#/definitions/RestoredStack"}}
+      Warnings: {type: array, items: {type: string}}
+      Errors: {type: array, items: {type: string}}
+  RestoredStack:
+    type: object
+    properties:
+      Name: {type: string}
+      Step: {type: string, enum: [queued, downloading, stopping, installing, starting, done, failed]}
+      Volumes: {type: array, items: {$ref: "#/definitions/RestoredVolume"}}
+      Restarts: {type: array, items: {type: string}, description: The services that are stopped and started again}
+      Reruns: {type: array, items: {type: string}, description: The completed services that run again}
+      Waiting: {type: array, items: {type: string}, description: "Each service that does not run yet, with the reason"}
+      IsLeftStopped: {type: boolean}
+  RestoredVolume:
+    type: object
+    properties:
+      Name: {type: string}
+      Node: {type: string}
+      Snapshot: {type: string}
+      Time: {type: string}
+      Size: {type: integer, format: int64}
+      Downloaded: {type: integer, format: int64}
+      IsInstalled: {type: boolean}
+      KeptAs: {type: string, description: The new name of the copy that is replaced}
+      KeptOn: {type: string, description: The node that keeps the previous copy}
   Unprotected:
     type: object
     properties:

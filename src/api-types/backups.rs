@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use swarm_core::backup::coverage;
+use swarm_core::model::{RestoreScope, RestoreStep};
 
 /// An entry of `GET /backups/missing`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -18,4 +19,99 @@ impl From<coverage::Unprotected> for Unprotected {
     fn from(coverage::Unprotected { stack, name, is_host_directory, service }: coverage::Unprotected) -> Self {
         Self { stack, service, name, is_host_directory }
     }
+}
+
+/// An entry of `GET /stacks/{name}/snapshots`: a complete backup of the stack.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct StackSnapshot {
+    #[serde(rename = "ID")]
+    pub id: String,
+    /// RFC 3339, as all times here.
+    pub time: String,
+    pub size: u64,
+    pub revision: u64,
+    pub target: String,
+    pub cluster: String,
+    /// Whether a restore takes it without naming its cluster.
+    pub is_own: bool,
+    pub volumes: Vec<String>,
+}
+
+/// The body of `POST /restores` and `POST /restores/plan`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default, deny_unknown_fields)]
+pub struct RestoreRequest {
+    pub scope: RestoreScope,
+    pub stack: String,
+    #[serde(rename = "As")]
+    pub copy: String,
+    pub target: String,
+    pub at: String,
+    pub from_cluster: String,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Restore {
+    #[serde(rename = "ID")]
+    pub id: u64,
+    pub request: RestoreRequest,
+    pub state: RestoreState,
+    pub started: String,
+    pub images: Vec<RestoredImage>,
+    pub stacks: Vec<RestoredStack>,
+    pub warnings: Vec<String>,
+    /// Those of its stacks too.
+    pub errors: Vec<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum RestoreState {
+    Planning,
+    Running,
+    /// The data is back and the services run.
+    Succeeded,
+    Failed,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct RestoredImage {
+    pub name: String,
+    pub has_ended: bool,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct RestoredStack {
+    pub name: String,
+    pub step: RestoreStep,
+    pub volumes: Vec<RestoredVolume>,
+    /// The services that are stopped and started again.
+    pub restarts: Vec<String>,
+    /// The completed services that run again.
+    pub reruns: Vec<String>,
+    /// While it is starting: each service that does not run yet, with the reason.
+    pub waiting: Vec<String>,
+    /// Its services stay stopped until the restore is cancelled or repeated.
+    pub is_left_stopped: bool,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct RestoredVolume {
+    pub name: String,
+    pub node: String,
+    pub snapshot: String,
+    pub time: String,
+    pub size: u64,
+    /// Known only from `GET /restores/{id}`.
+    pub downloaded: u64,
+    pub is_installed: bool,
+    /// The new name of the copy that is replaced, or empty.
+    pub kept_as: String,
+    /// The node that keeps the previous copy, or empty.
+    pub kept_on: String,
 }

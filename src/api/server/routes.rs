@@ -172,6 +172,8 @@ pub static ROUTES: &[Route] = routes! { |call, server, name|
     POST   "stacks/*/apply"            Write(Stacks),  Never     => stacks::file::apply(call, name);
     POST   "stacks/*/rollback"         Write(Stacks),  Never     => stacks::rollback(call, name);
     POST   "stacks/*/remove"           Write(Stacks),  Never     => stacks::removal::remove(call, name);
+    POST   "stacks/*/backup"           Full,           Never     => backup::targets::run_stack(call, name);
+    GET    "stacks/*/snapshots"        Read(Cluster),  Never     => backup::restore::list_of_stack(call, name);
     DELETE "stacks/*"                  Write(Stacks),  Never     => stacks::forget(call, name);
 
     GET    "routes"                    Read(Stacks),   Never     => routes::list(call);
@@ -312,6 +314,11 @@ pub static ROUTES: &[Route] = routes! { |call, server, name|
     POST   "backup-targets/*/run"      Full,           Never     => backup::targets::run_all(call, name);
     GET    "backup-targets/*/snapshots" Read(Cluster), Never     => backup::restore::list_of_cluster(call, name);
     POST   "backup-targets/*/restore"  Full,           Never     => backup::restore::everything(call, name);
+    GET    "restores"                  Read(Cluster),  Never     => backup::runs::list(call);
+    GET    "restores/*"                Read(Cluster),  Never     => backup::runs::inspect(call, name);
+    POST   "restores"                  Full,           Never     => backup::runs::start(call);
+    POST   "restores/plan"             Full,           Never     => backup::runs::preview(call);
+    DELETE "restores/*"                Full,           Never     => backup::runs::cancel(call, name);
 
     GET    "cluster-images"            Read(Stacks),   Never     => cluster_images::list(call);
     POST   "cluster-images/missing"    Write(Stacks),  Never     => cluster_images::upload::missing(call);

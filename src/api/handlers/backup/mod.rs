@@ -2,6 +2,7 @@
 //! encrypts. Neither is in the access table, so both need full access.
 
 pub mod restore;
+pub mod runs;
 pub mod targets;
 
 use crate::backend::{RestoreRequest, SwarmState};

@@ -8,6 +8,7 @@ use crate::peer::volumes::{catalog, snapshots};
 use crate::server::error::ApiError;
 use crate::server::lookup;
 use crate::server::request::{Call, Outcome, ok};
+use api_types::backups::StackSnapshot;
 use axum::body::Body;
 use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
@@ -15,10 +16,11 @@ use axum::response::IntoResponse as _;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use swarm_core::backup::choice::{Choice, Wanted};
+use swarm_core::backup::manifest::Manifest;
 use swarm_core::backup::restore::plan::dump_remedy;
 use swarm_core::backup::snapshot::{STATE_FILE, Snapshot};
 use swarm_core::backup::writer::{self, Ambiguous, Whose};
-use swarm_core::backup::{Location, find_target, recovery, subjects};
+use swarm_core::backup::{Location, find_target, recovery, subjects, unit_of};
 use swarm_core::control::backup::start_restore;
 use swarm_core::image::replication::Replication;
 use swarm_core::model::{BackupTarget, PlatformImage, RestoreSource, TargetAccess};
@@ -65,6 +67,34 @@ pub async fn list_of_volume(call: Call, name: &str) -> Outcome {
 pub async fn list_of_cluster(call: Call, name: &str) -> Outcome {
     let found = snapshots(&call.ports, location(find_target(&call.view().await?, name)?, "")).await?;
     ok(found.iter().filter(|one| one.image().is_none()).map(write_snapshot).collect::<Vec<_>>())
+}
+
+/// `GET /stacks/{name}/snapshots`: its complete backups on all targets, oldest first.
+pub async fn list_of_stack(call: Call, name: &str) -> Outcome {
+    let view = call.view().await?;
+    let cluster = view.cluster().ok_or_else(|| ApiError::unavailable("the cluster is being created"))?;
+    let (own, subjects, mut all) = (Whose::of(cluster, ""), subjects(&view), Vec::new());
+    let of_stack = || subjects.values().filter(|it| it.owner.is_some_and(|(service, _)| unit_of(service) == name));
+    // A stack that was removed may have its backups on any target.
+    let is_used = |id| of_stack().next().is_none() || of_stack().any(|it| it.target.id == id);
+    for target in view.backup_targets().filter(|target| is_used(target.id)).cloned().collect::<Vec<_>>() {
+        let listed = snapshots(&call.ports, Location::of_manifests(&target.access, name)).await?;
+        all.extend(Manifest::all(&listed).into_iter().map(|Manifest { header, volumes }| StackSnapshot {
+            time: rfc3339_ms(header.time),
+            size: header.size_bytes,
+            revision: header.revision().unwrap_or(0),
+            target: target.name.clone(),
+            cluster: header.writer().map(|writer| writer.to_string()).unwrap_or_default(),
+            is_own: own.admits(&header),
+            volumes: volumes.into_keys().collect(),
+            id: header.id,
+        }));
+    }
+    if all.is_empty() && of_stack().next().is_none() {
+        return Err(ApiError::not_found(format!("stack {name} has no backups and no x-backup")));
+    }
+    all.sort_by(|one, other| one.time.cmp(&other.time));
+    ok(json!(all))
 }
 
 /// The snapshot whose ID starts with `id`, whichever cluster wrote it.

@@ -12,7 +12,7 @@ use axum::http::StatusCode;
 use serde_json::{Value, json};
 use std::time::Duration;
 use swarm_core::NodeId;
-use swarm_core::backup::{Location, Operation, Reply, Subject, coverage, find_target, subjects};
+use swarm_core::backup::{Location, Operation, Reply, Subject, coverage, find_target, subjects, unit_of};
 use swarm_core::control::backup as control;
 use swarm_core::model::{BackupTarget, Duty, TargetAccess};
 use swarm_core::store::View;
@@ -101,24 +101,31 @@ pub async fn run_all(call: Call, name: &str) -> Outcome {
         .await
 }
 
-/// `POST /cluster-volumes/{name}/backup` and `/verify`. A backup includes the cluster's if that is out of date, since a
-/// restore of everything needs both.
+/// `POST /cluster-volumes/{name}/backup` and `/verify`.
 pub async fn run_volume(call: Call, name: &str, duty: Duty) -> Outcome {
-    request(&call, duty, |view| {
-        let (mut own, others): (Vec<_>, Vec<_>) = sorted(view).into_iter().partition(|it| it.volume == name);
-        own.retain(|subject| subject.calendar(duty).is_some());
-        if own.is_empty() {
-            let key = if duty == Duty::Backup { "x-backup" } else { "x-backup with verify" };
-            return Err(ApiError::not_found(format!(
-                "no service has used a volume {name} with {key}; see \"swarm backup ls\""
-            )));
-        }
-        let targets: Vec<_> = own.iter().filter(|_| duty == Duty::Backup).map(|it| it.target.id).collect();
-        let is_behind = |it: &Subject<'_>| it.owner.is_none() && (it.record(view).is_none() || it.is_outdated(view));
-        own.extend(others.into_iter().filter(|it| targets.contains(&it.target.id) && is_behind(it)));
-        Ok(own)
-    })
-    .await
+    let key = if duty == Duty::Backup { "x-backup" } else { "x-backup with verify" };
+    let none = format!("no service has used a volume {name} with {key}; see \"swarm backup ls\"");
+    request(&call, duty, |view| select(view, duty, |it| it.volume == name).ok_or_else(|| ApiError::not_found(&none)))
+        .await
+}
+
+/// `POST /stacks/{name}/backup`.
+pub async fn run_stack(call: Call, name: &str) -> Outcome {
+    let is_own = |it: &Subject<'_>| it.owner.is_some_and(|(service, _)| unit_of(service) == name);
+    let none = format!("no service of a stack {name} has used a volume with x-backup; see \"swarm backup ls\"");
+    request(&call, Duty::Backup, |view| select(view, Duty::Backup, is_own).ok_or_else(|| ApiError::not_found(&none)))
+        .await
+}
+
+/// `None` if no subject is meant. A backup includes the cluster's if that is out of date, since a restore of everything
+/// needs both.
+fn select(view: &View, duty: Duty, is_meant: impl Fn(&Subject<'_>) -> bool) -> Option<Vec<Subject<'_>>> {
+    let (mut own, others): (Vec<_>, Vec<_>) = sorted(view).into_iter().partition(is_meant);
+    own.retain(|subject| subject.calendar(duty).is_some());
+    let targets: Vec<_> = own.iter().filter(|_| duty == Duty::Backup).map(|it| it.target.id).collect();
+    let is_behind = |it: &Subject<'_>| it.owner.is_none() && (it.record(view).is_none() || it.is_outdated(view));
+    own.extend(others.into_iter().filter(|it| targets.contains(&it.target.id) && is_behind(it)));
+    Some(own).filter(|own| !own.is_empty())
 }
 
 /// Responds with the repositories, each with the number that its `Served` reaches when the attempt has ended.

@@ -2,6 +2,7 @@
 
 mod passphrase;
 pub(crate) mod recover;
+pub(crate) mod runs;
 pub(crate) mod scheduled;
 pub(crate) mod target;
 mod watch;
@@ -48,8 +49,15 @@ pub enum BackupCommand {
     Run(RunArgs),
     /// List a target's snapshots of the cluster's state
     Snapshots(SnapshotsArgs),
-    /// Restore the volumes and cluster images that were lost with their nodes
+    /// Restore the volumes and cluster images that were lost with their nodes, and wait until their services run
     Restore(RestoreArgs),
+    /// List the restores that are under way, and the last ones that have ended
+    Restores(target::FormatArgs),
+    /// Cancel a restore, or start the services that a failed one has left stopped
+    Cancel {
+        /// Its number, from "swarm backup restores"
+        id: u64,
+    },
     /// Turn a restore drill into the real cluster: resume backups, notifications and schedules
     EndDrill,
 }
@@ -71,10 +79,10 @@ pub struct SnapshotsArgs {
 
 #[derive(Debug, Args)]
 pub struct RestoreArgs {
-    /// Restore the last snapshots up to this time [default: the latest]
-    #[arg(long, value_name = "TIME")]
-    at: Option<String>,
-    target: String,
+    #[command(flatten)]
+    options: runs::Options,
+    /// Restore only what is backed up to this target [default: all targets]
+    target: Option<String>,
 }
 
 #[derive(Debug, Args)]
@@ -105,7 +113,11 @@ pub async fn run(context: &Context, command: BackupCommand) -> Result<()> {
             return Ok(());
         }
         BackupCommand::Restore(args) => {
-            return recover::lost(&context.client().await?, &args.target, args.at.as_deref()).await;
+            return recover::missing(&context.client().await?, args.target.unwrap_or_default(), &args.options).await;
+        }
+        BackupCommand::Restores(args) => return runs::ls(&context.client().await?, &args).await,
+        BackupCommand::Cancel { id } => {
+            return context.client().await?.delete(&format!("/restores/{id}"), &[]).await.map(drop);
         }
     };
     write_out(&(summary(&backup) + NOT_INCLUDED));

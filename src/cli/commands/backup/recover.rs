@@ -1,6 +1,6 @@
 //! Restoring from a backup target: `swarm volume restore`, `swarm backup restore` and `swarm init --restore-from`.
 
-use super::scheduled::seconds;
+use super::runs::{self, Options};
 use super::target::{self, AccessArgs};
 use super::watch::{Watch, describe};
 use super::{PassphraseArgs, check_private, checked, open, restore_state};
@@ -12,10 +12,12 @@ use crate::json::{list, set, text, texts};
 use crate::output::escape;
 use crate::output::table::write_out;
 use crate::units::parse_moment;
+use api_types::backups::{RestoreRequest, RestoredVolume};
 use clap::Args;
 use serde_json::{Value, json};
 use std::path::Path;
 use swarm_core::Sensitive;
+use swarm_core::model::RestoreScope;
 use time::OffsetDateTime;
 
 #[derive(Debug, Args)]
@@ -63,7 +65,7 @@ pub struct ClusterArgs {
     pub access: AccessArgs,
 }
 
-fn moment(at: Option<&str>) -> Result<Option<String>> {
+pub(super) fn moment(at: Option<&str>) -> Result<Option<String>> {
     at.map(|text| parse_moment(text, OffsetDateTime::now_utc())).transpose()
 }
 
@@ -111,21 +113,44 @@ async fn follow(client: &Client, started: &[Value]) -> Result<Vec<CliError>> {
 }
 
 fn restored(volume: &Value) -> String {
-    let (node, id, time) =
-        (text(volume, "/Node"), text(volume, "/Snapshot/ID"), seconds(text(volume, "/Snapshot/Time")));
-    let kept = [("/KeptAs", "the replaced copy is now the volume"), ("/KeptOn", "the previous copy stays on")];
-    let kept = kept
-        .iter()
-        .filter(|(field, _)| !text(volume, field).is_empty())
-        .map(|(field, words)| format!("; {words} {}", text(volume, field)));
-    format!("restored on {node} from snapshot {id:.8} of {time}{}", kept.collect::<String>())
+    let field = |path: &str| text(volume, path).to_owned();
+    let (node, snapshot, time) = (field("/Node"), field("/Snapshot/ID"), field("/Snapshot/Time"));
+    runs::restored(&RestoredVolume {
+        node,
+        snapshot,
+        time,
+        kept_as: field("/KeptAs"),
+        kept_on: field("/KeptOn"),
+        ..RestoredVolume::default()
+    })
 }
 
-/// Restores the cluster images and volumes that are lost.
-pub async fn lost(client: &Client, name: &str, at: Option<&str>) -> Result<()> {
-    tell(restore_lost(client, name, moment(at)?.as_deref()).await?)
+/// Whether the cluster may lack stored restores, because a manager runs an earlier release.
+fn is_unsupported(error: &CliError) -> bool {
+    matches!(error, CliError::Daemon { status: 404 | 501, .. })
 }
 
+/// `swarm backup restore`. `target` may be empty.
+pub async fn missing(client: &Client, target: String, options: &Options) -> Result<()> {
+    let request = RestoreRequest { target, ..options.request(RestoreScope::Lost)? };
+    match options.run(client, &request, false).await {
+        Err(error) if is_unsupported(&error) && options.is_plain() => {
+            let mut names = vec![request.target];
+            if names[0].is_empty() {
+                names =
+                    client.list("/backup-targets", &[]).await?.iter().map(|it| text(it, "/Name").to_owned()).collect();
+            }
+            let (at, mut failures) = (Some(request.at.as_str()).filter(|at| !at.is_empty()), Vec::new());
+            for name in &names {
+                failures.extend(restore_lost(client, name, at).await?);
+            }
+            if names.is_empty() { Err(error) } else { tell(failures) }
+        }
+        result => result,
+    }
+}
+
+/// The restore of earlier releases, which the client drives. It does not wait for services.
 async fn restore_lost(client: &Client, name: &str, at: Option<&str>) -> Result<Vec<CliError>> {
     let (path, query) = (format!("{}/restore", target::path(name)), [("at", at)]);
     let mut watch = Watch::new("swarm status");
@@ -177,7 +202,7 @@ pub struct Recovery {
 }
 
 impl Recovery {
-    /// Restores images and volumes, and resumes the backups.
+    /// Restores images and volumes, waits for the services, and resumes the backups.
     pub async fn finish(mut self) -> Result<()> {
         let (client, name) = (&self.client, &self.target);
         let unfinished = |error: CliError| {
@@ -191,9 +216,17 @@ impl Recovery {
         let (mut watch, update) = (Watch::new("swarm status"), format!("{}/update", target::path(name)));
         while watch.poll(client.post(&update, &[], Some(&self.access))).await.map_err(unfinished)?.is_none() {}
         drop(watch);
-        let failures = restore_lost(client, name, self.at.as_deref()).await.map_err(unfinished)?;
         if self.is_trial {
             write_out("This is a drill: backups, notifications and schedules stay paused.\n");
+        }
+        let (target, at) = (name.clone(), self.at.clone().unwrap_or_default());
+        let request = RestoreRequest { scope: RestoreScope::Cluster, target, at, ..RestoreRequest::default() };
+        match runs::post(client, "/restores", &request).await {
+            Err(error) if is_unsupported(&error) => {}
+            started => return runs::follow(client, started.map_err(unfinished)?.id, false).await,
+        }
+        let failures = restore_lost(client, name, self.at.as_deref()).await.map_err(unfinished)?;
+        if self.is_trial {
             return tell(failures);
         }
         for target in client.list("/backup-targets", &[]).await? {

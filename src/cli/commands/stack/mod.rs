@@ -15,6 +15,7 @@ mod rollback;
 
 use crate::Context;
 use crate::client::{Query, segment};
+use crate::commands::backup;
 use crate::commands::log_options::TaskLogOptions;
 use crate::error::Result;
 use clap::{Args, Subcommand};
@@ -41,6 +42,21 @@ pub enum StackCommand {
     History(history::HistoryArgs),
     /// Roll a stack back to an earlier revision, including its networks, secrets and configs
     Rollback(rollback::RollbackArgs),
+    /// Back up a stack's volumes now
+    Backup {
+        /// Start the backup and do not wait
+        #[arg(short, long)]
+        detach: bool,
+        stack: String,
+    },
+    /// List a stack's complete backups
+    Snapshots {
+        #[command(flatten)]
+        format: backup::target::FormatArgs,
+        stack: String,
+    },
+    /// Replace a stack's data with a backup, and wait until its services run on it
+    Restore(backup::runs::StackArgs),
     /// List stacks
     #[command(visible_alias = "list")]
     Ls(list::LsArgs),
@@ -74,6 +90,13 @@ pub async fn run(context: &Context, command: StackCommand) -> Result<()> {
         StackCommand::Config(args) => deploy::config(&args),
         StackCommand::History(args) => history::run(&context.client().await?, args).await,
         StackCommand::Rollback(args) => rollback::run(&context.client().await?, args).await,
+        StackCommand::Backup { detach, stack } => {
+            backup::scheduled::run(&context.client().await?, &path(&stack, "/backup"), "Backup", detach).await
+        }
+        StackCommand::Snapshots { format, stack } => {
+            backup::runs::snapshots(&context.client().await?, &stack, &format).await
+        }
+        StackCommand::Restore(args) => backup::runs::stack(&context.client().await?, args).await,
         StackCommand::Ls(args) => list::ls(&context.client().await?, args).await,
         StackCommand::Ps(args) => list::ps(&context.client().await?, args).await,
         StackCommand::Services(args) => list::services(&context.client().await?, args).await,

@@ -28,6 +28,11 @@ struct Survey<'a> {
     targets: Vec<&'a BackupTarget>,
 }
 
+/// Fails if the order names a target that does not exist, or the cluster has none.
+pub fn check(view: &View, order: &RestoreOrder) -> Result<(), Refusal> {
+    Survey::new(view, order).map(drop)
+}
+
 /// The repositories that [`plan`] reads. More may show once these are in `catalog`.
 pub fn repositories(view: &View, order: &RestoreOrder, catalog: &Catalog) -> Vec<Location> {
     let Ok(survey) = Survey::new(view, order) else { return Vec::new() };

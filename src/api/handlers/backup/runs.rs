@@ -1,0 +1,197 @@
+//! `/restores`: planning, starting, following and cancelling the restore of stacks. The leader carries it out.
+
+use super::targets::progress;
+use crate::backend::SubmitError;
+use crate::handlers::services::decide_and_submit;
+use crate::json::{parse_moment_ns, rfc3339_ms};
+use crate::peer::volumes::catalog;
+use crate::server::error::ApiError;
+use crate::server::request::{Call, Outcome, empty, ok};
+use api_types::backups::{Restore, RestoreRequest, RestoreState, RestoredImage, RestoredStack, RestoredVolume};
+use axum::http::StatusCode;
+use serde_json::json;
+use swarm_core::backup::choice::Catalog;
+use swarm_core::backup::restore::{self, advance, members, plan};
+use swarm_core::health::readiness;
+use swarm_core::model::{RestoreOrder, RestoreRun, RestoreScope, RestoreStep, StackRestore, VolumeRestore};
+use swarm_core::store::{Conflict, Txn, View};
+use swarm_core::{WallTime, copies, feature};
+
+/// Other writers of the cluster's record may get in between.
+const WRITE_ATTEMPTS: usize = 8;
+
+async fn read_order(call: &mut Call) -> Result<RestoreOrder, ApiError> {
+    let request = serde_json::from_value(call.value().await?).map_err(|error| ApiError::bad(error.to_string()))?;
+    let RestoreRequest { scope, stack, copy, target, at, from_cluster: from } = request;
+    match scope {
+        RestoreScope::Volumes => return Err(ApiError::bad("Scope: must be stack, lost or cluster")),
+        RestoreScope::Stack if stack.is_empty() => return Err(ApiError::bad("Stack: is required for the scope stack")),
+        _ if scope.is_recovery() && !(stack.is_empty() && copy.is_empty()) => {
+            return Err(ApiError::bad("Stack and As: are only for the scope stack"));
+        }
+        _ => {}
+    }
+    if from.len() > 64 || !from.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'@') {
+        return Err(ApiError::bad("FromCluster: must be a cluster's ID, as \"swarm stack snapshots\" shows it"));
+    }
+    // By this status a client knows to use the routes of earlier releases.
+    let supported = feature::require_of_managers(&call.view().await?, 4, "restoring a stack");
+    supported.map_err(|refusal| ApiError::new(StatusCode::NOT_IMPLEMENTED, refusal.to_string()))?;
+    let at = parse_moment_ns("At", &at, call.ports.cluster.now())?.map(|ns| WallTime(ns / 1_000_000));
+    Ok(RestoreOrder { scope, stack, copy, target, at, from })
+}
+
+async fn list_repositories(call: &Call, order: &RestoreOrder) -> Result<Catalog, ApiError> {
+    let view = call.view().await?;
+    Ok(catalog(&call.ports, |listed| plan::repositories(&view, order, listed)).await)
+}
+
+/// The run, and the transactions that start it.
+fn decide(
+    call: &Call,
+    view: &View,
+    order: &RestoreOrder,
+    listed: &Catalog,
+) -> Result<(RestoreRun, Vec<Txn>), ApiError> {
+    let now = call.ports.cluster.now();
+    let mut run = restore::new_run(view, order.clone(), now)?;
+    let start = if order.scope.is_recovery() {
+        // It may have to wait for nodes, so the leader plans it.
+        plan::check(view, order)?;
+        Txn { wall: now, ..Txn::default() }
+    } else {
+        plan::plan(view, &mut run, listed)?;
+        advance::begin(view, &mut run, now)?
+    };
+    Ok((run.clone(), vec![restore::store(view, run, start)]))
+}
+
+/// `POST /restores/plan`: what a restore would do.
+pub async fn preview(mut call: Call) -> Outcome {
+    let order = read_order(&mut call).await?;
+    let (listed, view) = (list_repositories(&call, &order).await?, call.view().await?);
+    let (mut run, _) = decide(&call, &view, &order, &listed)?;
+    if !run.is_planned {
+        if let Some(node) = copies::awaited(&view).map(|node| view.node_name(node)) {
+            return Err(ApiError::unavailable(format!("waiting until {node} has reported its volumes or is down")));
+        }
+        plan::plan(&view, &mut run, &listed)?;
+    }
+    ok(json!(write(&view, &run, call.ports.cluster.now())))
+}
+
+/// `POST /restores`. If the same restore is under way, the response is that one.
+pub async fn start(mut call: Call) -> Outcome {
+    let order = read_order(&mut call).await?;
+    let listed = if order.scope.is_recovery() { Catalog::default() } else { list_repositories(&call, &order).await? };
+    'attempts: for _ in 0..WRITE_ATTEMPTS {
+        let view = call.view().await?;
+        let (run, txns) = match restore::under_way(&view, &order) {
+            Some(run) => (run.clone(), Vec::new()),
+            None => decide(&call, &view, &order, &listed)?,
+        };
+        for txn in txns {
+            match call.try_submit(txn).await {
+                Err(SubmitError::Conflict(Conflict::OutOfSequence { .. })) => continue 'attempts,
+                result => result?,
+            }
+        }
+        return ok(json!(write(&call.view().await?, &run, call.ports.cluster.now())));
+    }
+    Err(ApiError::unavailable("the cluster keeps changing; try again"))
+}
+
+/// `GET /restores`, oldest first.
+pub async fn list(call: Call) -> Outcome {
+    let (view, now) = (call.view().await?, call.ports.cluster.now());
+    ok(json!(view.restores().iter().map(|run| write(&view, run, now)).collect::<Vec<_>>()))
+}
+
+fn parse_id(id: &str) -> Result<u64, ApiError> {
+    id.parse()
+        .map_err(|_| ApiError::bad(format!("{id:?} is not the number of a restore; see \"swarm backup restores\"")))
+}
+
+/// `GET /restores/{id}`. The nodes are asked how far their downloads are.
+pub async fn inspect(call: Call, id: &str) -> Outcome {
+    let view = call.view().await?;
+    let run = restore::find(&view, parse_id(id)?)?;
+    let mut written = write(&view, run, call.ports.cluster.now());
+    let stacks = run.stacks.iter().zip(&mut written.stacks).filter(|(it, _)| it.step == RestoreStep::Downloading);
+    let volumes = stacks.flat_map(|(stack, written)| stack.volumes.iter().zip(&mut written.volumes));
+    let ask = async |volume: &VolumeRestore, written: &mut RestoredVolume| {
+        written.downloaded = progress(&call, Some(volume.node), &volume.name).await["DoneBytes"].as_u64().unwrap_or(0);
+    };
+    let mut requests = Vec::new();
+    for (volume, written) in volumes {
+        requests.extend((!volume.is_downloaded).then(|| ask(volume, written)));
+    }
+    futures_util::future::join_all(requests).await;
+    ok(json!(written))
+}
+
+/// `DELETE /restores/{id}`.
+pub async fn cancel(call: Call, id: &str) -> Outcome {
+    let id = parse_id(id)?;
+    decide_and_submit(&call, |view, now| Ok(advance::cancel(view, id, now)?)).await?;
+    empty(StatusCode::NO_CONTENT)
+}
+
+fn write(view: &View, run: &RestoreRun, now: WallTime) -> Restore {
+    let members = members(view);
+    let write_stack = |stack: &StackRestore| {
+        let services =
+            members.get(stack.name.as_str()).into_iter().flatten().filter(|_| stack.step == RestoreStep::Starting);
+        let waiting = services.filter_map(|it| Some(format!("{}: {}", it.spec.name, readiness(view, it, now)?.1)));
+        let held = || stack.held.iter().filter_map(|id| Some(view.service(*id)?.spec.name.clone()));
+        RestoredStack {
+            name: stack.name.clone(),
+            step: stack.step,
+            volumes: stack.volumes.iter().map(|volume| write_volume(view, volume)).collect(),
+            restarts: held().filter(|name| !stack.reruns.contains(name)).collect(),
+            reruns: stack.reruns.clone(),
+            waiting: waiting.collect(),
+            is_left_stopped: stack.step.has_ended() && stack.is_holding && held().next().is_some(),
+        }
+    };
+    let errors: Vec<String> =
+        run.errors.iter().chain(run.stacks.iter().flat_map(|stack| &stack.errors)).cloned().collect();
+    let RestoreOrder { scope, stack, copy, target, at, from } = run.order.clone();
+    Restore {
+        id: run.id,
+        request: RestoreRequest {
+            scope,
+            stack,
+            copy,
+            target,
+            at: at.map(rfc3339_ms).unwrap_or_default(),
+            from_cluster: from,
+        },
+        state: match run.ended {
+            None if run.is_planned => RestoreState::Running,
+            None => RestoreState::Planning,
+            Some(_) if errors.is_empty() => RestoreState::Succeeded,
+            Some(_) => RestoreState::Failed,
+        },
+        started: rfc3339_ms(run.started),
+        images: run.images.iter().map(|it| RestoredImage { name: it.name.clone(), has_ended: it.has_ended }).collect(),
+        stacks: run.stacks.iter().map(write_stack).collect(),
+        warnings: run.warnings.clone(),
+        errors,
+    }
+}
+
+fn write_volume(view: &View, volume: &VolumeRestore) -> RestoredVolume {
+    let current = view.volume_by_name(&volume.name).and_then(|record| record.current.as_ref());
+    RestoredVolume {
+        name: volume.name.clone(),
+        node: view.node_name(volume.node),
+        snapshot: volume.source.snapshot.clone(),
+        time: rfc3339_ms(volume.time),
+        size: volume.size_bytes,
+        downloaded: if volume.is_downloaded { volume.size_bytes } else { 0 },
+        is_installed: current.is_some_and(|current| current.lineage == volume.lineage),
+        kept_as: volume.kept_as.clone(),
+        kept_on: volume.kept_on.map(|node| view.node_name(node)).unwrap_or_default(),
+    }
+}

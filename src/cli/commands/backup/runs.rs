@@ -1,0 +1,242 @@
+//! Starts, follows and lists the restores that the leader carries out: `swarm stack restore` and its kin.
+
+use super::hint_upgrade;
+use super::recover::moment;
+use super::scheduled::{decode, seconds};
+use super::target::FormatArgs;
+use super::watch::Watch;
+use crate::client::{Client, segment};
+use crate::commands::common::tell;
+use crate::error::{CliError, Result};
+use crate::output::table::{Table, write_out};
+use crate::output::{escape, prompt};
+use crate::units::{ago, human_size};
+use api_types::backups::{Restore, RestoreRequest, RestoreState, RestoredStack, RestoredVolume, StackSnapshot};
+use clap::Args;
+use serde_json::json;
+use std::io::IsTerminal as _;
+use swarm_core::model::{RestoreScope, RestoreStep};
+use time::OffsetDateTime;
+
+const RESTORES: Table = Table {
+    headers: &[("ID", "ID"), ("Subject", "OF"), ("Started", "STARTED"), ("State", "STATE"), ("Error", "ERROR")],
+    template: "{{.ID}}\t{{.Subject}}\t{{.Started}}\t{{.State}}\t{{.Error}}",
+    quiet: "ID",
+    ..Table::OURS
+};
+
+const SNAPSHOTS: Table = Table {
+    headers: &[
+        ("ID", "ID"),
+        ("Time", "TIME"),
+        ("Revision", "REVISION"),
+        ("Size", "SIZE"),
+        ("Target", "TARGET"),
+        ("Cluster", "CLUSTER"),
+        ("Volumes", "VOLUMES"),
+    ],
+    template: "{{.Time}}\t{{.Revision}}\t{{.Size}}\t{{.Target}}\t{{.Cluster}}\t{{.Volumes}}",
+    quiet: "Time",
+    ..Table::OURS
+};
+
+#[derive(Debug, Args)]
+pub struct Options {
+    /// Restore the last backup up to this time, such as 2h or 2026-01-02T13:00:00Z [default: the latest]
+    #[arg(long, value_name = "TIME")]
+    at: Option<String>,
+    /// Restore a backup that this other cluster wrote, as "swarm stack snapshots" names it
+    #[arg(long, value_name = "ID")]
+    from_cluster: Option<String>,
+    /// Show what would be restored and lost, and change nothing
+    #[arg(long)]
+    dry_run: bool,
+    /// Start the restore and do not wait for it
+    #[arg(short, long)]
+    detach: bool,
+}
+
+#[derive(Debug, Args)]
+pub struct StackArgs {
+    #[command(flatten)]
+    options: Options,
+    /// Do not ask before replacing the stack's data
+    #[arg(short, long)]
+    yes: bool,
+    #[arg(value_name = "STACK")]
+    stack: String,
+}
+
+impl Options {
+    pub(super) fn request(&self, scope: RestoreScope) -> Result<RestoreRequest> {
+        let (at, from_cluster) =
+            (moment(self.at.as_deref())?.unwrap_or_default(), self.from_cluster.clone().unwrap_or_default());
+        Ok(RestoreRequest { scope, at, from_cluster, ..RestoreRequest::default() })
+    }
+
+    /// Whether a daemon of an earlier release can do the same.
+    pub(super) fn is_plain(&self) -> bool {
+        self.from_cluster.is_none() && !self.dry_run && !self.detach
+    }
+
+    pub(super) async fn run(&self, client: &Client, request: &RestoreRequest, is_shown: bool) -> Result<()> {
+        if self.dry_run {
+            let plan = post(client, "/restores/plan", request).await?;
+            show(&plan);
+            return tell(plan.errors.iter().map(CliError::usage).collect());
+        }
+        let restore = post(client, "/restores", request).await?;
+        if self.detach {
+            show(&restore);
+            write_out(&format!("Restore {} has started; \"swarm backup restores\" shows how it ends.\n", restore.id));
+            return Ok(());
+        }
+        follow(client, restore.id, is_shown).await
+    }
+}
+
+/// Repeats the request during an election, which is harmless.
+pub(super) async fn post(client: &Client, path: &str, request: &RestoreRequest) -> Result<Restore> {
+    let (mut watch, body) = (Watch::new("swarm backup restores"), json!(request));
+    loop {
+        if let Some(response) = watch.poll(client.post(path, &[], Some(&body))).await? {
+            return decode(response);
+        }
+    }
+}
+
+pub async fn stack(client: &Client, args: StackArgs) -> Result<()> {
+    let mut request = RestoreRequest { stack: args.stack, ..args.options.request(RestoreScope::Stack)? };
+    let asks = !args.yes && !args.options.dry_run && request.copy.is_empty() && std::io::stdin().is_terminal();
+    if asks {
+        let plan = post(client, "/restores/plan", &request).await?;
+        show(&plan);
+        if !prompt::confirm(&format!("Replace the data of {}?", escape::line(&request.stack)))? {
+            return Err(CliError::usage("nothing was restored"));
+        }
+        // A backup that is made while the user thinks has the very data that is to be replaced.
+        let times = plan.stacks.into_iter().flat_map(|stack| stack.volumes).map(|volume| volume.time);
+        request.at = times.max().unwrap_or_default();
+    }
+    args.options.run(client, &request, asks).await
+}
+
+fn size(bytes: u64) -> String {
+    human_size(i64::try_from(bytes).unwrap_or(i64::MAX), 3)
+}
+
+/// Prints what a planned restore does, and what it does not bring back.
+fn show(restore: &Restore) {
+    let mut lines = Vec::new();
+    for stack in &restore.stacks {
+        for volume in &stack.volumes {
+            let (time, age) = (seconds(&volume.time), ago(&volume.time, OffsetDateTime::now_utc()));
+            let since = match (restore.request.scope.is_recovery(), restore.request.copy.is_empty()) {
+                (true, _) => "; what was written since is lost",
+                (false, true) => "; what was written since is set aside",
+                (false, false) => "",
+            };
+            lines.push(format!("{} gets the backup of {time} ({age}, {}){since}", volume.name, size(volume.size)));
+        }
+        let lists = [("Stopped and started again", &stack.restarts), ("Run again on the older data", &stack.reruns)];
+        let lists = lists.into_iter().filter(|(_, names)| !names.is_empty() && restore.request.copy.is_empty());
+        lines.extend(lists.map(|(label, names)| format!("{label}: {}", names.join(", "))));
+    }
+    if restore.request.scope.is_recovery() {
+        let volumes = restore.stacks.iter().map(|stack| stack.volumes.len()).sum::<usize>();
+        lines.push(format!("cluster images to restore: {}; volumes to restore: {volumes}", restore.images.len()));
+    }
+    lines.iter().for_each(|line| write_out(&format!("{}\n", escape::line(line))));
+    restore.warnings.iter().for_each(|warning| eprintln!("warning: {}", escape::line(warning)));
+}
+
+/// Waits until the restore has ended, and fails unless the services run. `is_shown`: the user has seen its plan.
+pub(super) async fn follow(client: &Client, id: u64, mut is_shown: bool) -> Result<()> {
+    let (path, check) = (format!("/restores/{id}"), "swarm backup restores");
+    let mut watch = Watch::new(check);
+    let restore = loop {
+        let Some(restore) = watch.poll(client.get(&path)).await?.map(decode::<Restore>).transpose()? else { continue };
+        if restore.state == RestoreState::Planning {
+            watch.progress("restore", "waiting for the nodes to report their volumes, and reading the backups");
+            continue;
+        }
+        if !std::mem::replace(&mut is_shown, true) {
+            watch = Watch::new(check);
+            show(&restore);
+        }
+        if restore.state != RestoreState::Running {
+            break restore;
+        }
+        restore.stacks.iter().for_each(|stack| watch.progress(&stack.name, &describe(stack)));
+        if !restore.images.is_empty() {
+            let ended = restore.images.iter().filter(|image| image.has_ended).count();
+            watch.progress("cluster images", &format!("{ended} of {} fetched", restore.images.len()));
+        }
+    };
+    for stack in &restore.stacks {
+        stack.volumes.iter().filter(|it| it.is_installed).for_each(|it| watch.end(&it.name, Some(&restored(it))));
+        watch.end(&stack.name, (stack.step == RestoreStep::Done).then_some("its services run"));
+    }
+    drop(watch);
+    let stopped = restore.stacks.iter().filter(|stack| stack.is_left_stopped).map(|stack| {
+        let hint =
+            format!("restore it again or remove it; \"swarm backup cancel {id}\" starts it on the data that it has");
+        CliError::hinted(format!("stack {} stays stopped, because its data is incomplete", stack.name), hint)
+    });
+    tell(restore.errors.iter().map(CliError::usage).chain(stopped).collect())
+}
+
+fn describe(stack: &RestoredStack) -> String {
+    let sum = |bytes: fn(&RestoredVolume) -> u64| size(stack.volumes.iter().map(bytes).fold(0, u64::saturating_add));
+    match stack.step {
+        RestoreStep::Queued => "waiting for its turn".to_owned(),
+        RestoreStep::Downloading => format!("downloading: {} of {}", sum(|it| it.downloaded), sum(|it| it.size)),
+        RestoreStep::Stopping => "stopping its services".to_owned(),
+        RestoreStep::Installing => "putting its volumes in place".to_owned(),
+        RestoreStep::Starting => format!("starting {}", stack.waiting.first().map_or("", String::as_str)),
+        RestoreStep::Done => "done".to_owned(),
+        RestoreStep::Failed => "failed".to_owned(),
+    }
+}
+
+pub(super) fn restored(volume: &RestoredVolume) -> String {
+    let kept =
+        [(&volume.kept_as, "the replaced copy is now the volume"), (&volume.kept_on, "the previous copy stays on")];
+    let kept: String =
+        kept.iter().filter(|(it, _)| !it.is_empty()).map(|(it, label)| format!("; {label} {it}")).collect();
+    format!("restored on {} from snapshot {:.8} of {}{kept}", volume.node, volume.snapshot, seconds(&volume.time))
+}
+
+pub async fn ls(client: &Client, args: &FormatArgs) -> Result<()> {
+    let row = |restore: &Restore| {
+        let subject = match (restore.request.scope, &restore.request.stack, restore.request.copy.as_str()) {
+            (RestoreScope::Stack, stack, "") => format!("stack {stack}"),
+            (RestoreScope::Stack, stack, copy) => format!("stack {stack} as {copy}"),
+            (RestoreScope::Lost, ..) => "lost data".to_owned(),
+            (RestoreScope::Cluster, ..) => "the cluster".to_owned(),
+            (RestoreScope::Volumes, ..) => "volumes".to_owned(),
+        };
+        let busy = restore.stacks.iter().find(|stack| !stack.step.has_ended());
+        let state = busy.map_or(json!(restore.state), |stack| json!(format!("{}: {}", stack.name, describe(stack))));
+        let (started, error) = (ago(&restore.started, OffsetDateTime::now_utc()), restore.errors.join("; "));
+        json!({ "ID": restore.id.to_string(), "Subject": subject, "Started": started, "State": state, "Error": error })
+    };
+    let all: Vec<Restore> = decode(client.get("/restores").await.map_err(hint_upgrade)?)?;
+    RESTORES.print(&all.iter().map(row).collect::<Vec<_>>(), &args.output())
+}
+
+pub async fn snapshots(client: &Client, stack: &str, args: &FormatArgs) -> Result<()> {
+    let row = |one: &StackSnapshot| {
+        json!({
+            "ID": format!("{:.8}", one.id),
+            "Time": seconds(&one.time),
+            "Revision": one.revision.to_string(),
+            "Size": size(one.size),
+            "Target": one.target,
+            "Cluster": if one.is_own { "this one" } else { &one.cluster },
+            "Volumes": one.volumes.join(", "),
+        })
+    };
+    let all: Vec<StackSnapshot> = decode(client.get(&format!("/stacks/{}/snapshots", segment(stack))).await?)?;
+    SNAPSHOTS.print(&all.iter().map(row).collect::<Vec<_>>(), &args.output())
+}
