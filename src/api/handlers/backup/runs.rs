@@ -11,7 +11,7 @@ use api_types::backups::{Restore, RestoreRequest, RestoreState, RestoredImage, R
 use axum::http::StatusCode;
 use serde_json::json;
 use swarm_core::backup::choice::Catalog;
-use swarm_core::backup::restore::{self, advance, members, plan};
+use swarm_core::backup::restore::{self, advance, copy, members, plan};
 use swarm_core::health::readiness;
 use swarm_core::model::{RestoreOrder, RestoreRun, RestoreScope, RestoreStep, StackRestore, VolumeRestore};
 use swarm_core::store::{Conflict, Txn, View};
@@ -55,15 +55,19 @@ fn decide(
 ) -> Result<(RestoreRun, Vec<Txn>), ApiError> {
     let now = call.ports.cluster.now();
     let mut run = restore::new_run(view, order.clone(), now)?;
-    let start = if order.scope.is_recovery() {
+    let mut txns = Vec::new();
+    if order.scope.is_recovery() {
         // It may have to wait for nodes, so the leader plans it.
         plan::check(view, order)?;
-        Txn { wall: now, ..Txn::default() }
-    } else {
+    } else if order.copy.is_empty() {
         plan::plan(view, &mut run, listed)?;
-        advance::begin(view, &mut run, now)?
-    };
-    Ok((run.clone(), vec![restore::store(view, run, start)]))
+    } else {
+        txns = copy::plan(view, &mut run, listed, &mut || call.ports.cluster.random())?;
+    }
+    let mut last = txns.pop().unwrap_or(Txn { wall: now, ..Txn::default() });
+    last.append(advance::begin(view, &mut run, now)?);
+    txns.push(restore::store(view, run.clone(), last));
+    Ok((run, txns))
 }
 
 /// `POST /restores/plan`: what a restore would do.

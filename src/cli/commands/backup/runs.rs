@@ -60,6 +60,9 @@ pub struct Options {
 pub struct StackArgs {
     #[command(flatten)]
     options: Options,
+    /// Restore into a new stack of this name, which has no routes, ports, scheduled jobs or shared data
+    #[arg(long = "as", value_name = "NEW", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    copy: Option<String>,
     /// Do not ask before replacing the stack's data
     #[arg(short, long)]
     yes: bool,
@@ -106,7 +109,8 @@ pub(super) async fn post(client: &Client, path: &str, request: &RestoreRequest) 
 }
 
 pub async fn stack(client: &Client, args: StackArgs) -> Result<()> {
-    let mut request = RestoreRequest { stack: args.stack, ..args.options.request(RestoreScope::Stack)? };
+    let (stack, copy) = (args.stack, args.copy.unwrap_or_default());
+    let mut request = RestoreRequest { stack, copy, ..args.options.request(RestoreScope::Stack)? };
     let asks = !args.yes && !args.options.dry_run && request.copy.is_empty() && std::io::stdin().is_terminal();
     if asks {
         let plan = post(client, "/restores/plan", &request).await?;

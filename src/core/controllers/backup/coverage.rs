@@ -26,17 +26,24 @@ impl Unprotected {
 
 /// The local volumes of the service's tasks and slots, each with its name in the spec. A slot may have no task yet.
 pub fn volumes_of(view: &View, service: &Service) -> BTreeMap<String, String> {
-    let task_spec = Arc::new(service.task_spec());
-    let slots = if task_spec.container.mounts.is_empty() { 0 } else { service.wanted_replicas().unwrap_or(1).max(1) };
-    let (service_name, service_labels) = (&service.spec.name, &service.spec.labels);
-    let of_slot = |slot: u64| Task {
-        service_name: service_name.clone(),
-        service_labels: service_labels.clone(),
-        ..Task::new(TaskId(0), service.id, slot, Arc::clone(&task_spec))
-    };
-    let planned: Vec<Task> = (1..=slots).map(of_slot).collect();
-    let wanted = view.tasks_of_service(service.id).filter(|task| task.is_wanted()).map(|task| &**task);
-    planned.iter().chain(wanted).flat_map(spec::local_volumes).map(|one| (one.name, one.source.to_owned())).collect()
+    let has_mounts = !service.spec.task.container.mounts.is_empty() || !service.image_volumes.is_empty();
+    let slots = if has_mounts { service.wanted_replicas().unwrap_or(1).max(1) } else { 0 };
+    let wanted = view.tasks_of_service(service.id).filter(|task| task.is_wanted()).flat_map(|task| mounted(task));
+    (1..=slots).flat_map(|slot| volumes_in_slot(service, slot)).chain(wanted).collect()
+}
+
+/// As [`volumes_of`], for the next task of one slot.
+pub fn volumes_in_slot(service: &Service, slot: u64) -> Vec<(String, String)> {
+    let (service_name, service_labels) = (service.spec.name.clone(), service.spec.labels.clone());
+    mounted(&Task {
+        service_name,
+        service_labels,
+        ..Task::new(TaskId(0), service.id, slot, Arc::new(service.task_spec()))
+    })
+}
+
+fn mounted(task: &Task) -> Vec<(String, String)> {
+    spec::local_volumes(task).into_iter().map(|one| (one.name, one.source.to_owned())).collect()
 }
 
 /// Whether the service may write to the volume that its spec names `source`.

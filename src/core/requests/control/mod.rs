@@ -49,8 +49,8 @@ pub use rollback::{promote_service, rollback_service, rollback_service_to};
 pub use run::{cancel_run, run_job};
 pub use service::{create_service, remove_service, update_service};
 pub use stack::{
-    Deed, Deployed, Deployment, Done, PathContent, PathContents, Refused, StackPart, find_stack, forget_stack,
-    next_to_remove, remove_stack_parts, stack_parts,
+    Deed, Deployed, Deployment, Done, PathContent, PathContents, Refused, StackPart, copied_name, find_stack,
+    forget_stack, next_to_remove, remove_stack_parts, stack_parts,
 };
 
 pub use crate::spec::Refusal;

@@ -5,6 +5,7 @@
 //! before any volume is replaced. The volumes themselves are restored by [moves](crate::volume_move).
 
 pub mod advance;
+pub mod copy;
 pub mod plan;
 pub mod restorer;
 mod services;

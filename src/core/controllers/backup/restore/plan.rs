@@ -47,15 +47,10 @@ pub fn repositories(view: &View, order: &RestoreOrder, catalog: &Catalog) -> Vec
 /// Fills in the run's stacks and images. A recovery lists what it cannot restore, and any other restore is refused.
 pub fn plan(view: &View, run: &mut RestoreRun, catalog: &Catalog) -> Result<(), Refusal> {
     let order = run.order.clone();
-    let (survey, members) = (Survey::new(view, &order)?, members(view));
     if order.scope.is_recovery() {
-        survey.recovery(&members, catalog, run);
+        Survey::new(view, &order)?.recovery(&members(view), catalog, run);
     } else {
-        let name = &order.stack;
-        let services = members.get(name.as_str()).ok_or_else(|| {
-            Refusal::NotFound(format!("no such stack: {name}; if it was removed, deploy it again and then restore it"))
-        })?;
-        let chosen = survey.whole_stack(catalog, &mut run.warnings)?;
+        let (name, (services, chosen)) = (&order.stack, of_stack(view, &order, catalog, &mut run.warnings)?);
         if let Some(service) = services.iter().find(|it| is_updating(view, it)) {
             return Err(Refusal::NotNow(format!(
                 "service {} is in the middle of an update; wait for it, or run \"swarm stack rollback {name}\" first",
@@ -65,13 +60,27 @@ pub fn plan(view: &View, run: &mut RestoreRun, catalog: &Catalog) -> Result<(), 
         let unprotected = coverage::unprotected(view, |service| unit_of(service) == name);
         run.warnings
             .extend(unprotected.iter().map(|it| format!("{} has no backup and keeps its present data", it.describe())));
-        run.stacks.push(stack(view, (name, services), &order, &chosen, None, &mut run.warnings)?);
+        run.stacks.push(stack(view, (name, &services), &order, &chosen, None, &mut run.warnings)?);
     }
     if let Some(more) = run.warnings.len().checked_sub(WARNINGS_MAX).filter(|more| *more > 0) {
         run.warnings.splice(WARNINGS_MAX.., [format!("{more} more warnings are left out")]);
     }
     run.is_planned = true;
     Ok(())
+}
+
+/// The services of the order's stack, and the snapshots of all its volumes.
+pub(super) fn of_stack<'a>(
+    view: &'a View,
+    order: &RestoreOrder,
+    catalog: &Catalog,
+    warnings: &mut Vec<String>,
+) -> Result<(Vec<&'a Service>, Chosen), Refusal> {
+    let name = &order.stack;
+    let services = members(view).remove(name.as_str()).ok_or_else(|| {
+        Refusal::NotFound(format!("no such stack: {name}; if it was removed, deploy it again and then restore it"))
+    })?;
+    Ok((services, Survey::new(view, order)?.whole_stack(catalog, warnings)?))
 }
 
 /// The part of a run that restores these volumes of one stack, on `node` or else where their tasks can run.
@@ -227,7 +236,7 @@ impl<'a> Survey<'a> {
                 "the data of {stack} is from revision {of_data}, which is newer than its services; deploy it again"
             ));
         }
-        (of_data < present && !is_back && !self.order.scope.is_recovery()).then(|| {
+        (of_data < present && !is_back && !self.order.scope.is_recovery() && self.order.copy.is_empty()).then(|| {
             format!(
                 "the data of {stack} is from revision {of_data}, and its services stay at revision {present}; to take them \
                  back too, run \"swarm stack rollback --to {of_data} {stack}\" before the restore"

@@ -5,6 +5,7 @@
 //! refusal of any part leaves nothing. Only contents of secrets and configs that do not fit beside the rest are
 //! written before it, when all of it was found good.
 
+mod copy;
 mod handover;
 mod history;
 mod host_paths;
@@ -12,6 +13,7 @@ mod preview;
 mod removal;
 mod restore;
 
+pub use copy::copied_name;
 pub use history::find_stack;
 pub use host_paths::{PathContent, PathContents};
 pub use removal::{StackPart, next_to_remove, remove_stack_parts, stack_parts};
