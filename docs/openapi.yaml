@@ -2595,6 +2595,7 @@ definitions:
       Snapshot: {$ref: "#/definitions/Snapshot"}
       KeptAs: {type: string, x-nullable: true, description: The new name of the copy that is replaced}
       KeptOn: {type: string, x-nullable: true, description: The node that keeps the previous copy}
+      Restore: {type: integer, x-nullable: true, description: The restore that also runs newer migrations again}
       Warnings: {type: array, items: {type: string}, description: "Of the whole request, in its first entry"}
   ClusterVolume:
     type: object

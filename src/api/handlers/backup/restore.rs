@@ -15,9 +15,11 @@ use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse as _;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
 use swarm_core::backup::choice::{Choice, Wanted};
 use swarm_core::backup::manifest::Manifest;
-use swarm_core::backup::restore::plan::dump_remedy;
+use swarm_core::backup::restore::plan::{self, dump_remedy};
+use swarm_core::backup::restore::{self, advance};
 use swarm_core::backup::snapshot::{STATE_FILE, Snapshot};
 use swarm_core::backup::writer::{self, Ambiguous, Whose};
 use swarm_core::backup::{Location, find_target, recovery, subjects, unit_of};
@@ -203,7 +205,19 @@ async fn start(call: &Call, chosen: &[Chosen], node: Option<NodeId>) -> Result<V
     let to = node.or_else(|| recovery::destination(&view, &names)).or(call.ports.cluster.status().node);
     let to = to.ok_or_else(|| ApiError::unavailable("this node has left the swarm"))?;
     let volumes: Vec<_> = chosen.iter().map(|one| (one.name.clone(), one.source.clone())).collect();
-    decide_and_submit(call, |view, _| Ok(start_restore(view, &volumes, to, started)?)).await?;
+    let in_place = chosen.iter().filter(|one| one.name == one.source.volume);
+    let in_place = in_place.map(|one| (one.name.clone(), (one.source.target.clone(), one.snapshot.clone()))).collect();
+    let run_id = AtomicU64::new(0);
+    decide_and_submit(call, |view, _| {
+        let Some(mut run) = plan::with_reruns(view, &in_place, to, started)? else {
+            run_id.store(0, Ordering::Relaxed);
+            return Ok(start_restore(view, &volumes, to, started)?);
+        };
+        run_id.store(run.id, Ordering::Relaxed);
+        let start = advance::begin(view, &mut run, started)?;
+        Ok(restore::store(view, run, start))
+    })
+    .await?;
     let write = |one: &Chosen| {
         let has_copy = view
             .copies(&one.name)
@@ -211,6 +225,7 @@ async fn start(call: &Call, chosen: &[Chosen], node: Option<NodeId>) -> Result<V
         let holder = view.volume_by_name(&one.name).map(|record| record.node).filter(|node| *node != to);
         json!({
             "Name": one.name,
+            "Restore": Some(run_id.load(Ordering::Relaxed)).filter(|id| *id > 0),
             "NodeID": to.to_string(),
             "Node": view.node_name(to),
             "Snapshot": write_snapshot(&one.snapshot),

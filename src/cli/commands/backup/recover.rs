@@ -83,6 +83,9 @@ pub async fn volumes(client: &Client, args: VolumeArgs) -> Result<()> {
     let query: Vec<_> = names.chain(options.map(|(key, value)| (key, value.as_deref()))).collect();
     let started = client.post("/cluster-volumes/restore", &query, None).await?;
     texts(&started, "/0/Warnings").iter().for_each(|warning| eprintln!("warning: {}", escape::line(warning)));
+    if let Some(id) = started[0]["Restore"].as_u64().filter(|_| !args.detach) {
+        return runs::follow(client, id, false).await;
+    }
     tell(if args.detach { Vec::new() } else { follow(client, list(&started, "")).await? })
 }
 

@@ -9,7 +9,7 @@ use crate::model::*;
 use crate::spec::Refusal;
 use crate::store::View;
 use crate::volume_move::plan::{candidates, with_companions};
-use crate::{NodeId, copies, volume};
+use crate::{NodeId, WallTime, copies, feature, volume};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Of one run. A last one says how many were left out.
@@ -69,6 +69,20 @@ pub fn plan(view: &View, run: &mut RestoreRun, catalog: &Catalog) -> Result<(), 
     Ok(())
 }
 
+/// A run for volumes that a user has named, if a migration of their stack is newer than their snapshots. Otherwise a
+/// move is enough, and it stops only the volumes' own tasks.
+pub fn with_reruns(view: &View, chosen: &Chosen, node: NodeId, now: WallTime) -> Result<Option<RestoreRun>, Refusal> {
+    let order = RestoreOrder { scope: RestoreScope::Volumes, ..RestoreOrder::default() };
+    let uses = |service: &&Service| coverage::volumes_of(view, service).keys().any(|name| chosen.contains_key(name));
+    for (name, services) in members(view).into_iter().filter(|(_, services)| services.iter().any(uses)) {
+        let part = stack(view, (name, &services), &order, chosen, Some(node), &mut Vec::new())?;
+        if !part.reruns.is_empty() && feature::require_of_managers(view, 4, "").is_ok() {
+            return Ok(Some(RestoreRun { stacks: vec![part], is_planned: true, ..super::new_run(view, order, now)? }));
+        }
+    }
+    Ok(None)
+}
+
 /// The services of the order's stack, and the snapshots of all its volumes.
 pub(super) fn of_stack<'a>(
     view: &'a View,
@@ -84,7 +98,7 @@ pub(super) fn of_stack<'a>(
 }
 
 /// The part of a run that restores these volumes of one stack, on `node` or else where their tasks can run.
-pub fn stack(
+fn stack(
     view: &View,
     (name, services): (&str, &[&Service]),
     order: &RestoreOrder,
