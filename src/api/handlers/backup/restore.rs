@@ -309,7 +309,7 @@ pub async fn fetch_state(mut call: Call) -> Outcome {
     if call.ports.cluster.status().state != SwarmState::Inactive {
         return Err(ApiError::unavailable(
             "This node is already part of a swarm. Restore on a host that is not in a swarm; to finish a restore, run \
-             \"swarm backup restore TARGET\".",
+             \"swarm backup restore\".",
         ));
     }
     let mut body = call.object().await?;

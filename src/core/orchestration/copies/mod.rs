@@ -162,7 +162,7 @@ pub fn is_unwritten(view: &View, record: &Volume) -> bool {
 /// The ways to continue without a volume's copy, the one that keeps its data first.
 pub fn loss_remedy(name: &str) -> String {
     format!(
-        "run \"swarm backup restore TARGET\" if it has a backup, or \"swarm volume release {name}\" to start without its data"
+        "run \"swarm backup restore\" if it has a backup, or \"swarm volume release {name}\" to start without its data"
     )
 }
 

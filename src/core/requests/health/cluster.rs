@@ -146,7 +146,15 @@ fn state(view: &View, node: &Node) -> Option<Problem> {
     let name = node.display_name();
     let demote = if node.raft.is_some() { format!("\"swarm node demote {}\" and ", node.id) } else { String::new() };
     let start = if node.has_left() { "" } else { "start its host and daemon; if it is gone for good, " };
-    let mut held = data_on(view, node.id);
+    let subjects = crate::backup::subjects(view);
+    let saved = subjects.values().filter(|it| it.record(view).is_some_and(|record| record.backup.succeeded.is_some()));
+    let saved: BTreeSet<&str> = saved.map(|it| it.volume.as_str()).collect();
+    let is_restorable = |it: &crate::model::Volume| it.node == node.id && saved.contains(it.name.as_str());
+    let restore = match view.volumes().any(|it| is_restorable(it)) {
+        true => "\"swarm backup restore\" to bring its data back on other nodes, and then ",
+        false => "",
+    };
+    let mut held = data_on(view, node.id, &saved);
     let loss = held.next().map(|first| {
         let others = match held.count() {
             0 => String::new(),
@@ -154,12 +162,12 @@ fn state(view: &View, node: &Node) -> Option<Problem> {
         };
         format!("; {first}{others} is on it, and is lost unless it has a backup")
     });
-    let remedy = format!("{start}run {demote}\"swarm node rm {}\"{}", node.id, loss.unwrap_or_default());
+    let remedy = format!("{start}run {restore}{demote}\"swarm node rm {}\"{}", node.id, loss.unwrap_or_default());
     Some(Problem { severity, ..Problem::new(Kind::Node, &name, "state", node.status.since, message, remedy) })
 }
 
-/// A description of each volume and host directory that would be lost with the node.
-fn data_on(view: &View, node: NodeId) -> impl Iterator<Item = String> {
+/// A description of each volume and host directory that would be lost with the node, apart from the `saved` volumes.
+fn data_on(view: &View, node: NodeId, saved: &BTreeSet<&str>) -> impl Iterator<Item = String> {
     let volumes = view
         .volumes()
         .filter(move |it| it.node == node && !copies::is_unwritten(view, it) && !copies::is_removed(view, it));
@@ -168,6 +176,7 @@ fn data_on(view: &View, node: NodeId) -> impl Iterator<Item = String> {
     });
     let removed = view.disk(node).into_iter().flat_map(|disk| &disk.removed_services);
     let services = services.map(|service| &service.spec.name).chain(removed);
+    let volumes = volumes.filter(|it| !saved.contains(it.name.as_str()));
     let volumes = volumes.map(|volume| format!("the data of volume {}", volume.name));
     volumes.chain(services.map(|name| format!("the host directory of service {name}")))
 }

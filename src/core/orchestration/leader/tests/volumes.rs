@@ -231,7 +231,7 @@ fn a_release_lets_the_task_start_elsewhere_and_is_refused_while_it_runs() {
     world.node_state(1, NodeState::Down);
     world.change(vec![Change::Delete(ObjectRef::Node(NodeId(1)))]);
     world.pass(MINUTE);
-    let remedy = "run \"swarm backup restore TARGET\" if it has a backup, or \"swarm volume release data\"";
+    let remedy = "run \"swarm backup restore\" if it has a backup, or \"swarm volume release data\"";
     assert!(reason(&world, db).contains(&format!("was removed from the cluster; {remedy}")));
     world.apply(&control::release(&world.view(), "data", world.now).unwrap());
     world.settle();
