@@ -311,7 +311,9 @@ pub fn keep_extension(old: &ServiceSpec, new: &mut ServiceSpec) {
     new.compose.clone_from(&old.compose);
     new.backups.clone_from(&old.backups);
     // Such a client could not otherwise remove a mount.
-    new.backups.retain(|policy| swarm_core::spec::is_opted_out(&new.task.container, &policy.volume).is_some());
+    let container = &new.task.container;
+    new.backups
+        .retain(|it| it.is_for_image_volumes() || swarm_core::spec::is_opted_out(container, &it.volume).is_some());
     new.depends_on.clone_from(&old.depends_on);
     new.autoscale.clone_from(&old.autoscale);
     new.schedule.clone_from(&old.schedule);

@@ -68,7 +68,7 @@ pub fn unprotected(view: &View, is_asked: impl Fn(&Service) -> bool) -> Vec<Unpr
         let is_exposed = |(name, source): &(String, String)| {
             let record = view.volume_by_name(name);
             let is_files = record.map_or(container.has_files_in(name), |record| copies::is_unwritten(view, record));
-            let has_policy = service.spec.backups.iter().any(|policy| policy.covers(source));
+            let has_policy = service.spec.backups.iter().any(|policy| policy.covers(&service.spec, source));
             writes(service, source) && !is_files && !has_policy && !covered.contains(name)
         };
         let volumes = volumes_of(view, service).into_iter().filter(is_exposed).map(|(name, _)| (name, false));

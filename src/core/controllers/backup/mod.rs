@@ -86,11 +86,12 @@ fn names(view: &View, service: &Service, policy: &BackupPolicy) -> Vec<String> {
     }
     if view.holder(service.id).is_some() {
         let planned = coverage::volumes_of(view, service).into_iter();
-        let planned = planned.filter(|(name, source)| policy.covers(source) && view.volume_by_name(name).is_some());
+        let planned = planned
+            .filter(|(name, source)| policy.covers(&service.spec, source) && view.volume_by_name(name).is_some());
         return planned.map(|(name, _)| name).collect();
     }
     let mounted = view.tasks_of_service(service.id).flat_map(|task| spec::local_volumes(task));
-    mounted.filter(|one| one.source == policy.volume).map(|one| one.name).collect()
+    mounted.filter(|one| policy.covers(&service.spec, one.source)).map(|one| one.name).collect()
 }
 
 impl<'a> Subject<'a> {

@@ -184,7 +184,14 @@ fn keeps_backups(view: &View, scope: &Scope, spec: &ServiceSpec) -> Result<(), D
     let is_given = |policy: &&BackupPolicy| {
         view.services().flat_map(|service| &service.spec.backups).any(|given| terms(given) == terms(policy))
     };
-    match spec.backups.iter().find(|policy| !is_given(policy)) {
+    // A top-level `x-backup` also covers the volumes that the project gets later.
+    let is_of_project = |policy: &&BackupPolicy| {
+        let own = view.services().filter(|service| stack_of(&service.spec.labels) == stack_of(&spec.labels));
+        let mut defaults = own.flat_map(|service| &service.spec.backups).filter(|given| given.is_for_image_volumes());
+        defaults.any(|given| *given == BackupPolicy { volume: given.volume.clone(), ..(*policy).clone() })
+            && view.services().flat_map(|service| &service.spec.backups).all(|given| given.volume != policy.volume)
+    };
+    match spec.backups.iter().find(|policy| !is_given(policy) && !is_of_project(policy)) {
         Some(new) => {
             Err(scope.outside(&format!("setting the backup target, schedule or keep of volume {}", new.volume)))
         }

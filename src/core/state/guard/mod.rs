@@ -121,7 +121,8 @@ pub fn weakened(view: &View, txns: &[Txn]) -> Vec<Weakening> {
                     }
                 }
             }
-            for old in &spec.backups {
+            let has_image_volumes = view.service_by_name(&spec.name).is_some_and(|it| !it.image_volumes.is_empty());
+            for old in spec.backups.iter().filter(|old| has_image_volumes || !old.is_for_image_volumes()) {
                 for how in backups::losses(old, backups::successor(old, policies.iter().copied())) {
                     add(Loss::Backup { volume: old.volume.clone(), how });
                 }

@@ -1,6 +1,6 @@
 //! Scheduled backups: where they go, what a service asks for, and how each repository is doing. Feature level 3.
 
-use super::{Meta, Schedule};
+use super::{Meta, Schedule, ServiceSpec};
 use crate::{RepositoryId, Sensitive, TargetId, VolumeId, WallTime};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -243,9 +243,21 @@ impl BackupPolicy {
         }
     }
 
-    /// Whether it is for the volume that a mount names `source`.
-    pub fn covers(&self, source: &str) -> bool {
+    /// The [`Self::volume`] that stands for all the volumes that the service's image declares. Feature level 4.
+    pub fn image_volumes(service: &str) -> String {
+        format!("{service}.{{{{.Task.Slot}}}}-*")
+    }
+
+    pub fn is_for_image_volumes(&self) -> bool {
+        self.volume.ends_with('*')
+    }
+
+    /// Whether it is for the volume that a task of the service mounts by the name `source`.
+    pub fn covers(&self, service: &ServiceSpec, source: &str) -> bool {
+        let is_declared =
+            || service.task.container.mounts.iter().any(|mount| mount.source.volume_name() == Some(source));
         self.volume == source
+            || self.volume.strip_suffix('*').is_some_and(|start| source.starts_with(start) && !is_declared())
     }
 
     /// One of its cron expressions, in its time zone.

@@ -24,7 +24,8 @@ pub(super) fn policies(spec: &ServiceSpec) -> Result<(), Refusal> {
 
 /// What is wrong with one policy of the service. Its target and its schedules are checked elsewhere.
 pub fn backup_policy(spec: &ServiceSpec, policy: &BackupPolicy) -> Result<(), String> {
-    match is_opted_out(&spec.task.container, &policy.volume) {
+    let is_for_image = spec.task.container.keep_data && policy.volume == BackupPolicy::image_volumes(&spec.name);
+    match is_opted_out(&spec.task.container, &policy.volume).or(is_for_image.then_some(false)) {
         None => return Err("the service mounts no local volume of this name without driver options".to_owned()),
         Some(true) => return Err("with placement any it has no single copy to back up".to_owned()),
         Some(false) if spec.mode.is_global() => return Err("a global service has a copy on each node".to_owned()),

@@ -170,7 +170,7 @@ pub fn service(view: &View, spec: &ServiceSpec, id: ServiceId) -> Result<(), Ref
         feature::require_level(view, 3, "\"swarm deploy\"")?;
     }
     for policy in &spec.backups {
-        feature::require_level(view, 3, "Swarm.Backups")?;
+        feature::require_level(view, if policy.is_for_image_volumes() { 4 } else { 3 }, "Swarm.Backups")?;
         if view.backup_target(crate::TargetId::of(&policy.target)).is_none() {
             let target = &policy.target;
             return invalid(format!(
