@@ -1,13 +1,16 @@
-//! `x-backup` on a volume. It becomes part of the services that mount the volume.
+//! `x-backup` on a volume, or at the top level for all of them. It becomes part of the services that mount the volumes.
 
 use super::accessors::{count, duration, text, texts, word};
 use super::context::Context;
 use super::interpolate::join;
 use super::parse::brief;
+use super::report::Report;
 use super::stack::StackService;
 use super::value::Node;
+use std::collections::BTreeSet;
 use swarm_core::control::backup::check_schedules;
 use swarm_core::model::{BackupMode, BackupPolicy, MountSource, Retention, ServiceSpec};
+use swarm_core::spec;
 
 /// The `x-backup` of a volume.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,7 +40,7 @@ impl VolumeBackup {
         if users.iter().any(|spec| is_writer(spec)) {
             users.retain(|spec| is_writer(spec));
         }
-        users.iter().try_for_each(|spec| swarm_core::spec::backup_policy(spec, policy))?;
+        users.iter().try_for_each(|spec| spec::backup_policy(spec, policy))?;
         check_schedules(policy).map_err(|refusal| refusal.to_string())?;
         let has_commands =
             [&policy.command, &policy.before, &policy.after, &policy.verify].iter().any(|it| !it.is_empty());
@@ -49,6 +52,70 @@ impl VolumeBackup {
         users.iter_mut().for_each(|spec| spec.backups.push(policy.clone()));
         Ok(!users.is_empty())
     }
+}
+
+/// The top-level `x-backup`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ProjectBackup {
+    /// Its policy names no volume.
+    default: VolumeBackup,
+    /// Names as in mounts.
+    except: BTreeSet<String>,
+}
+
+impl ProjectBackup {
+    /// Gives the policy to each volume that has none and has one copy to back up. With `has_image_volumes`, also to the
+    /// volumes that images declare.
+    pub fn attach(&self, services: &mut [StackService], has_image_volumes: bool) {
+        let specs = || services.iter().map(|service| &service.spec);
+        let is_written = |name: &&str| specs().any(|spec| mounts(spec, name).any(|is_read_only| !is_read_only));
+        let has_policy = |name: &&str| specs().flat_map(|spec| &spec.backups).any(|policy| policy.volume == *name);
+        let owned =
+            specs().flat_map(swarm_core::volume::owned_sources).filter(|name| is_written(name) && !has_policy(name));
+        let owned: BTreeSet<String> = owned.map(str::to_owned).collect();
+        for volume in owned.difference(&self.except).cloned() {
+            let backup =
+                VolumeBackup { policy: BackupPolicy { volume, ..self.default.policy.clone() }, ..self.default.clone() };
+            // Such as a volume that a global service writes to as well. The deploy lists it as data without a backup.
+            drop(backup.attach(services));
+        }
+        for spec in services.iter_mut().map(|service| &mut service.spec).filter(|_| has_image_volumes) {
+            let policy =
+                BackupPolicy { volume: BackupPolicy::image_volumes(&spec.name), ..self.default.policy.clone() };
+            if spec.schedule.is_none() && spec::backup_policy(spec, &policy).is_ok() {
+                spec.backups.push(policy);
+            }
+        }
+    }
+}
+
+/// Removes a top-level `x-backup` that is not a project's policy. Files keep fragments for anchors under such keys.
+pub(crate) fn remove_fragment(root: &mut Node, report: &mut Report) {
+    let Some(node) = root.get("x-backup").filter(|node| !node.is_reset()) else { return };
+    let of_one_volume =
+        ["service", "command", "before", "after", "verify"].into_iter().find(|key| node.get(key).is_some());
+    let is_name = |text: &str| text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte));
+    let why = match of_one_volume {
+        _ if node.get("target").is_none() && !node.as_text().is_some_and(is_name) => "it names no target".to_owned(),
+        Some(key) => format!("{key} belongs in the x-backup of one volume"),
+        None => return,
+    };
+    report.warn(node.pos, "x-backup", format!("it does not back up the project, because {why}"));
+    root.as_map_mut().and_then(|map| map.remove("x-backup"));
+}
+
+pub(crate) fn of_project(context: &mut Context<'_>) -> Option<ProjectBackup> {
+    let node = context.root.get("x-backup")?;
+    let policy = policy(context, node, "x-backup", "");
+    let checked = spec::backup_terms(&policy).and(check_schedules(&policy).map_err(|refusal| refusal.to_string()));
+    checked.map_err(|why| context.report.error(node.pos, "x-backup", why)).ok()?;
+    let except = texts(node, "except");
+    let except =
+        except.iter().map(|key| context.full_name("volumes", key).replace(".SLOT-", ".{{.Task.Slot}}-")).collect();
+    Some(ProjectBackup {
+        default: VolumeBackup { policy, service: None, place: context.report.place(node.pos) },
+        except,
+    })
 }
 
 /// Attaches each volume's policy. Returns those that may be meant for a volume that `swarm deploy` creates.

@@ -66,7 +66,7 @@ mod unused;
 mod value;
 mod words;
 
-pub use backup::VolumeBackup;
+pub use backup::{ProjectBackup, VolumeBackup};
 pub use builds::{Build, BuildSecret, Dockerfile, SecretSource, ServiceBuild, is_remote_context};
 pub use container::image as image_name;
 pub use dotenv::{Variables, variables, variables_in};

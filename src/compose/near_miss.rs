@@ -10,7 +10,7 @@ pub(crate) const HOMES: [(&str, &str); 25] = [
     ("x-autonomous", "under deploy"),
     ("x-autoscale", "under deploy"),
     ("x-backoff-max", "under deploy.restart_policy"),
-    ("x-backup", "on a top-level volume"),
+    ("x-backup", "at the top level, or on a top-level volume"),
     ("x-balance", "under deploy"),
     ("x-canary", "under deploy.update_config"),
     ("x-canary-analysis", "under deploy.update_config"),

@@ -246,6 +246,7 @@ impl<'a> Reader<'a> {
         if self.expand {
             expand_tree(&mut root, "", &around.env, self.report);
         }
+        super::backup::remove_fragment(&mut root, self.report);
         let mut root = normal(&Kind::Object(schema::TOP), root, "", self.report)?;
         self.resolver().sections(&mut root);
         Some(root)

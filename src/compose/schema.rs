@@ -152,7 +152,7 @@ pub(crate) enum Kind {
 
 use Kind::*;
 pub(crate) use objects::TLS_SECRETS;
-use objects::{CONFIG, NETWORK, SECRET, VOLUME};
+use objects::{CONFIG, NETWORK, PROJECT_BACKUP, SECRET, VOLUME};
 
 const fn merged(name: &'static str, kind: Kind, merge: Merge) -> Key {
     Key { name, kind, standing: Standing::Honoured, in_compose: None, merge, keep: false, fine: &[] }
@@ -196,6 +196,7 @@ pub(crate) static TOP: &[Key] = &[
     key("configs", Members(&Object(CONFIG))),
     key("include", Anything),
     key("x-mounts", MountChoices),
+    kept("x-backup", TextOr(PROJECT_BACKUP)),
     refused("models", "remove it"),
 ];
 

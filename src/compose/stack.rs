@@ -42,6 +42,8 @@ pub struct Stack {
     pub local_mounts: Vec<LocalMount>,
     /// Of volumes that no service mounts yet. Empty in [`super::Dialect::Stack`].
     pub unattached_backups: Vec<super::VolumeBackup>,
+    /// To be attached once all volumes have their names. `None` in [`super::Dialect::Stack`], where it has been.
+    pub project_backup: Option<super::ProjectBackup>,
 }
 
 /// A service whose networks, secrets and configs are known by name.
@@ -196,6 +198,10 @@ pub(crate) fn build(
     let mut services: Vec<StackService> = declared.iter().map(|entry| service::service(&mut context, entry)).collect();
     networks::link(&mut context, &mut services);
     let unattached_backups = super::backup::attach(&mut context, &mut services);
+    let mut project_backup = super::backup::of_project(&mut context);
+    if let Some(backup) = project_backup.take_if(|_| !context.report.is_compose()) {
+        backup.attach(&mut services, false);
+    }
     let dropped = depends::break_cycles(root, context.report);
     for (entry, service) in declared.iter().zip(&mut services) {
         service.build = builds::read(&mut context, entry, origins);
@@ -219,6 +225,7 @@ pub(crate) fn build(
         services,
         local_mounts: std::mem::take(&mut context.local_mounts),
         unattached_backups,
+        project_backup,
     };
     declared_networks(&mut context, &mut stack);
     unused::warn(&mut context);

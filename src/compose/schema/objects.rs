@@ -94,6 +94,17 @@ static BACKUP: &[Key] = &[
     key("verify_schedule", Text),
 ];
 
+pub(super) static PROJECT_BACKUP: &[Key] = &[
+    key("target", Text),
+    key("schedule", Text),
+    key("timezone", Text),
+    merged("keep", TextOr(KEEP), Merge::Replace),
+    key("mode", Text),
+    kept("max_freeze", Duration),
+    kept("timeout", Duration),
+    key("except", Texts),
+];
+
 static KEEP: &[Key] = &[
     kept("last", Count),
     kept("hourly", Count),

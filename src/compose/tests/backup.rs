@@ -49,3 +49,24 @@ fn a_policy_that_would_back_up_nothing_is_rejected() {
     }
     assert!(warnings(&file("{target: s3, command: 'pg_dump | gzip'}"))[0].contains("a pipeline hides the failure"));
 }
+
+#[test]
+fn a_top_level_policy_covers_each_volume_that_has_one_copy_and_no_policy() {
+    let text = "x-backup: {target: s3, schedule: '@hourly', except: [cache]}\nservices:\n  \
+        db: {image: db, volumes: ['data:/a', 'own:/b', 'cache:/c', 'seed:/d:ro']}\n  \
+        web: {image: web, deploy: {replicas: 2}, volumes: ['each:/a']}\n\
+        volumes: {data: {name: rows}, own: {name: mine, x-backup: nas}, cache: , seed: , each: }\n";
+    let rows = BackupPolicy { schedule: "@hourly".into(), ..BackupPolicy::new("rows", "s3") };
+    assert_eq!(policies(text), [vec![BackupPolicy::new("mine", "nas"), rows], vec![]]);
+    assert_eq!(policies(&canonical(&[text])), policies(text));
+}
+
+#[test]
+fn a_fragment_under_the_top_level_key_stays_a_fragment() {
+    let rest = "\nservices: {db: {image: db, volumes: ['data:/a']}}\nvolumes: {data: }\n";
+    for fragment in ["{image: restic}", "[a]", "'postgres:17'", "{target: s3, command: pg_dump}"] {
+        let loaded = loaded(&[&format!("x-backup: {fragment}{rest}")]);
+        assert!(loaded.stack.services[0].spec.backups.is_empty(), "{fragment}");
+        assert!(format!("{:?}", loaded.warnings).contains("does not back up the project"), "{fragment}");
+    }
+}

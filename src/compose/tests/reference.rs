@@ -78,6 +78,7 @@ const EXTENSIONS: &[(&str, &str)] = &[
         "`true`: sends the client's address in a [PROXY header](networking.md#proxy-protocol).",
     ),
     ("x-policy", "[Network policy](networking.md#policies): which connections the service accepts."),
+    ("<file>.x-backup", "[Backs up](data.md#backups) every volume that has no `x-backup` of its own."),
     (
         "<file>.x-mounts",
         "Overrides what a [mount from the project](from-compose.md#mounts) becomes: `files`, `volume` or `host`.",

@@ -31,7 +31,7 @@ pub struct Claim {
 }
 
 /// The names, as in the spec, of the volumes that a service with this spec owns.
-fn owned_sources(spec: &ServiceSpec) -> impl Iterator<Item = &str> {
+pub fn owned_sources(spec: &ServiceSpec) -> impl Iterator<Item = &str> {
     let names_slot = |name: &str| template::task::is_template(name) && name.contains(".Task.Slot");
     let owns = move |name: &&str| !spec.mode.is_global() && (is_singleton(spec) || names_slot(name));
     spec::placed_sources(&spec.task.container).filter(owns)

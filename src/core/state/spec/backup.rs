@@ -31,6 +31,11 @@ pub fn backup_policy(spec: &ServiceSpec, policy: &BackupPolicy) -> Result<(), St
         Some(false) if spec.mode.is_global() => return Err("a global service has a copy on each node".to_owned()),
         Some(false) => {}
     }
+    backup_terms(policy)
+}
+
+/// The part of [`backup_policy`] that does not depend on a service.
+pub fn backup_terms(policy: &BackupPolicy) -> Result<(), String> {
     if policy.target.is_empty() {
         return Err("a target is required; see \"swarm backup target create\"".to_owned());
     }

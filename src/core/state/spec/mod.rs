@@ -39,7 +39,7 @@ mod userns;
 mod volume;
 
 pub use acme::dns_variables;
-pub use backup::{backup_policy, backup_target, target_access};
+pub use backup::{backup_policy, backup_target, backup_terms, target_access};
 pub use cluster::cluster;
 pub use content::{config, secret};
 pub use dependencies::cycle;

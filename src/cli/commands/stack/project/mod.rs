@@ -128,6 +128,9 @@ pub async fn run(context: &Context, args: ProjectArgs) -> Result<()> {
         }
         defaults::apply(&mut stack);
         defaults::attach_backups(&mut stack)?;
+        if let Some(backup) = stack.project_backup.take() {
+            backup.attach(&mut stack.services, !deployed.is_older_release);
+        }
         plan.warnings.extend(warnings::unreachable_addresses(&stack));
         plan.warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
         if !options.prune {

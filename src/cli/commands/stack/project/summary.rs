@@ -11,8 +11,10 @@ use compose::Stack;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use swarm_core::model::{
-    LABEL_PROJECT_PATH, Mount, MountSource, PortConfig, PublishMode, Service, ServiceSpec, stack_of,
+    BackupPolicy, LABEL_PROJECT_PATH, Mount, MountSource, PortConfig, PublishMode, Service, ServiceSpec, clean_path,
+    kept_volume_path, stack_of,
 };
+use swarm_core::spec::{host_paths, is_opted_out};
 use swarm_core::{ServiceId, group};
 
 const COLUMNS: usize = 100;
@@ -67,6 +69,28 @@ fn new_volume(stack: &Stack, mount: &Mount, deployed: &Deployed) -> Option<Strin
     })
 }
 
+/// The volumes and host paths that the stack writes to and does not back up. An image's volumes show once they exist.
+fn unprotected(stack: &Stack, deployed: &Deployed) -> BTreeSet<String> {
+    let (specs, mut found) = (|| stack.services.iter().map(|service| &service.spec), BTreeSet::new());
+    let is_covered = |name: &str| specs().flat_map(|spec| &spec.backups).any(|policy| policy.volume == name);
+    for spec in specs() {
+        let container = &spec.task.container;
+        let has_data = |name: &str| !container.has_files_in(name) || deployed.volumes.get(name) == Some(&true);
+        let written = container.mounts.iter().filter(|mount| !mount.read_only).filter_map(|it| it.source.volume_name());
+        let local =
+            written.filter(|name| is_opted_out(container, name).is_some() && has_data(name) && !is_covered(name));
+        found.extend(local.map(|name| name.replace("{{.Task.Slot}}", "1")));
+        found.extend(host_paths(container).filter(|(mount, _)| !mount.read_only).map(|(_, path)| path));
+        let is_of_image = |name: &&String| {
+            kept_volume_path(&spec.name, name)
+                .is_some_and(|path| container.mounts.iter().all(|it| clean_path(&it.target) != path))
+        };
+        let is_exposed = container.keep_data && !spec.backups.iter().any(BackupPolicy::is_for_image_volumes);
+        found.extend(deployed.volumes.keys().filter(|name| is_exposed && is_of_image(name)).cloned());
+    }
+    found
+}
+
 /// `files` are those that were read.
 pub fn page(files: Vec<String>, stack: &Stack, plan: &Plan, deployed: &Deployed) -> String {
     let specs = || stack.services.iter().map(|service| &service.spec);
@@ -78,6 +102,7 @@ pub fn page(files: Vec<String>, stack: &Stack, plan: &Plan, deployed: &Deployed)
         section("Files", files),
         section("Public", specs().filter_map(public).chain(on_host)),
         section("Starts empty", mounts.filter_map(|mount| new_volume(stack, mount, deployed)).collect::<BTreeSet<_>>()),
+        section("No backup", unprotected(stack, deployed)),
         section("Left out", plan.left_out.clone()),
     ]
     .concat()
