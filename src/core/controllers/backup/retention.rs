@@ -34,6 +34,16 @@ pub fn expired<'a>(snapshots: impl Iterator<Item = &'a Snapshot>, keep: Retentio
     all.iter().filter(|one| !kept.contains(&*one.id)).map(|one| one.id.clone()).collect()
 }
 
+/// As [`expired`], without the snapshots that manifests have `named`. The request may arrive late, so one that is newer
+/// than all of those may be named by now.
+pub fn removable(snapshots: &[&Snapshot], keep: Retention, named: &[String], now: WallTime) -> Vec<String> {
+    let known = snapshots.iter().filter(|one| named.contains(&one.id)).map(|one| one.order()).max();
+    let may_be_named = |one: &Snapshot| named.contains(&one.id) || one.stack().is_some() && Some(one.order()) > known;
+    let mut expired = expired(snapshots.iter().copied(), keep, now);
+    expired.retain(|id| !snapshots.iter().any(|one| one.id == *id && may_be_named(one)));
+    expired
+}
+
 /// The IDs of the snapshots that `keep` selects, of the protected ones, and of the newest.
 pub fn kept<'a>(snapshots: &[&'a Snapshot], keep: Retention, now: WallTime) -> BTreeSet<&'a str> {
     let mut series = snapshots.to_vec();
@@ -109,6 +119,17 @@ mod tests {
         assert_eq!(days([0, 0, 0, 0, 3, 0]), [364, 395, 399]);
         assert_eq!(days([0, 0, 0, 0, 0, 5]), [0, 364, 399]);
         assert_eq!(days([u32::MAX, 0, 0, 0, 0, 0]).len(), 400);
+    }
+
+    #[test]
+    fn a_late_request_removes_nothing_that_a_newer_manifest_may_name() {
+        let tags = vec![SCHEDULED.to_owned(), "stack=shop".to_owned()];
+        let all =
+            [1, 2, 3, 4].map(|n| Snapshot { id: n.to_string(), time: WallTime(n), size_bytes: 1, tags: tags.clone() });
+        let removed =
+            |named: &str| removable(&all.each_ref(), Retention::of([1, 0, 0, 0, 0, 0]), &[named.into()], WallTime(5));
+        assert_eq!(removed("2"), ["1"]);
+        assert_eq!(removed("4"), ["1", "2", "3"]);
     }
 
     #[test]

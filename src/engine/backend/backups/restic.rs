@@ -243,9 +243,8 @@ impl<'a> Restic<'a> {
 
     pub async fn forget(&self, own: &Ancestry, keep: Retention, named: &[String]) -> Result<(), Failure> {
         let mut all = self.snapshots().await?;
-        let mut expired =
-            retention::expired(all.iter().filter(|one| own.owns(one)), keep, wall_time(OffsetDateTime::now_utc()));
-        expired.retain(|id| !named.contains(id));
+        let own: Vec<&Snapshot> = all.iter().filter(|one| own.owns(one)).collect();
+        let expired = retention::removable(&own, keep, named, wall_time(OffsetDateTime::now_utc()));
         self.remove(&expired).await?;
         all.retain(|one| !expired.contains(&one.id));
         self.remove(&unneeded_images(&all)).await
