@@ -1,5 +1,5 @@
 // Scheduled backups: the age of the last good backup and verification of each volume, and of the cluster's state.
-import { Ago, Badge, Card, None, Table, type Column } from "../../components";
+import { Ago, Badge, Card, None, Notice, Table, type Column } from "../../components";
 import { useResource } from "../../state/resource";
 import { whyNot } from "../../state/session";
 
@@ -7,7 +7,7 @@ interface Attempts {
   LastSuccess: string | null;
 }
 
-interface Backup {
+export interface Backup {
   Target: string;
   Volume: string;
   Paused: boolean;
@@ -38,6 +38,28 @@ const COLUMNS: Column<Backup>[] = [
   { title: "Last verified", hide: "phone", cell: (backup) => <Age attempts={backup.Verification} /> },
   { title: "State", width: "36%", wrap: true, cell: (backup) => <State backup={backup} /> },
 ];
+
+interface Unprotected {
+  Stack: string;
+  Name: string;
+}
+
+const NAMES_MAX = 20;
+
+/** The data that no backup covers, of one stack or of all. */
+export function MissingBackups({ stack }: { stack?: string }) {
+  const url = whyNot("cluster read") ? undefined : "/backups/missing";
+  const { data = [] } = useResource<Unprotected[]>(url, { poll: POLL_MS });
+  const names = data.filter((one) => stack === undefined || one.Stack === stack).map((one) => one.Name);
+  if (names.length === 0) return null;
+  const more = names.length > NAMES_MAX ? ` and ${names.length - NAMES_MAX} more` : "";
+  return (
+    <Notice tone="neutral" title="Without a backup:">
+      {names.slice(0, NAMES_MAX).join(", ")}
+      {more}. A top-level <code>x-backup</code> in the Compose file covers a project's volumes.
+    </Notice>
+  );
+}
 
 export function Backups() {
   const { data } = useResource<Backup[]>(whyNot("cluster read") ? undefined : "/backups", { poll: POLL_MS });

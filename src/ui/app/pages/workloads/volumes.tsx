@@ -25,7 +25,7 @@ import { useResource } from "../../state/resource";
 import { param } from "../../state/router";
 import { whyNot } from "../../state/session";
 import { nodeName, nodes, services, tasks, volumes } from "../../state/store";
-import { Backups } from "./backups";
+import { Backups, MissingBackups } from "./backups";
 import { Detailed, ServiceLinks } from "./common";
 
 interface Copy {
@@ -236,6 +236,7 @@ export function VolumesPage() {
           empty={rows.length === 0 ? empty : undefined}
         />
       </Card>
+      <MissingBackups />
       <Backups />
     </Page>
   );

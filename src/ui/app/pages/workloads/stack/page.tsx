@@ -20,6 +20,7 @@ import { RolloutCard } from "../service/rollout-card";
 import { TaskTables } from "../task/table";
 import type { StackRevision } from "../types";
 import { partsOf, RemoveStack, RollBackStack } from "./actions";
+import { StackBackups } from "./backups";
 import { DeployLink, stackHealth } from "./list";
 
 const ROLLOUTS_MAX = 3;
@@ -35,6 +36,7 @@ export function StackPage({ name, tab }: { name: string; tab?: string }) {
     Tasks: () => <StackTasks own={own} />,
     Logs: () => <StackLogs name={name} />,
     Revisions: () => <Revisions stack={stack} />,
+    Backups: () => <StackBackups stack={name} />,
   };
   return (
     <Page

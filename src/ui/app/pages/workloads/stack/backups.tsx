@@ -1,0 +1,177 @@
+// A stack's complete backups: making one, restoring one, and following that restore.
+import { Archive } from "lucide-preact";
+import { useEffect, useMemo, useState } from "preact/hooks";
+import { api, path } from "../../../api/client";
+import {
+  ActionButton,
+  ActionDialog,
+  Ago,
+  Card,
+  Empty,
+  Loaded,
+  Notice,
+  Table,
+  VERBATIM,
+  type Column,
+} from "../../../components";
+import { bytes, dateTime, errorMessage } from "../../../lib/format";
+import { describeStep, type Restore } from "../../../lib/restore";
+import { useResource } from "../../../state/resource";
+import { whyNot } from "../../../state/session";
+import { MissingBackups, type Backup } from "../backups";
+
+interface Snapshot {
+  ID: string;
+  Time: string;
+  Size: number;
+  Revision: number;
+  Target: string;
+  Cluster: string;
+  IsOwn: boolean;
+  Volumes: string[];
+}
+
+const POLL_MS = 2000;
+
+function RestoreDialog({ stack, snapshot: { Time, Cluster, IsOwn } }: { stack: string; snapshot: Snapshot }) {
+  const [copy, setCopy] = useState("");
+  const [plan, setPlan] = useState<Restore | string>();
+  const from = IsOwn ? "" : Cluster;
+  const body = useMemo(() => ({ Stack: stack, At: Time, FromCluster: from }), [stack, Time, from]);
+  useEffect(() => {
+    api.post<Restore>("/restores/plan", { body }).then(setPlan, (error: unknown) => setPlan(errorMessage(error)));
+  }, [body]);
+  const planned = typeof plan === "object" ? plan : undefined;
+  const reruns = planned?.Stacks.flatMap((part) => part.Reruns) ?? [];
+  const options = [...(from ? ["--from-cluster", from] : []), ...(copy ? ["--as", copy] : [])];
+  return (
+    <ActionDialog
+      title={`Restore ${stack}`}
+      command={["swarm", "stack", "restore", "--at", Time, ...options, stack]}
+      confirm={copy ? "Restore as a copy" : "Replace the data"}
+      destructive={!copy}
+      disabled={!planned && !copy}
+      run={() => api.post("/restores", { body: { ...body, As: copy } })}
+      done={`Restoring ${copy || stack}`}
+    >
+      {plan === undefined && <p>Reading the backup…</p>}
+      {typeof plan === "string" && <Notice tone="bad">{plan}</Notice>}
+      {planned && !copy && (
+        <Notice tone="warn" title="The services stop, and start again on the older data.">
+          {planned.Stacks.flatMap((part) => part.Volumes).map((volume) => (
+            <div key={volume.Name}>
+              {volume.Name} goes back to {dateTime(volume.Time)}.
+            </div>
+          ))}
+          {reruns.length > 0 && <div>These run again: {reruns.join(", ")}.</div>}
+          {planned.Warnings.map((warning) => (
+            <div key={warning}>Warning: {warning}.</div>
+          ))}
+          The replaced copies are kept as other volumes.
+        </Notice>
+      )}
+      <label class="field">
+        <span>Restore as a new stack instead</span>
+        <input {...VERBATIM} value={copy} onInput={(event) => setCopy(event.currentTarget.value.trim())} />
+      </label>
+    </ActionDialog>
+  );
+}
+
+function LastRestore({ stack }: { stack: string }) {
+  const { data } = useResource<Restore[]>("/restores", { poll: POLL_MS });
+  const concerns = ({ Request, Stacks }: Restore) =>
+    Request.Stack === stack || Stacks.some((part) => part.Name === stack);
+  const last = data?.filter(concerns).at(-1);
+  const running = last?.State === "running" ? path`/restores/${String(last.ID)}` : undefined;
+  const restore = useResource<Restore>(running, { poll: POLL_MS }).data ?? last;
+  const part = restore?.Stacks.find(({ Name }) => Name === stack) ?? restore?.Stacks[0];
+  if (!restore || !part) return null;
+  const id = String(restore.ID);
+  const label = part.IsLeftStopped ? "Start anyway" : "Cancel restore";
+  const cancel = (running !== undefined || part.IsLeftStopped) && (
+    <ActionButton label={label} small need="full">
+      <ActionDialog
+        title={`${label}: ${part.Name}`}
+        command={["swarm", "backup", "cancel", id]}
+        confirm={label}
+        destructive
+        run={() => api.delete(path`/restores/${id}`)}
+        done={`Cancelled restore ${id}`}
+      >
+        <p>The volumes keep the data that they have now.</p>
+      </ActionDialog>
+    </ActionButton>
+  );
+  const tone = part.Step === "failed" ? "bad" : part.Step === "done" ? "ok" : "info";
+  return (
+    <Notice tone={tone} title={`Restore ${id} of ${part.Name}:`} actions={cancel || undefined}>
+      {describeStep(part, restore.Errors)} It began <Ago time={restore.Started} />.
+    </Notice>
+  );
+}
+
+function Snapshots({ stack }: { stack: string }) {
+  // Listing runs restic, so it is repeated only after a backup.
+  const backups = useResource<Backup[]>("/backups", { poll: POLL_MS }).data;
+  const own = backups?.filter((backup) => backup.Volume).map((backup) => backup.Backup.LastSuccess);
+  const snapshots = useResource<Snapshot[]>(backups && path`/stacks/${stack}/snapshots`, { version: own?.join() });
+  const columns: Column<Snapshot>[] = [
+    { title: "Time", cell: (one) => dateTime(one.Time) },
+    { title: "Revision", hide: "phone", cell: (one) => one.Revision },
+    { title: "Size", hide: "phone", cell: (one) => bytes(one.Size) },
+    { title: "Target", hide: "narrow", cell: (one) => one.Target },
+    { title: "Written by", hide: "narrow", cell: (one) => (one.IsOwn ? "this cluster" : one.Cluster) },
+    {
+      title: "",
+      width: "124px",
+      align: "right",
+      cell: (one) => (
+        <ActionButton label="Restore" small need="full">
+          <RestoreDialog stack={stack} snapshot={one} />
+        </ActionButton>
+      ),
+    },
+  ];
+  const backUp = (
+    <ActionButton label="Back up now" small need="full">
+      <ActionDialog
+        title={`Back up ${stack}`}
+        command={["swarm", "stack", "backup", stack]}
+        confirm="Back up"
+        run={() => api.post(path`/stacks/${stack}/backup`)}
+        done={`Backing up ${stack}`}
+      >
+        <p>The backup appears in the list once it is complete. A failure is listed under Problems.</p>
+      </ActionDialog>
+    </ActionButton>
+  );
+  return (
+    <Card title="Complete backups" flush actions={backUp}>
+      <Loaded resource={snapshots}>
+        {(all) => (
+          <Table
+            label="Complete backups"
+            columns={columns}
+            rows={[...all].reverse()}
+            rowKey={(one) => one.ID}
+            rowHeight={56}
+            empty={<Empty icon={Archive} title="No complete backup yet" />}
+          />
+        )}
+      </Loaded>
+    </Card>
+  );
+}
+
+export function StackBackups({ stack }: { stack: string }) {
+  const denied = whyNot("cluster read");
+  if (denied) return <Notice tone="neutral">{denied}</Notice>;
+  return (
+    <>
+      <LastRestore stack={stack} />
+      <MissingBackups stack={stack} />
+      <Snapshots stack={stack} />
+    </>
+  );
+}
