@@ -83,8 +83,7 @@ pub struct Checks {
     pub volumes: Volumes,
     pub disks: crate::controllers::volumes::Disks,
     pub recovery: crate::recovery::Recovery,
-    /// The store has gone back in time, or disks have changed under it: see [`crate::recovery`].
-    pub only_data: bool,
+    pub exemptions: crate::exemptions::Exemptions,
     pub attempts: Attempts,
     pub started: crate::runs::Started,
     /// When each node was last demoted.
@@ -97,15 +96,18 @@ pub struct Checks {
 
 impl Checks {
     pub fn fail(&mut self, invariant: &'static str, detail: String) {
-        if !self.only_data || crate::recovery::ABOUT_DATA.contains(&invariant) {
-            self.violations.push(Violation { invariant, detail });
-        }
+        self.violations.push(Violation { invariant, detail });
     }
 
-    /// A recovery has replaced the committed history with `view`.
+    /// A recovery has replaced the committed history with `view`. What was known of the lost part is forgotten.
     pub fn go_back_to(&mut self, view: &View, hash: u64) {
-        (self.history, self.newest, self.only_data) = (BTreeMap::new(), View::default(), true);
-        self.recovery.checkpoints.clear();
+        self.exemptions.rewind(&self.newest, view, self.said.keys().copied().chain(self.on_nodes.tasks()));
+        self.recovery.went_back(&self.newest, view);
+        (self.history, self.newest, self.acknowledged) = (BTreeMap::new(), View::default(), 0);
+        self.leaders.clear();
+        self.reads.clear();
+        self.started = Default::default();
+        self.on_nodes.forget_contents(view);
         self.restored(view.index(), hash, view);
         self.volumes.recovered(view);
     }
@@ -190,9 +192,7 @@ impl Checks {
             if self.volumes.applied(events, entry.source == Source::User, &self.hosts) {
                 self.recovery.checkpoints.clear();
             }
-            if !self.only_data {
-                self.violations.extend(audit(after));
-            }
+            self.violations.extend(audit(after));
         }
         true
     }
@@ -277,7 +277,7 @@ impl Checks {
         let unreachable = node.is_none_or(|node| node.status.state == NodeState::Down);
         let is_once = new.spec.at_most_one.is_some();
         if is_once && state.is_terminal() && self.runs(new.id) {
-            self.fail(OVER, format!("task {} is {}", new.id, state.as_str()));
+            self.fail_for(&[new.id], OVER, format!("task {} is {}", new.id, state.as_str()));
         }
         // Of a node that is lost nobody says so.
         let disconnected = node.is_some_and(|node| node.status.state == NodeState::Disconnected);
@@ -458,7 +458,7 @@ impl Checks {
         let (by, states) = self.said.entry(task).or_insert((host, BTreeSet::new()));
         if *by != host {
             let by = *by;
-            self.fail(ONE_OWNER, format!("task {task}: h{by} and h{host} speak for it"));
+            self.fail_for(&[task], ONE_OWNER, format!("task {task}: h{by} and h{host} speak for it"));
             return;
         }
         states.insert(status.state);

@@ -38,6 +38,16 @@ pub struct OnNodes {
 }
 
 impl OnNodes {
+    pub fn tasks(&self) -> impl Iterator<Item = TaskId> {
+        self.runs.keys().copied()
+    }
+
+    /// The versions that a recovery has dropped will be written again, with other data.
+    pub fn forget_contents(&mut self, view: &View) {
+        self.written
+            .retain(|(content, version), _| view.newest_content(*content).is_some_and(|newest| *version <= newest));
+    }
+
     pub fn containers(&self) -> usize {
         self.runs.len()
     }
@@ -125,7 +135,7 @@ impl Checks {
         if let Some(known) = self.newest().task(id) {
             let here = known.node.and_then(|node| self.hosts.get(&node).copied()) == Some(host);
             if !here || known.desired < TaskState::Running {
-                self.fail(STARTS_ONCE, format!("task {id} on h{host}: it is {}", known.desired.as_str()));
+                self.fail_for(&[id], STARTS_ONCE, format!("task {id} on h{host}: it is {}", known.desired.as_str()));
             }
         }
         if let Some(run) = self.on_nodes.runs.get(&id) {
@@ -133,7 +143,7 @@ impl Checks {
             // task was assigned again comes too late to prevent the start.
             let again = run.host == host && run.lost_with_power && (run.reassigned || !self.ran(id));
             if !again {
-                self.fail(STARTS_ONCE, format!("task {id}: on h{} and again on h{host}", run.host));
+                self.fail_for(&[id], STARTS_ONCE, format!("task {id}: on h{} and again on h{host}", run.host));
             }
         }
         self.has_its_units(host, task, resources);
@@ -141,7 +151,11 @@ impl Checks {
         let once = task.spec.at_most_one.map(|_| task.service);
         let twin = self.on_nodes.runs.iter().find(|(_, run)| run.runs && run.once.is_some() && run.once == once);
         if let Some((twin, run)) = twin {
-            self.fail(ONCE, format!("{}: task {twin} on h{} and {id} on h{host}", task.service_name, run.host));
+            self.fail_for(
+                &[*twin, id],
+                ONCE,
+                format!("{}: task {twin} on h{} and {id} on h{host}", task.service_name, run.host),
+            );
         }
         let units = task.assigned_resources.clone();
         self.on_nodes.runs.insert(id, Run { host, runs: true, lost_with_power: false, reassigned: false, units, once });

@@ -4,6 +4,7 @@ use crate::check::CONVERGES;
 use crate::contents::is_fillable;
 use crate::controllers::{canaries, certificates, images, volumes};
 use crate::engine::Fate;
+use crate::exemptions::Exemptions;
 use crate::manager::state_hash;
 use crate::net::HostId;
 use crate::places::{has_room, may_have};
@@ -115,19 +116,27 @@ impl World {
 
     /// Whether it is there; if not, looks again, or gives up.
     pub fn look(&mut self) {
-        let reasons = if self.check.only_data { self.disagreements() } else { self.missing() };
+        let used = self.check.exemptions.used();
+        let mut reasons: Vec<(&'static str, String)> = Vec::new();
+        if !self.check.exemptions.excuse([("a recovery has left no quorum", self.has_lost_quorum())]) {
+            if self.check.recovery.has_happened {
+                reasons.extend(self.disagreements().into_iter().map(|reason| (RECORD_FOLLOWS, reason)));
+            }
+            reasons.extend(self.missing().into_iter().map(|reason| (CONVERGES, reason)));
+        }
         if reasons.is_empty() {
             self.converged = true;
             self.note("converged");
             return;
         }
+        self.check.exemptions.reset(used);
         let since = self.now - self.healed_at.unwrap_or(self.now);
         if since < BOUND_US + BOUND_PER_HOST_US * (self.hosts.len() as u64).saturating_sub(HOSTS_IN_BOUND) {
             self.push(LOOK_US, Event::Look);
             return;
         }
-        for reason in reasons.into_iter().take(20) {
-            self.check.fail(if self.check.only_data { RECORD_FOLLOWS } else { CONVERGES }, reason);
+        for (invariant, reason) in reasons.into_iter().take(20) {
+            self.check.fail(invariant, reason);
         }
     }
 
@@ -202,7 +211,10 @@ impl World {
             let is_voter = node.raft.is_some_and(|raft| raft.voter);
             let lives = self.hosts[host].daemon.is_some();
             // Its demotion was on its way when others were lost for good: it has to stay.
-            if !manager && is_voter && !self.can_spare(view, node) {
+            if !manager
+                && is_voter
+                && self.check.exemptions.excuse([("the quorum needs a demoted voter", !self.can_spare(view, node))])
+            {
                 continue;
             }
             if lives && (manager != is_voter || manager != self.has_manager(host)) {
@@ -232,7 +244,6 @@ impl World {
         let fails = wanted.iter().any(|task| !steady(task)) || !stays_up(view, &service.spec.task);
         // A failing version may be tried for ever by a policy that says so, and one without a place waits.
         let up = wanted.iter().all(|task| task.is_up());
-        let held = service.canaries().is_some() || dependency::release::awaited(view, service).is_some();
         // The update leaves a task alone whose node is away, or could not take a replacement that needs its volume.
         let is_blocked = wanted.iter().any(|task| {
             let node = task.node.and_then(|id| view.node(id));
@@ -241,8 +252,17 @@ impl World {
             node.is_some_and(|node| node.status.state != NodeState::Ready || has_volume && !may_have(node, &next))
                 || has_volume && next.spec.container.mounts.len() > 1
         });
-        let is_blocked = is_blocked || waits_for_its_pod(view, service);
-        if let Some(status) = going_on.filter(|_| !fails && up && !held && !is_blocked) {
+        let exemptions = &self.check.exemptions;
+        let cases = || {
+            [
+                ("an update has tasks that fail or wait", fails || !up),
+                ("an update waits for its promotion", service.canaries().is_some()),
+                ("an update waits for a dependency", dependency::release::awaited(view, service).is_some()),
+                ("an update cannot replace a task where its node or volume is", is_blocked),
+                ("an update waits for its pod", waits_for_its_pod(view, service)),
+            ]
+        };
+        if let Some(status) = going_on.filter(|_| !exemptions.excuse(cases())) {
             found.push(format!("service {name} is {:?}", status.state));
         }
         for task in &wanted {
@@ -251,7 +271,10 @@ impl World {
                 && service.spec.task.at_most_one.is_none()
                 && going_on.is_some()
                 && wanted.iter().any(|other| other.id != task.id && other.desired == TaskState::Running);
-            if steady(task) && !yields && !is_running_or_told(view, task) {
+            if steady(task)
+                && !is_running_or_told(view, task, exemptions)
+                && !exemptions.excuse([("at-most-one yields to a newer version", yields)])
+            {
                 let status = &task.status;
                 let on = task.node.and_then(|node| self.nodes.get(&node));
                 found.push(format!(
@@ -270,7 +293,7 @@ impl World {
         if has_policy && !fails && !waits && view.main_of(service).is_none() {
             every_node_settled(view, service, found);
         }
-        job_settled(view, service, found);
+        job_settled(view, service, exemptions, found);
         if let Some(replicas) = service.wanted_replicas().filter(|_| view.main_of(service).is_none()) {
             let mut slots: BTreeSet<u64> = wanted.iter().map(|task| task.slot).collect();
             // A task of an earlier version that limits restarts can leave its slot empty until the update reaches it.
@@ -279,7 +302,11 @@ impl World {
                     && task.desired == TaskState::Shutdown
                     && (task.spec.restart.condition == RestartCondition::None || task.spec.restart.max_attempts != 0)
             };
-            if waits {
+            if waits && slots.len() as u64 != replicas {
+                exemptions.excuse([(
+                    "an earlier version has used up its attempts",
+                    view.tasks_of_service(service.id).any(|it| is_final(&it)),
+                )]);
                 slots.extend(view.tasks_of_service(service.id).filter(is_final).map(|task| task.slot));
             }
             if has_policy && !fails && slots.len() as u64 != replicas {
@@ -355,7 +382,7 @@ fn every_node_settled(view: &View, service: &Service, found: &mut Vec<String>) {
 }
 
 /// A job that can complete has, but for what waits and says why.
-fn job_settled(view: &View, service: &Service, found: &mut Vec<String>) {
+fn job_settled(view: &View, service: &Service, exemptions: &Exemptions, found: &mut Vec<String>) {
     let ServiceMode::ReplicatedJob { total_completions, .. } = service.spec.mode else { return };
     let restart = &service.spec.task.restart;
     let goes_on = restart.condition == RestartCondition::OnFailure && restart.max_attempts == 0;
@@ -367,7 +394,7 @@ fn job_settled(view: &View, service: &Service, found: &mut Vec<String>) {
     let tasks = || view.tasks_of_service(service.id).filter(|task| task.job_iteration == iteration);
     let done: BTreeSet<u64> =
         tasks().filter(|task| task.status.state == TaskState::Complete).map(|task| task.slot).collect();
-    let waits = tasks().any(|task| task.is_wanted() && is_running_or_told(view, task));
+    let waits = tasks().any(|task| task.is_wanted() && is_running_or_told(view, task, exemptions));
     if (done.len() as u64) < total_completions && !waits {
         found.push(format!("job {}: {} of {total_completions} completed", service.spec.name, done.len()));
     }
@@ -386,36 +413,48 @@ fn at_its_volume(view: &View, task: &Task) -> Task {
 
 /// Room on one node does not help: its volume is being moved, or what it needs is on several nodes, or the node has
 /// to suit other services too.
-fn waits_for_other_volume(view: &View, task: &Task) -> bool {
+fn waits_for_other_volume(view: &View, task: &Task) -> [(&'static str, bool); 4] {
     let claims = volume::claims(view, task);
     let homes: BTreeSet<NodeId> = claims.iter().filter_map(|claim| volume::home(view, task, claim)).collect();
     let is_shared = |claim: &volume::Claim| view.users(ObjectRef::Volume(claim.id)).count() > 1;
     let is_ambiguous = |one| matches!(copies::discover(view, task, &one), Some(Discovery::Ambiguous(_)));
-    volume::in_cutover(view, task).is_some()
-        || volume::placed_volumes(task).any(is_ambiguous)
-        || homes.iter().chain(&task.node).collect::<BTreeSet<_>>().len() > 1
-        || homes.is_empty() && claims.iter().any(is_shared)
+    [
+        ("a task waits for a cutover", volume::in_cutover(view, task).is_some()),
+        ("a task waits for a user to choose a copy", volume::placed_volumes(task).any(is_ambiguous)),
+        ("a task's volumes are on several nodes", homes.iter().chain(&task.node).collect::<BTreeSet<_>>().len() > 1),
+        ("a new volume's node must suit several services", homes.is_empty() && claims.iter().any(is_shared)),
+    ]
 }
 
 /// It runs, or says what it waits for; on a node that is down nobody can tell.
-fn is_running_or_told(view: &View, task: &Task) -> bool {
+fn is_running_or_told(view: &View, task: &Task, exemptions: &Exemptions) -> bool {
     let down = task.node.and_then(|id| view.node(id)).is_some_and(|node| node.status.state == NodeState::Down);
     // What it says has to be so.
     let wrongly = task.status.state == TaskState::Pending && has_room(view, &at_its_volume(view, task));
-    let wrongly = wrongly && !waits_for_other_volume(view, task);
+    let wrongly = wrongly && !exemptions.excuse(waits_for_other_volume(view, task));
     let pod = swarm_core::pod::members(view, task);
     let has_room_on = |node| {
         has_room(view, &Task { node: Some(node), ..task.clone() })
             && at_its_volume(view, task).node.is_none_or(|own| own == node)
     };
-    let wrongly = wrongly && pod.iter().chain([task]).filter_map(|it| volume::host_node(view, it)).all(has_room_on);
+    let mut bound = pod.iter().chain([task]).filter_map(|it| volume::host_node(view, it));
     // The rest of its group may have taken a node that has no room for it.
     let group = view.service(task.service).map(|service| swarm_core::group::of(view, service)).unwrap_or_default();
     let mut taken =
         group.iter().filter(|_| group.len() > 1).flat_map(|it| view.tasks_of_service(it.id)).filter_map(|it| it.node);
-    let wrongly = wrongly && taken.all(has_room_on);
-    let wrongly = wrongly && !pod.iter().any(|it| !volume::claims(view, it).is_empty());
-    let wrongly = if task.spec.placement.scheduler.is_empty() { wrongly } else { task.proposal.is_some() };
+    let wrongly = wrongly
+        && !exemptions.excuse([
+            ("the node of a host directory has no room", !bound.all(has_room_on)),
+            ("the node of a task's group has no room", !taken.all(has_room_on)),
+            ("a sidecar has a volume", pod.iter().any(|it| !volume::claims(view, it).is_empty())),
+        ]);
+    let wrongly = match task.spec.placement.scheduler.is_empty() {
+        true => wrongly,
+        false => {
+            task.proposal.is_some()
+                || wrongly && !exemptions.excuse([("an external scheduler has not proposed a node", true)])
+        }
+    };
     let told = task.status.state < TaskState::Assigned && !task.status.err.is_empty() && !wrongly;
     // One that must be alone stays prepared while one of another version may start as soon as it has a place.
     let may_start = |other: &Arc<Task>| {
@@ -425,7 +464,10 @@ fn is_running_or_told(view: &View, task: &Task) -> bool {
     let gives_way = task.spec.at_most_one.is_some()
         && task.desired == TaskState::Ready
         && view.tasks_of_service(task.service).any(may_start);
-    task.status.state == TaskState::Running || told || down || gives_way
+    task.status.state == TaskState::Running
+        || told
+        || down
+        || exemptions.excuse([("at-most-one waits for a pending task", gives_way)])
 }
 
 /// Whether another service of its pod has a lasting reason to hold back the service's update.

@@ -20,6 +20,7 @@ mod disk;
 mod effects;
 mod elected;
 mod engine;
+mod exemptions;
 mod faults;
 mod gossip;
 mod host;

@@ -7,6 +7,7 @@ use crate::replay;
 use crate::run::{Outcome, run};
 use crate::scenarios;
 use crate::settings::Settings;
+use std::collections::BTreeMap;
 use std::io::Write;
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -39,6 +40,7 @@ pub fn one(settings: Settings, log: LogKind) -> bool {
 /// Runs `seeds`; ends with the first that is not good. With a mutation, whether one of them noticed it.
 pub fn many(seeds: Range<u64>, mutation: Option<Mutation>, elected: bool, keep_going: bool) -> bool {
     let (mut done, mut events, mut longest) = (0u64, 0u64, 0u64);
+    let mut exemptions: BTreeMap<&str, u64> = BTreeMap::new();
     let bad = each(
         seeds.clone(),
         |seed| Settings::broken(seed, mutation).elected(elected),
@@ -46,6 +48,7 @@ pub fn many(seeds: Range<u64>, mutation: Option<Mutation>, elected: bool, keep_g
         |outcome| {
             done += 1;
             events += outcome.counts[0];
+            outcome.exemptions.iter().for_each(|name| *exemptions.entry(name).or_default() += 1);
             longest = longest.max(outcome.converged_in_s);
             if done.is_multiple_of(TELL_EVERY) {
                 eprintln!("{done} runs are good, {events} events, converged within {longest} s at most");
@@ -55,6 +58,9 @@ pub fn many(seeds: Range<u64>, mutation: Option<Mutation>, elected: bool, keep_g
     for outcome in &bad {
         eprintln!("{}", summary(outcome));
         report(outcome);
+    }
+    for (name, runs) in exemptions {
+        println!("{runs:>5} runs needed the exemption: {name}");
     }
     if bad.is_empty() {
         println!("{done} runs from seed {} are good: {events} events, converged within {longest} s", seeds.start);

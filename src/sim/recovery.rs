@@ -1,10 +1,9 @@
 //! Faults after which the store and the disks disagree: forced recovery, restore, rejoining and lost directories.
 //!
-//! A recovery gives up committed writes, so most invariants no longer hold. From the first of these faults on, a run
-//! checks those about data only, and converges when every record stands for the newest data.
+//! All invariants stay on. A recovery gives up committed writes, so the checks forget those, and
+//! [exempt](crate::exemptions) the tasks that it has changed.
 
-use crate::check::{Checks, DATA_FOLLOWS, ONE_WRITER};
-use crate::controllers::volumes::{LIVE_KEPT, NEWER_KEPT};
+use crate::check::Checks;
 use crate::disk::Disk;
 use crate::faults::Fault;
 use crate::host::address;
@@ -16,7 +15,8 @@ use crate::table::Source;
 use crate::world::World;
 use rand::Rng;
 use rand::seq::{IndexedRandom, IteratorRandom};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use swarm_core::consensus::bootstrap_at;
 use swarm_core::model::*;
 use swarm_core::restore::{Survivor, restore};
@@ -24,9 +24,6 @@ use swarm_core::store::{Change, Store, Txn, View};
 use swarm_core::{NodeId, Sensitive, control, copies};
 
 pub const RECORD_FOLLOWS: &str = "a volume's record comes to stand for its newest data";
-/// The invariants that outlast a recovery.
-pub const ABOUT_DATA: [&str; 6] =
-    [DATA_FOLLOWS, ONE_WRITER, NEWER_KEPT, LIVE_KEPT, RECORD_FOLLOWS, crate::script::SCRIPT_GOES_ON];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Method {
@@ -40,6 +37,20 @@ pub struct Recovery {
     pub checkpoints: Vec<View>,
     /// The new node of each host that is joining again.
     joining: BTreeMap<NodeId, HostId>,
+    /// The volumes whose record a recovery has changed or dropped.
+    pub rewound: BTreeSet<String>,
+    /// Whether there was one of this module's faults.
+    pub has_happened: bool,
+}
+
+impl Recovery {
+    pub fn went_back(&mut self, lost: &View, view: &View) {
+        self.checkpoints.clear();
+        self.has_happened = true;
+        let is_changed =
+            |old: &&Arc<Volume>| view.volume(old.id).is_none_or(|new| new.node != old.node) || old.moving.is_some();
+        self.rewound.extend(lost.volumes().filter(is_changed).map(|volume| volume.name.clone()));
+    }
 }
 
 fn new_node(id: NodeId, host: HostId, role: NodeRole) -> Node {
@@ -83,7 +94,7 @@ impl World {
 
     /// The host restarts without the disk that has its volumes.
     pub fn lose_directories(&mut self, host: HostId) {
-        self.check.only_data = true;
+        self.check.recovery.has_happened = true;
         self.note(&format!("h{host} loses its volumes"));
         self.crash_host(host);
         self.check.disks.hide(host, true);
@@ -99,7 +110,7 @@ impl World {
     pub fn begin_rejoin(&mut self, host: HostId) {
         let Some(leader) = self.leader().filter(|_| self.hosts[host].certificate == NodeRole::Worker) else { return };
         let id = NodeId::random(&mut self.rng);
-        self.check.only_data = true;
+        self.check.recovery.has_happened = true;
         self.check.recovery.joining.insert(id, host);
         self.check.knows(id, host);
         let changes = vec![Change::Create(new_node(id, host, NodeRole::Worker).into())];
@@ -184,6 +195,15 @@ impl World {
         }
     }
 
+    /// Whether a recovery has brought back voters that no longer exist, or too few are left of those that it has.
+    pub fn has_lost_quorum(&self) -> bool {
+        let view = self.check.newest();
+        let voters = view.nodes().filter(|node| node.raft.is_some_and(|raft| raft.voter));
+        let is_up = |node: &&Arc<Node>| self.nodes.get(&node.id).is_some_and(|host| self.hosts[*host].daemon.is_some());
+        let (up, down): (Vec<_>, Vec<_>) = voters.partition(is_up);
+        self.check.recovery.has_happened && up.len() <= down.len()
+    }
+
     /// Why the cluster has not come to terms with its disks yet.
     pub fn disagreements(&mut self) -> Vec<String> {
         self.complete_rejoins();
@@ -193,13 +213,7 @@ impl World {
         let view = self.check.newest().clone();
         let is_member =
             |host: &HostId| self.hosts[*host].daemon.is_some() && view.node(self.hosts[*host].node).is_some();
-        // Without a quorum nothing can be expected. A removed holder is mended by a user.
-        let managers = view.nodes().filter(|node| node.raft.is_some_and(|raft| raft.voter));
-        let (up, down): (Vec<_>, Vec<_>) = managers.partition(|node| self.nodes.get(&node.id).is_some_and(is_member));
-        if up.len() <= down.len() && !down.is_empty() {
-            return Vec::new();
-        }
-        let mut found: Vec<String> = crate::controllers::volumes::unsettled(&view).collect();
+        let mut found: Vec<String> = Vec::new();
         found.extend(copies::awaited(&view).map(|node| format!("node {node:.8} has not reported")));
         for record in view.volumes().filter(|record| record.moving.is_none()) {
             let holders = self.check.volumes.newest_holders(&record.name);
@@ -209,19 +223,19 @@ impl World {
             let is_delivered = |host: &HostId| {
                 self.check.disks.copies(*host).get(&record.name).is_some_and(|it| it.stamp.origin == CopyOrigin::Move)
             };
-            if view.is_node_lost(record.node) && holders.iter().all(is_delivered) {
-                continue;
-            }
+            let is_unknowable = view.is_node_lost(record.node) && holders.iter().all(is_delivered);
             // A disk that is lost during a volume's first start gets a new copy when that task starts again. The first
             // may have been written to without a report, so a user has to adopt the second.
             let is_made_again = record.current.as_ref().is_some_and(|current| {
                 let is_recorded = |(_, copy): (_, &HeldCopy)| copy.stamp.lineage == current.lineage;
                 current.generation == 0 && !view.copies(&record.name).any(is_recorded)
             });
-            if is_right && is_made_again {
-                continue;
-            }
-            if !holders.is_empty() && holders.iter().all(is_member) && (!is_right || problem.is_some()) {
+            let cases = [
+                ("the newest data is on a host that is down or no member", !holders.iter().all(is_member)),
+                ("a holder that is down may have written after a move", is_unknowable),
+                ("a volume was made again during its first start", is_right && is_made_again),
+            ];
+            if !holders.is_empty() && (!is_right || problem.is_some()) && !self.check.exemptions.excuse(cases) {
                 found.push(format!(
                     "{} is recorded on {:.8}, and on {holders:?}: {problem:?}",
                     record.name, record.node

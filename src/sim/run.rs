@@ -27,6 +27,8 @@ pub struct Outcome {
     pub counts: [u64; 4],
     /// Wishes granted, refused, failed.
     pub wishes: [u64; 3],
+    /// The names of the exemptions that it needed.
+    pub exemptions: std::collections::BTreeSet<&'static str>,
 }
 
 impl Outcome {
@@ -54,6 +56,7 @@ pub fn run_until(settings: Settings, sink: Option<Sink>, until: u64) -> Outcome 
     Outcome {
         violations: world.check.violations().to_vec(),
         converged: world.converged,
+        exemptions: world.check.exemptions.used(),
         hash: world.log.hash(),
         lines: world.log.lines(),
         tail: world.log.tail().map(str::to_owned).collect(),

@@ -312,7 +312,7 @@ impl World {
 
     /// The report follows after the next scan.
     pub fn volumes_changed(&mut self, host: HostId) {
-        let is_late = self.settings.mutation == Some(Mutation::SkipCopyCheck) && self.check.only_data;
+        let is_late = self.settings.mutation == Some(Mutation::SkipCopyCheck) && self.check.recovery.has_happened;
         let after = if is_late { 20 * SECOND } else { self.draw(100, 100 * MS) };
         self.wake(host, after, Wake::Volumes);
     }
@@ -369,7 +369,7 @@ impl World {
                 });
                 let is_only_newest = self.check.volumes.newest_holders(&name) == [host];
                 // After a recovery, the record may still name an old copy.
-                if record.node == node && !is_only_newest && self.check.only_data {
+                if record.node == node && !is_only_newest && self.check.recovery.rewound.contains(&name) {
                     continue;
                 }
                 let directory = self.check.disks.directory(host, &name);

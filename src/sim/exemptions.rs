@@ -1,0 +1,54 @@
+//! The cases in which an invariant is not demanded. Each has a name and is counted, so that one which hides too much, or
+//! is no longer needed, shows.
+
+use crate::check::Checks;
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use swarm_core::TaskId;
+use swarm_core::store::View;
+
+#[derive(Debug, Default)]
+pub struct Exemptions {
+    used: RefCell<BTreeSet<&'static str>>,
+    /// The tasks that a recovery has taken back to an earlier state, or has dropped. Their nodes know better.
+    rewound: BTreeSet<TaskId>,
+}
+
+impl Exemptions {
+    /// Whether one of the cases applies. Call it only where the invariant would otherwise be violated.
+    pub fn excuse<const N: usize>(&self, cases: [(&'static str, bool); N]) -> bool {
+        let first = cases.into_iter().find(|(_, applies)| *applies);
+        self.used.borrow_mut().extend(first.map(|(name, _)| name));
+        first.is_some()
+    }
+
+    pub fn used(&self) -> BTreeSet<&'static str> {
+        self.used.borrow().clone()
+    }
+
+    /// Forgets the exemptions since `used`, as those of a state that has not converged anyway.
+    pub fn reset(&self, used: BTreeSet<&'static str>) {
+        self.used.replace(used);
+    }
+
+    /// A recovery has replaced `lost` with `view`. `seen` are all tasks that nodes have ever had.
+    pub fn rewind(&mut self, lost: &View, view: &View, seen: impl Iterator<Item = TaskId>) {
+        let state = |view: &View, id| view.task(id).map(|task| (task.node, task.desired, task.status.state));
+        let all = lost.tasks().chain(view.tasks()).map(|task| task.id).chain(seen);
+        self.rewound.extend(all.filter(|id| state(view, *id).is_none() || state(lost, *id) != state(view, *id)));
+    }
+
+    /// As [`Self::excuse`], if a recovery has touched one of the tasks.
+    pub fn is_rewound(&self, tasks: &[TaskId]) -> bool {
+        self.excuse([("a recovery has rewound the task", tasks.iter().any(|task| self.rewound.contains(task)))])
+    }
+}
+
+impl Checks {
+    /// Reports a violation by these tasks, unless a recovery has touched one of them.
+    pub fn fail_for(&mut self, tasks: &[TaskId], invariant: &'static str, detail: String) {
+        if !self.exemptions.is_rewound(tasks) {
+            self.fail(invariant, detail);
+        }
+    }
+}
