@@ -192,6 +192,10 @@ impl Checks {
             if self.volumes.applied(events, entry.source == Source::User, &self.hosts) {
                 self.recovery.checkpoints.clear();
             }
+            if entry.source != Source::User {
+                self.released_by_leader(before, events);
+            }
+            self.volumes.reported(after);
             self.violations.extend(audit(after));
         }
         true

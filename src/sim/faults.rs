@@ -29,6 +29,8 @@ pub enum Fault {
     Election(HostId),
     /// The disk with the host's volumes is missing.
     Directories(HostId),
+    /// Reading the host's volumes fails.
+    Unreadable(HostId),
 }
 
 /// What is drawn.
@@ -79,6 +81,7 @@ const ELECTION_KINDS: [(Kind, u32); 6] = [
     (Kind::HandsOver, 1),
     (Kind::Brittle, 1),
 ];
+const DATA_KINDS: [(Kind, u32); 4] = [(Kind::Host, 3), (Kind::Daemon, 1), (Kind::Alone, 1), (Kind::HandsOver, 5)];
 const LEADER_KINDS: [(Kind, u32); 2] = [(Kind::Daemon, 2), (Kind::HandsOver, 1)];
 
 /// An election and what follows from it is over after this, at the latest; the shortest is that of silence alone.
@@ -112,6 +115,7 @@ impl World {
         let (kinds, (least, most)) = match self.settings.trouble {
             Trouble::Any => (&KINDS[..], (SECOND / 5, 20 * SECOND)),
             Trouble::Elections => (&ELECTION_KINDS[..], (SECOND / 5, 5 * SECOND)),
+            Trouble::Data => (&DATA_KINDS[..], (SECOND, 25 * SECOND)),
             Trouble::Leaders => (&LEADER_KINDS[..], (10 * MS, 200 * MS)),
         };
         let lasts = self.draw(least, most);
@@ -263,6 +267,10 @@ impl World {
             Fault::Brittle(host) => self.hosts[*host].brittle = true,
             Fault::Election(leader) => self.hold_election(*leader),
             Fault::Directories(host) => self.lose_directories(*host),
+            Fault::Unreadable(host) => {
+                self.check.disks.set_unreadable(*host, true);
+                self.volumes_changed(*host);
+            }
         }
     }
 
@@ -298,7 +306,7 @@ impl World {
             Fault::BrokenDisk(host) => self.hosts[*host].disk_fails = false,
             Fault::Loss => self.net.set_loss(self.settings.lost_permille, self.settings.late_permille),
             Fault::Clock(_) => {}
-            Fault::Directories(host) => self.return_directories(*host),
+            Fault::Directories(host) | Fault::Unreadable(host) => self.return_directories(*host),
             Fault::SlowEngine(host) => self.hosts[*host].engine.slow = false,
             Fault::Offline(host) => self.hosts[*host].engine.offline = false,
             Fault::Brittle(host) => self.hosts[*host].brittle = false,

@@ -16,6 +16,7 @@ pub mod command;
 mod contents;
 mod controllers;
 mod converge;
+mod data;
 mod disk;
 mod effects;
 mod elected;

@@ -62,10 +62,12 @@ pub enum Mutation {
     HideCopies,
     /// Only the recorded copy of a volume is reserved.
     ReserveRecordedOnly,
+    /// After a fault of a disk or a recovery, nodes report their copies as unwritten.
+    ForgetWrites,
 }
 
 impl Mutation {
-    pub const ALL: [Self; 26] = [
+    pub const ALL: [Self; 27] = [
         Self::VoteTwice,
         Self::SkipFsync,
         Self::IgnoreParallelism,
@@ -92,6 +94,7 @@ impl Mutation {
         Self::SkipCopyCheck,
         Self::HideCopies,
         Self::ReserveRecordedOnly,
+        Self::ForgetWrites,
     ];
 
     pub fn name(self) -> &'static str {
@@ -122,6 +125,7 @@ impl Mutation {
             Self::SkipCopyCheck => "skip-copy-check",
             Self::HideCopies => "hide-copies",
             Self::ReserveRecordedOnly => "reserve-recorded-only",
+            Self::ForgetWrites => "forget-writes",
         }
     }
 
@@ -147,6 +151,7 @@ impl Mutation {
             Self::SkipReadAfterTickets => &[volumes::NEWER_KEPT],
             Self::SkipReservation => &[volumes::LIVE_KEPT],
             Self::DropListVersion | Self::ReserveRecordedOnly => &[volumes::LIVE_KEPT],
+            Self::ForgetWrites => &[crate::data::GIVEN_UP_RIGHTLY],
             Self::IgnoreHolders => &[images::LAST_COPY_KEPT],
             Self::ForgetOrder => &[certificates::ORDER_CONTINUED],
             Self::TolerateErrors => &[canaries::JUDGED_RIGHTLY],

@@ -87,6 +87,10 @@ impl World {
                 let lasts = self.draw(SECOND, 15 * SECOND);
                 self.begin_fault(Fault::Directories(host), lasts);
             }
+            (7, _) => {
+                let lasts = self.draw(SECOND, 15 * SECOND);
+                self.begin_fault(Fault::Unreadable(host), lasts);
+            }
             _ => return false,
         }
         true
@@ -103,6 +107,7 @@ impl World {
 
     pub fn return_directories(&mut self, host: HostId) {
         self.check.disks.hide(host, false);
+        self.check.disks.set_unreadable(host, false);
         self.volumes_changed(host);
     }
 

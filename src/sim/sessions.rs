@@ -246,7 +246,7 @@ impl World {
             Frame::NetworkApplied(index) => {
                 self.dispatch(host, number, Input::NetworkApplied { session, index, complete: true });
             }
-            Frame::Volumes(copies) => self.dispatch(host, number, Input::Volumes { session, copies }),
+            Frame::Volumes(scan) => self.dispatch(host, number, Input::VolumeScan { session, scan }),
             Frame::Restarting => self.dispatch(host, number, Input::Restarting { session }),
             Frame::Loads(loads) => {
                 let from = self.streams.get(&stream).map(|stream| stream.end(Side::Agent).host);

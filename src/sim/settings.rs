@@ -1,7 +1,7 @@
 //! The shape of a run, drawn from its seed: how many of what, how bad the network, how often something breaks.
 
 use crate::mutate::Mutation;
-use crate::scenarios::{Scenario, controllers, disks, secrets};
+use crate::scenarios::{Scenario, controllers, secrets};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use std::time::Duration;
@@ -23,6 +23,8 @@ pub enum Trouble {
     Elections,
     /// Leaders change all the time, and proposals wait long.
     Leaders,
+    /// See [`crate::data`].
+    Data,
 }
 
 /// Everything a run depends on.
@@ -148,6 +150,27 @@ impl Asks {
 impl Settings {
     /// The run of this seed.
     pub fn draw(seed: u64) -> Self {
+        if seed % 8 == 7 { Self::about_data(seed) } else { Self::general(seed) }
+    }
+
+    fn about_data(seed: u64) -> Self {
+        let rng = &mut StdRng::seed_from_u64(seed ^ ASKS_STREAM);
+        Self {
+            managers: 3,
+            workers: rng.random_range(1..=2),
+            padding: 0,
+            entry_changes_max: None,
+            fault_every_us: rng.random_range(2 * SECOND..6 * SECOND),
+            wish_every_us: rng.random_range(SECOND / 5..SECOND),
+            faults_at_once: rng.random_range(1..=2),
+            faults_us: 120 * SECOND,
+            trouble: Trouble::Data,
+            asks: Asks { volumes: true, recovery: rng.random_bool(0.5), ..Asks::default() },
+            ..Self::general(seed)
+        }
+    }
+
+    fn general(seed: u64) -> Self {
         let rng = &mut StdRng::seed_from_u64(seed ^ SHAPE_STREAM);
         let managers = [3, 3, 3, 3, 3, 3, 5, 5, 5, 7][rng.random_range(0..10)];
         let workers = match rng.random_range(0..1000) {
@@ -221,20 +244,25 @@ impl Settings {
 
     /// The run of this seed with something broken; of a kind that gives it a chance to show.
     pub fn broken(seed: u64, mutation: Option<Mutation>) -> Self {
-        let mut drawn = Self { mutation, ..Self::draw(seed) };
+        let mut drawn = Self { mutation, ..if mutation.is_some() { Self::general(seed) } else { Self::draw(seed) } };
         drawn.asks.elected &= mutation.is_none();
         drawn.asks.maintenance &= mutation.is_none();
         drawn.asks.recovery &= mutation.is_none();
         drawn.asks.binding &= mutation.is_none();
         let scripted = |scenario: &'static Scenario| Self { seed, mutation, ..Self::scripted(scenario) };
+        let data = |recovery: bool| {
+            let drawn = Self::about_data(seed);
+            Self { mutation, asks: Asks { recovery, ..drawn.asks }, ..drawn }
+        };
         match mutation {
-            Some(Mutation::SkipReadAfterTickets) => scripted(&controllers::LATE_PASS),
-            Some(Mutation::SkipReservation) => scripted(&controllers::LATE_LIST),
-            Some(Mutation::DropListVersion) => scripted(&controllers::LATE_LIST),
-            Some(Mutation::SkipSeal) => scripted(&disks::MISSED_MOVE),
-            Some(Mutation::SkipCopyCheck) => scripted(&disks::LOST_DIRECTORY),
-            Some(Mutation::HideCopies) => scripted(&disks::EXISTING_DATA),
-            Some(Mutation::ReserveRecordedOnly) => scripted(&disks::PRUNE_AFTER_RESTORE),
+            Some(Mutation::SkipReadAfterTickets | Mutation::SkipReservation | Mutation::DropListVersion) => data(false),
+            Some(
+                Mutation::SkipSeal
+                | Mutation::SkipCopyCheck
+                | Mutation::HideCopies
+                | Mutation::ReserveRecordedOnly
+                | Mutation::ForgetWrites,
+            ) => data(true),
             Some(Mutation::IgnoreHolders) => scripted(&controllers::LOST_HOLDER),
             Some(Mutation::ForgetOrder) => scripted(&controllers::OPEN_ORDER),
             Some(Mutation::TolerateErrors) => scripted(&controllers::ANALYSED_RELEASES),
@@ -276,7 +304,7 @@ impl Settings {
 
     /// The run of this seed, small enough for an unoptimised test.
     pub fn small(seed: u64) -> Self {
-        let drawn = Self::draw(seed);
+        let drawn = Self::general(seed);
         Self {
             managers: 3,
             workers: drawn.workers.min(2),

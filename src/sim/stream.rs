@@ -55,7 +55,7 @@ pub enum Frame {
     Restarting,
     Draining(std::collections::BTreeSet<TaskId>),
     NetworkApplied(u64),
-    Volumes(swarm_core::model::Copies),
+    Volumes(swarm_core::model::VolumeScan),
     /// The other side ended it in order.
     End,
 }

@@ -2,7 +2,7 @@
 
 use crate::contents;
 use crate::net::HostId;
-use crate::settings::{Asks, SECOND};
+use crate::settings::{Asks, SECOND, Trouble};
 use crate::spec;
 use crate::submit::{For, LEADER_WAIT_US, WriteError};
 use crate::table::Source;
@@ -141,7 +141,8 @@ impl World {
         let every = self.settings.wish_every_us;
         let next = self.draw(every / 4, every * 2);
         self.push(next, Event::Wish);
-        let actions = actions(self.settings.asks);
+        let is_about_data = self.settings.trouble == Trouble::Data;
+        let actions = if is_about_data { crate::data::ACTIONS.to_vec() } else { actions(self.settings.asks) };
         let chosen = actions.choose_weighted(&mut self.rng, |(_, weight)| *weight);
         let action = chosen.map_or(Action::Create, |(action, _)| *action);
         match action {
@@ -207,7 +208,7 @@ impl World {
     /// The transaction of a wish; `None` when there is nothing it could be about.
     fn word(&mut self, host: HostId, view: &View, action: Action) -> Option<Result<Txn, Refusal>> {
         let now = self.wall(host);
-        let asks = self.settings.asks;
+        let (asks, is_about_data) = (self.settings.asks, self.settings.trouble == Trouble::Data);
         let rng = &mut self.rng;
         let services = || view.services().filter(|service| !service.removing);
         match action {
@@ -216,7 +217,11 @@ impl World {
                 if services().count() >= most {
                     return None;
                 }
-                let mut spec = spec::service(rng, asks, view, self.hosts.len());
+                let mut spec = if is_about_data {
+                    crate::data::service(rng)
+                } else {
+                    spec::service(rng, asks, view, self.hosts.len())
+                };
                 if asks.binding {
                     crate::binding::hand_over(rng, &mut spec);
                 }
@@ -227,6 +232,7 @@ impl World {
                 let service = services().choose(rng)?;
                 let mut new = (*service.spec).clone();
                 match action {
+                    Action::Scale if is_about_data => crate::data::scale(&mut new),
                     Action::Scale => spec::scale(rng, &mut new, self.hosts.len()),
                     Action::Force => new.task.force_update += 1,
                     _other => spec::update(rng, asks, view, &mut new, self.hosts.len()),

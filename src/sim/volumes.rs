@@ -85,6 +85,8 @@ struct Data {
     on_disk: BTreeMap<HostId, u64>,
     /// The store has shown a task that started with it.
     is_known: bool,
+    /// The store has shown that the recorded copy has data.
+    is_reported: bool,
     /// Tasks that were given a node, with its host.
     assigned: BTreeMap<TaskId, Option<HostId>>,
     /// Containers that were started with it: their host and slot.
@@ -161,6 +163,8 @@ impl Volumes {
     pub fn recovered(&mut self, view: &View) {
         let names = self.data.keys().filter(|name| view.volume_by_name(name).is_none_or(|it| it.current.is_none()));
         self.forgotten.extend(names.cloned());
+        self.data.values_mut().for_each(|data| data.is_reported = false);
+        self.reported(view);
     }
 
     /// The hosts that have the newest write.
@@ -175,6 +179,20 @@ impl Volumes {
         self.data.get(name).map_or(0, |data| data.newest)
     }
 
+    /// Notes the volumes whose recorded copy `view` shows as written to.
+    pub fn reported(&mut self, view: &View) {
+        for record in view.volumes() {
+            let copy = view.disk(record.node).and_then(|disk| disk.copies.get(&record.name));
+            let has_data = copy
+                .is_some_and(|copy| copy.content == CopyContent::Data && Some(copy.stamp.lineage) == lineage(record));
+            self.data.get_mut(&record.name).into_iter().for_each(|data| data.is_reported |= has_data);
+        }
+    }
+
+    pub fn was_reported(&self, name: &str) -> bool {
+        self.data.get(name).is_some_and(|data| data.is_reported)
+    }
+
     pub fn is_forgotten(&self, name: &str) -> bool {
         self.forgotten.contains(name)
     }
@@ -184,7 +202,7 @@ impl Volumes {
         self.data.get_mut(name).and_then(|data| data.on_disk.insert(host, write)).unwrap_or(0)
     }
 
-    fn release(&mut self, name: &str) {
+    pub fn release(&mut self, name: &str) {
         self.given_up.extend(self.data.remove(name).into_iter().flat_map(|data| data.assigned.into_keys()));
     }
 
@@ -214,7 +232,9 @@ impl Checks {
             self.fail(ONE_WRITER, format!("task {} starts on h{host} while {other} uses {name}", task.id));
         }
         data.started.insert(task.id, slot);
-        data.write(host);
+        if crate::data::writes(task) {
+            data.write(host);
+        }
         self.volumes.data.insert(name, data);
     }
 
@@ -222,7 +242,7 @@ impl Checks {
     pub fn read_volume(&mut self, name: &str, from: HostId) -> u64 {
         let Some(mut data) = self.volumes.data.remove(name) else { return 0 };
         let found = data.on_disk.get(&from).copied().unwrap_or(0);
-        if data.started.iter().any(|(task, (host, ..))| *host == from && self.runs(*task)) {
+        if found > 0 && data.started.iter().any(|(task, (host, ..))| *host == from && self.runs(*task)) {
             data.write(from);
         }
         self.volumes.data.insert(name.to_owned(), data);

@@ -11,7 +11,7 @@ pub mod volumes;
 use crate::manager::{ManagerWake, Waiter};
 use crate::mutate::Mutation;
 use crate::net::{HostId, IDLE_US};
-use crate::settings::SECOND;
+use crate::settings::{SECOND, Trouble};
 use crate::table::Source;
 use crate::world::{Event, World};
 use std::cell::RefCell;
@@ -195,7 +195,7 @@ impl<E: Executor> Instance<E> {
             return self.time_out(world, op, to);
         }
         let mut after = world.net.segment(&mut world.rng, leader, to);
-        if world.injects(LATE_PERCENT) {
+        if world.injects(if world.settings.trouble == Trouble::Data { 3 * LATE_PERCENT } else { LATE_PERCENT }) {
             after += world.draw(LATE_US.0, LATE_US.1);
             if world.chance(50) {
                 Rc::clone(&self).time_out(world, op, to);

@@ -8,14 +8,16 @@ use crate::stream::{Frame, Side};
 use crate::world::{Wake, World};
 use std::collections::{BTreeMap, BTreeSet};
 use swarm_core::controller::{CallError, CallErrorKind};
-use swarm_core::model::{Copies, CopyContent, CopyMismatch, CopyOrigin, CopyStamp, HeldCopy, NodeState, Task};
+use swarm_core::model::{
+    Copies, CopyContent, CopyMismatch, CopyOrigin, CopyStamp, HeldCopy, NodeState, Task, VolumeScan,
+};
 use swarm_core::store::View;
 use swarm_core::volume_move::mover::{Mover, Request, Response};
 use swarm_core::volume_move::reserver::{Reserver, SendList};
 use swarm_core::volume_move::{
     Arrival, Expected, Inventory, Pass, Reservations, TicketError, TicketSlot, VolumeCopy, plan,
 };
-use swarm_core::{NodeId, TaskId};
+use swarm_core::{DiskId, NodeId, TaskId};
 
 pub const NEWER_KEPT: &str = "an install never replaces newer data";
 pub const LIVE_KEPT: &str = "a volume's live copy is never pruned";
@@ -36,6 +38,8 @@ pub struct Disks {
 struct Disk {
     directories: BTreeMap<String, Directory>,
     reservations: Reservations,
+    /// Reading its volumes fails.
+    is_unreadable: bool,
 }
 
 /// What a host has under one name.
@@ -45,6 +49,8 @@ struct Directory {
     stamp: Option<CopyStamp>,
     /// Its disk is missing.
     is_hidden: bool,
+    /// It has project files and nothing else.
+    is_unwritten: bool,
     /// The ID of a move.
     installed_by: Option<String>,
     was_reserved: bool,
@@ -70,13 +76,25 @@ impl Disks {
     /// What the host would report.
     pub fn copies(&self, host: HostId) -> Copies {
         let directories = self.hosts.get(&host).into_iter().flat_map(|disk| &disk.directories);
-        let held = |stamp: CopyStamp| HeldCopy {
-            content: if stamp.origin == CopyOrigin::Image { CopyContent::Empty } else { CopyContent::Data },
-            stamp,
-            disowned: false,
+        let held = |directory: &Directory| {
+            let stamp = directory.stamp.clone()?;
+            let is_empty = stamp.origin == CopyOrigin::Image || directory.is_unwritten;
+            Some(HeldCopy {
+                content: if is_empty { CopyContent::Empty } else { CopyContent::Data },
+                stamp,
+                disowned: false,
+            })
         };
         let visible = directories.filter(|(_, directory)| !directory.is_hidden);
-        visible.filter_map(|(name, directory)| Some((name.clone(), held(directory.stamp.clone()?)))).collect()
+        visible.filter_map(|(name, directory)| Some((name.clone(), held(directory)?))).collect()
+    }
+
+    pub fn is_unreadable(&self, host: HostId) -> bool {
+        self.hosts.get(&host).is_some_and(|disk| disk.is_unreadable)
+    }
+
+    pub fn set_unreadable(&mut self, host: HostId, is_unreadable: bool) {
+        self.hosts.entry(host).or_default().is_unreadable = is_unreadable;
     }
 
     /// Takes the host's volumes away, or gives back those that were not created anew.
@@ -197,6 +215,7 @@ impl PassInFlight {
 
     fn read(self, world: &mut World, source: HostId) -> Progress<ResponseOf<Moves>> {
         match world.inventory(source).copies.get(&self.name) {
+            _ if world.check.disks.is_unreadable(source) => Progress::Done(failure(self.from, CallErrorKind::Failed)),
             None => Progress::Done(failure(self.from, CallErrorKind::NotFound)),
             Some(copy) if copy.in_use && self.last => Progress::Done(failure(self.from, CallErrorKind::Conflict)),
             Some(_) => {
@@ -263,6 +282,7 @@ impl World {
 
     fn set_stamp(&mut self, host: HostId, name: &str, stamp: CopyStamp) {
         let directory = self.check.disks.directory(host, name);
+        directory.is_unwritten &= directory.stamp.as_ref().is_some_and(|old| old.lineage == stamp.lineage);
         directory.stamp = Some(stamp);
         // The directory on the missing disk is gone for good.
         if std::mem::take(&mut directory.is_hidden) {
@@ -286,6 +306,7 @@ impl World {
             if !self.check.disks.copies(host).contains_key(&volume.name) {
                 let stamp = CopyStamp::new(self.number(), CopyOrigin::Image);
                 self.set_stamp(host, &volume.name, stamp);
+                self.check.disks.directory(host, &volume.name).is_unwritten = !task.spec.container.files.is_empty();
             }
         }
         Ok(())
@@ -293,6 +314,11 @@ impl World {
 
     fn check_volumes(&mut self, host: HostId, task: &Task) -> Result<(), CopyMismatch> {
         let copies = self.check.disks.copies(host);
+        if self.check.disks.is_unreadable(host)
+            && swarm_core::spec::local_volumes(task).iter().any(|it| copies.contains_key(&it.name))
+        {
+            return Err(CopyMismatch::Missing);
+        }
         let mut expected = task.volumes.iter().filter(|_| self.settings.mutation != Some(Mutation::SkipCopyCheck));
         expected.try_for_each(|(name, current)| current.check(copies.get(name).map(|copy| &copy.stamp)).map(drop))
     }
@@ -306,6 +332,9 @@ impl World {
                 self.set_stamp(host, &name, stamp);
             }
             self.check.disks.directory(host, &name).users.push(task.id);
+            if crate::data::writes(task) && std::mem::take(&mut self.check.disks.directory(host, &name).is_unwritten) {
+                self.volumes_changed(host);
+            }
         }
         Ok(())
     }
@@ -320,8 +349,15 @@ impl World {
     pub fn report_volumes(&mut self, host: HostId) {
         let mut copies = self.check.disks.copies(host);
         copies.retain(|_, _| self.settings.mutation != Some(Mutation::HideCopies));
+        if self.settings.mutation == Some(Mutation::ForgetWrites) && self.check.recovery.has_happened {
+            copies.values_mut().for_each(|copy| copy.content = CopyContent::Empty);
+        }
+        let mut scan = VolumeScan { disk: Some(DiskId(host as u128 + 1)), ..copies.into() };
+        if self.check.disks.is_unreadable(host) {
+            scan.unreadable = std::mem::take(&mut scan.copies).into_keys().collect();
+        }
         if let Some(stream) = self.session(host).and_then(|session| session.stream()) {
-            self.stream_send(stream, Side::Leader, Frame::Volumes(copies));
+            self.stream_send(stream, Side::Leader, Frame::Volumes(scan));
         }
     }
 
@@ -348,6 +384,7 @@ impl World {
         let stamp = arrival.stamp.unwrap_or_else(|| CopyStamp::new(self.number(), CopyOrigin::Local));
         self.set_stamp(host, name, stamp);
         self.check.disks.directory(host, name).installed_by = Some(arrival.move_id);
+        self.check.disks.directory(host, name).is_unwritten &= write == 0;
         let replaced = self.check.volumes.replace(name, host, write);
         if replaced > write && !self.check.volumes.is_forgotten(name) {
             self.check.fail(NEWER_KEPT, format!("write {write} of {name} replaces write {replaced} on h{host}"));

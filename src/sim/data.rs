@@ -1,0 +1,96 @@
+//! Runs about data: a few hosts with services that stay up, and users who do little but move, prune, stop and restore.
+//! Other runs have too much else going on to reach the states in which a rule about data matters.
+
+use crate::check::Checks;
+use crate::user::Action;
+use crate::volumes::mount;
+use rand::Rng;
+use rand::rngs::StdRng;
+use std::sync::Arc;
+use std::time::Duration;
+use swarm_core::model::*;
+use swarm_core::store::{Event, Object, View};
+
+pub const GIVEN_UP_RIGHTLY: &str = "the leader gives up a volume only if it is unwritten, or lost and replaceable";
+
+/// With the weight of each.
+pub const ACTIONS: [(Action, u32); 7] = [
+    (Action::Create, 14),
+    (Action::Scale, 16),
+    (Action::Force, 2),
+    (Action::Remove, 1),
+    (Action::Availability, 3),
+    (Action::Volume, 40),
+    (Action::PruneVolumes, 24),
+];
+
+pub fn service(rng: &mut StdRng) -> ServiceSpec {
+    let name = ["db", "queue", "ring", "site"][rng.random_range(0..4)];
+    let container = ContainerSpec { image: "runs:1".to_owned(), ..ContainerSpec::default() };
+    let mut spec = ServiceSpec::new(name, ServiceMode::Replicated { replicas: 1 }, container);
+    spec.task.restart.delay = Duration::from_millis(200);
+    let mut data = mount(&if name == "ring" { "ring-{{.Task.Slot}}".to_owned() } else { format!("{name}-data") });
+    match (name, &mut data.source) {
+        ("ring", MountSource::Volume { labels, .. }) => {
+            labels.insert(LABEL_PLACEMENT.to_owned(), PLACEMENT_REPLACEABLE.to_owned());
+            spec.mode = ServiceMode::Replicated { replicas: 2 };
+            spec.task.placement.replace_after = Some(ReplaceAfter::Delay(Duration::from_secs(2)));
+        }
+        ("site", MountSource::Volume { no_copy, .. }) => {
+            *no_copy = true;
+            let (source, image) = ("./site".to_owned(), format!("files@sha256:{}", "0".repeat(64)));
+            spec.task.container.files.push(FilesMount {
+                source,
+                target: data.target.clone(),
+                image,
+                file: String::new(),
+            });
+        }
+        _ => {}
+    }
+    spec.task.container.mounts.push(data);
+    spec
+}
+
+/// Stops a service, or starts it again.
+pub fn scale(spec: &mut ServiceSpec) {
+    let most = if spec.name == "ring" { 2 } else { 1 };
+    if let ServiceMode::Replicated { replicas } = &mut spec.mode {
+        *replicas = if *replicas == 0 { most } else { 0 };
+    }
+}
+
+/// Most tasks leave their project files as they are.
+pub fn writes(task: &Task) -> bool {
+    task.spec.container.files.is_empty() || task.id.0.is_multiple_of(4)
+}
+
+impl Checks {
+    /// Follows an entry that no user has written.
+    pub fn released_by_leader(&mut self, before: &View, events: &[Event]) {
+        for event in events {
+            let Event::Updated { old: Object::Volume(old), new: Object::Volume(new) } = event else { continue };
+            if old.is_released() || !new.is_released() {
+                continue;
+            }
+            let name = &old.name;
+            let is_source = |task: &Arc<Task>| {
+                task.is_wanted() && task.is_up() && task.node.is_some_and(|node| !before.is_node_lost(node))
+            };
+            let is_right = match before.service_by_name(&old.owner).filter(|_| name.starts_with("ring")) {
+                Some(ring) => before.is_node_lost(old.node) && before.tasks_of_service(ring.id).any(is_source),
+                None => name.starts_with("site") && !self.volumes.was_reported(name),
+            };
+            if !is_right {
+                self.fail(GIVEN_UP_RIGHTLY, format!("{name} on node {:.8}", old.node));
+            }
+            self.exemptions.excuse([
+                ("a replaceable volume was given up", name.starts_with("ring")),
+                ("project files were given up before a write to them was reported", self.volumes.newest(name) > 0),
+                ("unwritten project files were given up", true),
+            ]);
+            self.volumes.release(name);
+            self.recovery.checkpoints.clear();
+        }
+    }
+}
