@@ -82,6 +82,7 @@ pub struct Checks {
     pub on_nodes: OnNodes,
     pub volumes: Volumes,
     pub disks: crate::controllers::volumes::Disks,
+    pub target: crate::controllers::backups::Target,
     pub recovery: crate::recovery::Recovery,
     pub exemptions: crate::exemptions::Exemptions,
     pub attempts: Attempts,
@@ -196,6 +197,7 @@ impl Checks {
                 self.released_by_leader(before, events);
             }
             self.volumes.reported(after);
+            self.restores_changed(before, events);
             self.violations.extend(audit(after));
         }
         true

@@ -2,7 +2,7 @@
 
 use crate::check::CONVERGES;
 use crate::contents::is_fillable;
-use crate::controllers::{canaries, certificates, images, volumes};
+use crate::controllers::{backups, canaries, certificates, images, volumes};
 use crate::engine::Fate;
 use crate::exemptions::Exemptions;
 use crate::manager::state_hash;
@@ -155,7 +155,7 @@ impl World {
         self.nodes_settled(&view, &mut found);
         self.rotation_settled(&view, &mut found);
         found.extend(swarm_core::maintenance::active(&view).map(|run| format!("maintenance goes on: {:?}", run.step)));
-        found.extend(volumes::unsettled(&view).chain(images::unsettled(&view)));
+        found.extend(volumes::unsettled(&view).chain(images::unsettled(&view)).chain(backups::unsettled(&view)));
         found.extend(certificates::unsettled(&view, self.wall(leader)));
         found.extend(canaries::unsettled(&view));
         self.election_settled(&view, &mut found);
@@ -230,6 +230,13 @@ impl World {
         let name = &service.spec.name;
         if service.removing {
             found.push(format!("service {name} is still being removed"));
+            return;
+        }
+        if self
+            .check
+            .exemptions
+            .excuse([("a restore that has lost a node or failed holds a service", view.holder(service.id).is_some())])
+        {
             return;
         }
         let going_on = service.update_status.as_ref().filter(|status| match status.state {

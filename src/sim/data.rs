@@ -2,6 +2,7 @@
 //! Other runs have too much else going on to reach the states in which a rule about data matters.
 
 use crate::check::Checks;
+use crate::controllers::backups;
 use crate::user::Action;
 use crate::volumes::mount;
 use rand::Rng;
@@ -24,7 +25,8 @@ pub const ACTIONS: [(Action, u32); 7] = [
     (Action::PruneVolumes, 24),
 ];
 
-pub fn service(rng: &mut StdRng) -> ServiceSpec {
+/// With a backup target, `db` and `queue` are a stack that is backed up, and `db` has a second volume.
+pub fn service(rng: &mut StdRng, view: &View) -> ServiceSpec {
     let name = ["db", "queue", "ring", "site"][rng.random_range(0..4)];
     let container = ContainerSpec { image: "runs:1".to_owned(), ..ContainerSpec::default() };
     let mut spec = ServiceSpec::new(name, ServiceMode::Replicated { replicas: 1 }, container);
@@ -49,6 +51,14 @@ pub fn service(rng: &mut StdRng) -> ServiceSpec {
         _ => {}
     }
     spec.task.container.mounts.push(data);
+    if view.backup_targets().any(|target| target.access.is_directory()) && matches!(name, "db" | "queue") {
+        spec.labels.insert(LABEL_NAMESPACE.to_owned(), "shop".to_owned());
+        spec.backups.push(backups::policy(&format!("{name}-data"), 1));
+        if name == "db" {
+            spec.task.container.mounts.push(Mount { target: "/log".to_owned(), ..mount("db-log") });
+            spec.backups.push(backups::policy("db-log", 2));
+        }
+    }
     spec
 }
 

@@ -4,7 +4,7 @@
 //! nothing of it is in the product.
 
 use crate::check;
-use crate::controllers::{canaries, certificates, images, volumes};
+use crate::controllers::{backups, canaries, certificates, images, volumes};
 use std::fmt;
 
 /// One thing broken.
@@ -64,10 +64,18 @@ pub enum Mutation {
     ReserveRecordedOnly,
     /// After a fault of a disk or a recovery, nodes report their copies as unwritten.
     ForgetWrites,
+    /// No manifest is written, and each snapshot has a time of its own.
+    TakeNewestPieces,
+    /// A volume's retention ignores the manifests.
+    ExpirePieces,
+    /// A restore does not see the tasks that it has to wait for.
+    InstallEarly,
+    /// A node reports a volume that it cannot read as absent.
+    UnreadableIsAbsent,
 }
 
 impl Mutation {
-    pub const ALL: [Self; 27] = [
+    pub const ALL: [Self; 31] = [
         Self::VoteTwice,
         Self::SkipFsync,
         Self::IgnoreParallelism,
@@ -95,6 +103,10 @@ impl Mutation {
         Self::HideCopies,
         Self::ReserveRecordedOnly,
         Self::ForgetWrites,
+        Self::TakeNewestPieces,
+        Self::ExpirePieces,
+        Self::InstallEarly,
+        Self::UnreadableIsAbsent,
     ];
 
     pub fn name(self) -> &'static str {
@@ -126,6 +138,10 @@ impl Mutation {
             Self::HideCopies => "hide-copies",
             Self::ReserveRecordedOnly => "reserve-recorded-only",
             Self::ForgetWrites => "forget-writes",
+            Self::TakeNewestPieces => "take-newest-pieces",
+            Self::ExpirePieces => "expire-pieces",
+            Self::InstallEarly => "install-early",
+            Self::UnreadableIsAbsent => "unreadable-is-absent",
         }
     }
 
@@ -152,6 +168,10 @@ impl Mutation {
             Self::SkipReservation => &[volumes::LIVE_KEPT],
             Self::DropListVersion | Self::ReserveRecordedOnly => &[volumes::LIVE_KEPT],
             Self::ForgetWrites => &[crate::data::GIVEN_UP_RIGHTLY],
+            Self::TakeNewestPieces => &[backups::TOGETHER],
+            Self::ExpirePieces => &[backups::LAST_WHOLE],
+            Self::InstallEarly => &[backups::STOPPED_FIRST],
+            Self::UnreadableIsAbsent => &[backups::LOST_ONLY],
             Self::IgnoreHolders => &[images::LAST_COPY_KEPT],
             Self::ForgetOrder => &[certificates::ORDER_CONTINUED],
             Self::TolerateErrors => &[canaries::JUDGED_RIGHTLY],

@@ -104,6 +104,8 @@ pub struct Asks {
     pub recovery: bool,
     /// Services that an external scheduler places.
     pub binding: bool,
+    /// Scheduled backups, and restores of them. Only in runs about data.
+    pub backups: bool,
 }
 
 /// Of a host's clock at most, in millionths: half of what leases allow one clock to go ahead of another.
@@ -137,6 +139,7 @@ impl Asks {
             certificates: some(),
             recovery: some() && some(),
             binding: some() && some(),
+            backups: false,
         };
         // Without records a volume does not outlive its service.
         let old_node = asks.old_node && !asks.volumes;
@@ -165,7 +168,12 @@ impl Settings {
             faults_at_once: rng.random_range(1..=2),
             faults_us: 120 * SECOND,
             trouble: Trouble::Data,
-            asks: Asks { volumes: true, recovery: rng.random_bool(0.5), ..Asks::default() },
+            asks: Asks {
+                volumes: true,
+                recovery: rng.random_bool(0.5),
+                backups: rng.random_bool(0.6),
+                ..Asks::default()
+            },
             ..Self::general(seed)
         }
     }
@@ -250,19 +258,23 @@ impl Settings {
         drawn.asks.recovery &= mutation.is_none();
         drawn.asks.binding &= mutation.is_none();
         let scripted = |scenario: &'static Scenario| Self { seed, mutation, ..Self::scripted(scenario) };
-        let data = |recovery: bool| {
+        let data = |recovery: bool, backups: bool| {
             let drawn = Self::about_data(seed);
-            Self { mutation, asks: Asks { recovery, ..drawn.asks }, ..drawn }
+            Self { mutation, asks: Asks { recovery, backups, ..drawn.asks }, ..drawn }
         };
         match mutation {
-            Some(Mutation::SkipReadAfterTickets | Mutation::SkipReservation | Mutation::DropListVersion) => data(false),
+            Some(Mutation::SkipReadAfterTickets | Mutation::SkipReservation | Mutation::DropListVersion) => {
+                data(false, false)
+            }
+            Some(Mutation::TakeNewestPieces | Mutation::ExpirePieces | Mutation::InstallEarly) => data(false, true),
+            Some(Mutation::UnreadableIsAbsent) => data(true, true),
             Some(
                 Mutation::SkipSeal
                 | Mutation::SkipCopyCheck
                 | Mutation::HideCopies
                 | Mutation::ReserveRecordedOnly
                 | Mutation::ForgetWrites,
-            ) => data(true),
+            ) => data(true, false),
             Some(Mutation::IgnoreHolders) => scripted(&controllers::LOST_HOLDER),
             Some(Mutation::ForgetOrder) => scripted(&controllers::OPEN_ORDER),
             Some(Mutation::TolerateErrors) => scripted(&controllers::ANALYSED_RELEASES),

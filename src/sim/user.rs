@@ -54,6 +54,8 @@ pub enum Action {
     Volume,
     /// Not asked of a manager.
     PruneVolumes,
+    /// Restore a stack or what is lost, or cancel that.
+    Restore,
     Image,
     Route,
     /// Not a user, but an external scheduler.
@@ -142,7 +144,8 @@ impl World {
         let next = self.draw(every / 4, every * 2);
         self.push(next, Event::Wish);
         let is_about_data = self.settings.trouble == Trouble::Data;
-        let actions = if is_about_data { crate::data::ACTIONS.to_vec() } else { actions(self.settings.asks) };
+        let mut actions = if is_about_data { crate::data::ACTIONS.to_vec() } else { actions(self.settings.asks) };
+        actions.extend(self.settings.asks.backups.then_some((Action::Restore, 16)));
         let chosen = actions.choose_weighted(&mut self.rng, |(_, weight)| *weight);
         let action = chosen.map_or(Action::Create, |(action, _)| *action);
         match action {
@@ -212,13 +215,19 @@ impl World {
         let rng = &mut self.rng;
         let services = || view.services().filter(|service| !service.removing);
         match action {
+            Action::Create | Action::Volume if asks.backups && view.backup_targets().next().is_none() => {
+                self.word_restore(host, view)
+            }
+            // Most moves would keep backups from running.
+            Action::Volume if asks.backups && rng.random_bool(0.8) => None,
+            Action::Restore => self.word_restore(host, view),
             Action::Create => {
                 let most = 3 + self.hosts.len() / 3;
                 if services().count() >= most {
                     return None;
                 }
                 let mut spec = if is_about_data {
-                    crate::data::service(rng)
+                    crate::data::service(rng, view)
                 } else {
                     spec::service(rng, asks, view, self.hosts.len())
                 };

@@ -3,6 +3,7 @@
 //! Requests and responses are delayed and lost, and a request may arrive long after it has timed out. A deposed leader's
 //! controllers get no more wakeups, but keep acting on their results as if they had not noticed.
 
+pub mod backups;
 pub mod canaries;
 pub mod certificates;
 pub mod images;
@@ -233,6 +234,10 @@ impl World {
         if asks.volumes {
             self.start_controller::<volumes::Moves>(leader);
             self.start_controller::<volumes::Lists>(leader);
+        }
+        if asks.backups {
+            self.start_controller::<backups::Backups>(leader);
+            self.start_controller::<backups::Restores>(leader);
         }
         if asks.images {
             self.start_controller::<images::Copies>(leader);

@@ -49,6 +49,8 @@ struct Directory {
     stamp: Option<CopyStamp>,
     /// Its disk is missing.
     is_hidden: bool,
+    /// It was hidden, pruned or replaced at some time.
+    was_gone: bool,
     /// It has project files and nothing else.
     is_unwritten: bool,
     /// The ID of a move.
@@ -100,7 +102,16 @@ impl Disks {
     /// Takes the host's volumes away, or gives back those that were not created anew.
     pub fn hide(&mut self, host: HostId, is_hidden: bool) {
         let directories = self.hosts.entry(host).or_default().directories.values_mut();
-        directories.for_each(|directory| directory.is_hidden = is_hidden && directory.stamp.is_some());
+        for directory in directories {
+            directory.is_hidden = is_hidden && directory.stamp.is_some();
+            directory.was_gone |= is_hidden;
+        }
+    }
+
+    /// Whether the host has had the volume since a task there first used it.
+    pub fn has_always_had(&self, host: HostId, name: &str) -> bool {
+        let directory = self.hosts.get(&host).and_then(|disk| disk.directories.get(name));
+        directory.is_some_and(|it| it.stamp.is_some() && !it.was_gone && !it.users.is_empty())
     }
 
     /// Follows a committed entry.
@@ -149,7 +160,14 @@ impl Executor for Moves {
                 Progress::Send(kind, to, Box::new(move |world, host| pass.begin(world, host, &arrival)))
             }
             Request::Restore { node, stage } => send("a restore", node, move |world, host| {
-                let (ticket, write) = (world.number(), world.check.volumes.newest(&stage.name));
+                // Without backups, a restore stands for one of the newest data.
+                let write = match stage.snapshot.as_str() {
+                    "" => Some(world.check.volumes.newest(&stage.name)),
+                    id => world.check.target.write_of(&stage.location, id),
+                };
+                let (ticket, Some(write)) = (world.number(), write) else {
+                    return failure(node, CallErrorKind::NotFound);
+                };
                 let directory = world.check.disks.directory(host, &stage.name);
                 if !directory.is_hidden && directory.installed_by.as_ref() == Some(&stage.move_id) {
                     return Ok(Response::Done);
@@ -355,6 +373,7 @@ impl World {
         let mut scan = VolumeScan { disk: Some(DiskId(host as u128 + 1)), ..copies.into() };
         if self.check.disks.is_unreadable(host) {
             scan.unreadable = std::mem::take(&mut scan.copies).into_keys().collect();
+            scan.unreadable.retain(|_| self.settings.mutation != Some(Mutation::UnreadableIsAbsent));
         }
         if let Some(stream) = self.session(host).and_then(|session| session.stream()) {
             self.stream_send(stream, Side::Leader, Frame::Volumes(scan));
@@ -385,8 +404,13 @@ impl World {
         self.set_stamp(host, name, stamp);
         self.check.disks.directory(host, name).installed_by = Some(arrival.move_id);
         self.check.disks.directory(host, name).is_unwritten &= write == 0;
+        self.check.disks.directory(host, name).was_gone = true;
         let replaced = self.check.volumes.replace(name, host, write);
-        if replaced > write && !self.check.volumes.is_forgotten(name) {
+        if arrival.keep_as.is_some() && replaced > 0 && replaced == self.check.volumes.newest(name) {
+            // The user has asked for older data, and the newest is kept under another name.
+            self.check.volumes.adopt(name, host);
+            self.check.recovery.checkpoints.clear();
+        } else if replaced > write && arrival.keep_as.is_none() && !self.check.volumes.is_forgotten(name) {
             self.check.fail(NEWER_KEPT, format!("write {write} of {name} replaces write {replaced} on h{host}"));
         }
         Ok(())
@@ -411,7 +435,7 @@ impl World {
                 }
                 let directory = self.check.disks.directory(host, &name);
                 if record.node != node && !has_arrived && !is_only_newest {
-                    (directory.stamp, directory.installed_by) = (None, None);
+                    (directory.stamp, directory.installed_by, directory.was_gone) = (None, None, true);
                     self.check.volumes.replace(&name, host, 0);
                     self.volumes_changed(host);
                     self.note(&format!("h{host} prunes {name}"));
