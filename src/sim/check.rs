@@ -107,6 +107,8 @@ impl Checks {
         (self.history, self.newest, self.acknowledged) = (BTreeMap::new(), View::default(), 0);
         self.leaders.clear();
         self.reads.clear();
+        // It ends the maintenance run, and nobody waits for its commands any more.
+        self.maintenance_pauses += 1;
         self.started = Default::default();
         self.on_nodes.forget_contents(view);
         self.restored(view.index(), hash, view);
@@ -198,7 +200,7 @@ impl Checks {
             }
             self.volumes.reported(after);
             self.restores_changed(before, events);
-            self.violations.extend(audit(after));
+            self.audited(after, audit);
         }
         true
     }
@@ -304,7 +306,7 @@ impl Checks {
         };
         if !right {
             let detail = format!("task {}: {} to {}", new.id, was.as_str(), state.as_str());
-            self.fail(ONE_OWNER, format!("{detail} by {:?}", entry.source));
+            self.fail_for(&[new.id], ONE_OWNER, format!("{detail} by {:?}", entry.source));
         }
     }
 
@@ -441,7 +443,11 @@ impl Checks {
                 && !moves
                 && service.spec.schedule.as_ref().is_none_or(|schedule| schedule.overlap != Overlap::Allow)
                 && !starts_first(service)
-                && !starts_first_after(view, service, txns)
+                && after(view, txns).is_none_or(|after| {
+                    // One decision can start a task and replace it, or begin a rollback and take its first step.
+                    after.tasks_of_service(id).filter(|task| runs(task) && key(task) == (id, slot, node)).count() > 1
+                        && !after.service(id).is_some_and(|service| starts_first(service))
+                })
             {
                 self.fail(
                     ONE_BY_ONE,
@@ -453,10 +459,17 @@ impl Checks {
 
     /// A leader found nothing to do, or nothing yet when it `waits`; `missed` changes are found by looking at everything.
     pub fn looked(&mut self, view: &View, missed: &[Txn], waits: bool) {
-        if let Some(first) = missed.iter().flat_map(|txn| &txn.changes).next() {
+        // Room on another node does not wake a service that waits to replace a volume. It looks again after 2 s.
+        let is_polled = |first: &&Change| {
+            let is_release =
+                matches!(first, Change::Replace(Object::Volume(it)) if it.is_released() && it.name.starts_with("ring"));
+            self.exemptions
+                .excuse([("the release of a replaceable volume waits for its next poll", is_release && waits)])
+        };
+        if let Some(first) = missed.iter().flat_map(|txn| &txn.changes).next().filter(|first| !is_polled(first)) {
             self.fail(LEDGER, format!("at {}, first: {first:?}", view.index()));
         }
-        self.violations.extend(if waits { audit_resting(view) } else { audit_settled(view) });
+        self.audited(view, if waits { audit_resting } else { audit_settled });
     }
 
     /// An agent says this of a task.
@@ -486,12 +499,10 @@ fn starts_first(service: &Service) -> bool {
     configs.into_iter().flatten().any(|config| config.order == UpdateOrder::StartFirst)
 }
 
-/// Whether the service starts first once `txns` are applied. One decision can begin or reopen a rollback, and take its
-/// first step by the rollback's settings.
-fn starts_first_after(view: &View, service: &Service, txns: &[Txn]) -> bool {
+/// The state once `txns` are applied.
+fn after(view: &View, txns: &[Txn]) -> Option<View> {
     let mut store = Store::from_view(view.clone());
-    let applies = (view.index() + 1..).zip(txns).all(|(index, txn)| store.apply(index, 0, txn).is_ok());
-    applies && store.view().service(service.id).is_some_and(|after| starts_first(after))
+    (view.index() + 1..).zip(txns).all(|(index, txn)| store.apply(index, 0, txn).is_ok()).then(|| store.view())
 }
 
 fn summary(object: &Object) -> String {

@@ -174,7 +174,7 @@ impl Checks {
                 let task = task.id;
                 let words =
                     format!("task {task} on h{host}: {given:?} of {kind}, {reserved} reserved, {shared:?} shared");
-                self.fail(UNITS, words);
+                self.fail_for(&[task], UNITS, words);
             }
         }
     }

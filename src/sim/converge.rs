@@ -273,6 +273,10 @@ impl World {
             found.push(format!("service {name} is {:?}", status.state));
         }
         for task in &wanted {
+            // `disagreements` judges whether it should be.
+            let has_problem = |it: &Arc<Volume>| copies::problem(view, it).is_some();
+            let is_in_doubt = self.check.recovery.has_happened
+                && volume::placed_volumes(task).any(|it| view.volume(it.id).is_some_and(has_problem));
             // An update that ends at-most-one is held: the old version still runs only while nothing else does.
             let yields = task.spec.at_most_one.is_some()
                 && service.spec.task.at_most_one.is_none()
@@ -280,7 +284,10 @@ impl World {
                 && wanted.iter().any(|other| other.id != task.id && other.desired == TaskState::Running);
             if steady(task)
                 && !is_running_or_told(view, task, exemptions)
-                && !exemptions.excuse([("at-most-one yields to a newer version", yields)])
+                && !exemptions.excuse([
+                    ("at-most-one yields to a newer version", yields),
+                    ("a task waits for a copy that is in doubt", is_in_doubt),
+                ])
             {
                 let status = &task.status;
                 let on = task.node.and_then(|node| self.nodes.get(&node));

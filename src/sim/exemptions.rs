@@ -2,10 +2,12 @@
 //! is no longer needed, shows.
 
 use crate::check::Checks;
+use crate::controllers::rewritten;
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use swarm_core::TaskId;
-use swarm_core::store::View;
+use swarm_core::audit::Violation;
+use swarm_core::store::{Object, View};
 
 #[derive(Debug, Default)]
 pub struct Exemptions {
@@ -45,6 +47,19 @@ impl Exemptions {
 }
 
 impl Checks {
+    /// Reports what `audit` finds in `view`, unless that takes a task which a recovery has touched.
+    pub fn audited(&mut self, view: &View, audit: fn(&View) -> Vec<Violation>) {
+        for Violation { invariant, detail } in audit(view) {
+            let is_rewound =
+                |object: &Object| matches!(object, Object::Task(task) if self.exemptions.rewound.contains(&task.id));
+            let others = audit(&rewritten(view, |object| Some(object).filter(|object| !is_rewound(object))));
+            let is_theirs = others.iter().all(|other| other.invariant != invariant);
+            if !self.exemptions.excuse([("the store has tasks from before and after a recovery", is_theirs)]) {
+                self.fail(invariant, detail);
+            }
+        }
+    }
+
     /// Reports a violation by these tasks, unless a recovery has touched one of them.
     pub fn fail_for(&mut self, tasks: &[TaskId], invariant: &'static str, detail: String) {
         if !self.exemptions.is_rewound(tasks) {
