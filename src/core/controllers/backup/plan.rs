@@ -259,12 +259,16 @@ impl Subject<'_> {
         Ok((record.node, current))
     }
 
-    /// Whether one freeze backs up both: a task mounts them together, and they go to the same target.
+    /// Whether one freeze backs up both: a task mounts them together, and they go to the same target. That also holds
+    /// while there is no task, since one could start between two backups.
     pub fn is_frozen_with(&self, view: &View, other: &Self) -> bool {
         let freezes = |one: &Self| one.owner.is_some_and(|(_, policy)| policy.mode == BackupMode::Freeze);
         let task = |one: &Self| one.task(view).map(|task| task.id);
         let is_alike = freezes(self) && freezes(other) && self.target.id == other.target.id;
-        is_alike && task(self).is_some() && task(self) == task(other)
+        let place = |one: &Self| Some((one.owner?.0.id, view.volume_by_name(&one.volume)?.node));
+        is_alike
+            && task(self) == task(other)
+            && (task(self).is_some() || place(self).is_some() && place(self) == place(other))
     }
 }
 

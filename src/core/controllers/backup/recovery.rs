@@ -6,7 +6,7 @@ use crate::image::copies::is_ready;
 use crate::model::{BackupMode, PlatformImage, Volume};
 use crate::store::View;
 use crate::volume_move::plan::{candidates, with_companions};
-use crate::{NodeId, TargetId, copies};
+use crate::{NodeId, TargetId, VolumeId, copies};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Whether the volume's data is out of reach: its node is lost or does not have it, and no other node does.
@@ -28,7 +28,8 @@ pub fn frozen_together(view: &View, target: TargetId) -> Vec<BTreeSet<String>> {
     let mut sets: BTreeMap<_, BTreeSet<String>> = BTreeMap::new();
     for subject in subjects(view).into_values().filter(|it| it.target.id == target) {
         if let Some((service, _)) = subject.owner.filter(|(_, policy)| policy.mode == BackupMode::Freeze) {
-            sets.entry((service.id, subject.task(view).map(|task| task.slot))).or_default().insert(subject.volume);
+            let tasks = view.tasks_of_volume(VolumeId::of(&subject.volume)).filter(|task| task.service == service.id);
+            sets.entry((service.id, tasks.map(|task| task.slot).min())).or_default().insert(subject.volume);
         }
     }
     sets.into_values().filter(|set| set.len() > 1).collect()
