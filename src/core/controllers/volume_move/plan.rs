@@ -251,7 +251,9 @@ pub fn expected(view: &View) -> BTreeMap<NodeId, Expected> {
     let named = view.services().flat_map(|service| spec::placed_sources(&service.spec.task.container));
     for name in named.filter(|name| view.volume_by_name(name).is_none()) {
         let written = view.copies(name).filter(|(_, copy)| copies::is_written(copy));
-        for (node, _) in written.chain(copies::with_data(view, name)) {
+        for node in
+            written.chain(copies::with_data(view, name)).map(|(node, _)| node).chain(copies::unreadable_on(view, name))
+        {
             nodes.entry(node).or_default().reserved.insert(name.to_owned());
         }
     }

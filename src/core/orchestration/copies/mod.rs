@@ -171,14 +171,19 @@ pub fn worth_keeping(view: &View, record: &Volume) -> Vec<NodeId> {
     // The holder may be a host that has joined again, and reports the same copy as another node.
     let has_twin = |(node, _): Located<'_>| node != record.node && has_recorded_disk(view, record, node);
     if judge(view, record) != Verdict::Use || view.copies(&record.name).any(has_twin) {
-        return view.copies(&record.name).map(|(node, _)| node).collect();
+        return view.copies(&record.name).map(|(node, _)| node).chain(unreadable_on(view, &record.name)).collect();
     }
     let is_kept = |(_, copy, standing): &(NodeId, &HeldCopy, Standing)| match standing {
         Standing::Candidate | Standing::Incoming => true,
         Standing::GivenUp(_) | Standing::Separate => is_written(copy),
         Standing::Current | Standing::Old | Standing::Restored => false,
     };
-    standings(view, record).filter(is_kept).map(|(node, ..)| node).collect()
+    standings(view, record).filter(is_kept).map(|(node, ..)| node).chain(unreadable_on(view, &record.name)).collect()
+}
+
+/// The nodes that have a copy which they cannot read. It may be the only one, and readable again at the next prune.
+pub fn unreadable_on<'a>(view: &'a View, name: &'a str) -> impl Iterator<Item = NodeId> {
+    view.disks().filter(move |disk| disk.unreadable.iter().any(|it| it == name)).map(|disk| disk.node)
 }
 
 /// Whether the copy has data that did not come from an image, and that no move has taken elsewhere.

@@ -109,7 +109,7 @@ fn every_state_of_three_disks_gets_a_safe_verdict() {
             };
             assert!(is_right, "{verdict:?} for {nodes:?}");
             for (node, (_, has)) in (1..).map(NodeId).zip(nodes).skip(1) {
-                let may_be_needed = has == Newer || verdict != Verdict::Use && ![Nothing, Unreadable].contains(&has);
+                let may_be_needed = [Newer, Unreadable].contains(&has) || verdict != Verdict::Use && has != Nothing;
                 assert!(kept.contains(&node) || !may_be_needed, "{node} may be pruned in {nodes:?}");
             }
             let is_beyond_doubt =
