@@ -146,7 +146,8 @@ fn state(view: &View, node: &Node) -> Option<Problem> {
     let name = node.display_name();
     let demote = if node.raft.is_some() { format!("\"swarm node demote {}\" and ", node.id) } else { String::new() };
     let start = if node.has_left() { "" } else { "start its host and daemon; if it is gone for good, " };
-    let subjects = crate::backup::subjects(view);
+    let has_volumes = view.volumes().any(|volume| volume.node == node.id);
+    let subjects = if has_volumes { crate::backup::subjects(view) } else { Default::default() };
     let saved = subjects.values().filter(|it| it.record(view).is_some_and(|record| record.backup.succeeded.is_some()));
     let saved: BTreeSet<&str> = saved.map(|it| it.volume.as_str()).collect();
     let is_restorable = |it: &crate::model::Volume| it.node == node.id && saved.contains(it.name.as_str());

@@ -9,10 +9,11 @@ use crate::backup::choice::Catalog;
 use crate::backup::snapshot::Snapshot;
 use crate::backup::{Location, find_target};
 use crate::controller::{CallError, CallErrorKind, Controller, Effects, Input, Now, OpId, WriteOutcome};
-use crate::model::{ImageRestore, RestoreRun, RestoreStep};
+use crate::model::{ImageRestore, Node, NodeState, RestoreRun, RestoreStep};
 use crate::store::{Txn, View};
 use crate::{Mono, NodeId, copies, image};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Of one run at a time. Each runs restic.
@@ -123,8 +124,9 @@ impl Job {
     }
 
     fn plan(&mut self, view: &View, run: &mut RestoreRun, now: Now, effects: &mut Effects<Request>) {
-        // Such a node may have the newest copy of any volume.
-        if copies::awaited(view).is_some() {
+        // The first may have the newest copy of any volume, and the second is about to be either back or lost.
+        let is_undecided = |node: &Arc<Node>| matches!(node.status.state, NodeState::Unknown | NodeState::Disconnected);
+        if copies::awaited(view).is_some() || view.volumes().any(|it| view.node(it.node).is_some_and(is_undecided)) {
             return;
         }
         let missing =
