@@ -9,8 +9,6 @@ pub mod copy;
 pub mod plan;
 pub mod restorer;
 mod services;
-#[cfg(test)]
-mod tests;
 
 pub use services::{Affected, affected, members};
 

@@ -34,6 +34,7 @@ mod rebalance;
 mod rehearsal;
 mod release;
 mod restart;
+mod restore;
 mod route_options;
 mod routes;
 mod scale;

@@ -1,0 +1,193 @@
+//! Restores of a stack, with the real orchestrator. The test stands in for the mover.
+
+use super::compose::{deploy, service};
+use super::release::{after, images, problems};
+use super::volumes::mount;
+use super::world::*;
+use crate::backup::choice::Catalog;
+use crate::backup::restore::advance::{self, Stalls};
+use crate::backup::restore::{self, copy, plan};
+use crate::backup::snapshot::Snapshot;
+use crate::backup::writer::Ancestry;
+use crate::backup::{Location, find_target};
+use crate::control::volume as control;
+use crate::model::*;
+use crate::store::{Change, Txn};
+use crate::volume_move::plan::moves;
+use crate::{ServiceId, volume};
+use std::time::Duration;
+
+const SECOND: Duration = Duration::from_secs(1);
+const VOLUMES: [&str; 2] = ["shop_data", "shop_wal"];
+
+/// `db` <- `migrate` <- `web`.
+struct Shop {
+    world: World,
+    ids: [ServiceId; 3],
+    catalog: Catalog,
+    /// The next move fails in this phase.
+    fails_in: Option<MovePhase>,
+}
+
+impl Shop {
+    fn new() -> Self {
+        let mut world = World::upgraded(2);
+        world.change(vec![Change::Create(BackupTarget::new("s3", TargetAccess::default()).into())]);
+        let mut shop = Self { world, ids: [ServiceId(0); 3], catalog: Catalog::default(), fails_in: None };
+        shop.release(1);
+        shop.back_up();
+        shop
+    }
+
+    fn release(&mut self, version: u32) {
+        let mut db = service("db:1", ServiceRole::Server);
+        db.task.container.mounts = VOLUMES.map(|name| Mount { target: format!("/{name}"), ..mount(name) }).into();
+        db.backups = VOLUMES.map(|name| BackupPolicy::new(name, "s3")).into();
+        let (migrate, mut web) =
+            (format!("migrate:{version}"), service(&format!("web:{version}"), ServiceRole::Server));
+        let source =
+            MountSource::Bind { path: "/var/run/docker.sock".into(), propagation: String::new(), create: false };
+        web.task.container.mounts.push(Mount { target: "/socket".into(), source, read_only: true });
+        web.labels.insert("traefik.enable".into(), "true".into());
+        self.world.fate(&migrate, Fate::CompletesAfter(SECOND));
+        let migrate = after("db", DependencyCondition::Healthy, service(&migrate, ServiceRole::OneShot));
+        self.ids = deploy(&mut self.world, [db, migrate, after("migrate", DependencyCondition::Completed, web)]);
+        self.world.pass(60 * SECOND);
+    }
+
+    fn back_up(&mut self) {
+        let view = self.world.view();
+        let tags = Ancestry::of(view.cluster().unwrap()).all_tags(view.index());
+        let snapshot = Snapshot { id: view.index().to_string(), time: self.world.now, size_bytes: 1, tags };
+        for name in VOLUMES {
+            self.catalog.insert(
+                &Location::of_volume(&find_target(&view, "s3").unwrap().access, name),
+                Ok(vec![snapshot.clone()]),
+            );
+        }
+    }
+
+    /// Runs a restore to its end.
+    fn restore(&mut self, order: RestoreOrder) -> StackRestore {
+        let (view, now, mut next) = (self.world.view(), self.world.now, 900..);
+        let mut run = restore::new_run(&view, order, now).unwrap();
+        let mut txn = match run.order.copy.is_empty() {
+            true => plan::plan(&view, &mut run, &self.catalog).map(|()| Txn::default()).unwrap(),
+            false => copy::plan(&view, &mut run, &self.catalog, &mut || next.next().unwrap()).unwrap().remove(0),
+        };
+        txn.append(advance::begin(&view, &mut run, now).unwrap());
+        let mut stalls = Stalls::new();
+        for _ in 0..200 {
+            self.world.apply(&restore::store(&self.world.view(), run.clone(), txn));
+            if run.ended.is_some() {
+                return run.stacks.remove(0);
+            }
+            self.world.pass(SECOND);
+            self.move_volumes();
+            run = restore::find(&self.world.view(), run.id).unwrap().clone();
+            txn = advance::advance(&self.world.view(), &mut run, &mut stalls, self.world.now);
+        }
+        panic!("it does not end: {run:?}");
+    }
+
+    fn move_volumes(&mut self) {
+        let now = self.world.now;
+        for one in moves(&self.world.view()) {
+            for name in &one.names {
+                let view = self.world.view();
+                let phase = if restore::gate(&view, name).is_some() { MovePhase::Copy } else { MovePhase::Cutover };
+                if self.fails_in.take_if(|failing| *failing == phase).is_some() {
+                    self.world.apply(&control::fail_move(&view, name, "no space left", now).unwrap());
+                } else if phase == MovePhase::Copy {
+                    restore::downloaded(&view, std::slice::from_ref(name), now)
+                        .iter()
+                        .for_each(|txn| self.world.apply(txn));
+                } else {
+                    assert!(volume::is_ready_for_cutover(&view, name), "its tasks have stopped");
+                    self.world.apply(&control::begin_cutover(&view, name, now).unwrap());
+                    let view = self.world.view();
+                    self.world
+                        .apply(&control::finish_move_with(&view, name, Some(&one.restored(&view, name)), now).unwrap());
+                }
+            }
+        }
+    }
+
+    fn tasks(&self) -> [Option<crate::TaskId>; 3] {
+        self.ids.map(|id| self.world.tasks(id).iter().max_by_key(|task| task.meta.created.index).map(|task| task.id))
+    }
+}
+
+fn of_shop() -> RestoreOrder {
+    RestoreOrder { stack: "shop".into(), ..RestoreOrder::default() }
+}
+
+#[test]
+fn only_a_migration_that_is_newer_than_the_data_runs_again_and_the_application_waits_for_it() {
+    let mut shop = Shop::new();
+    let before = shop.tasks();
+    assert_eq!(shop.restore(of_shop()).step, RestoreStep::Done);
+    assert_eq!([0, 1, 2].map(|at| shop.tasks()[at] == before[at]), [false, true, false]);
+
+    shop.release(2);
+    let restored = shop.restore(of_shop());
+    assert_eq!((restored.step, restored.reruns), (RestoreStep::Done, vec!["migrate".to_owned()]));
+    let [db, migrate, web] = shop.ids.map(|id| shop.world.tasks(id).pop().unwrap());
+    assert!(db.up_since < migrate.ended && migrate.ended <= web.up_since, "{db:?} {migrate:?} {web:?}");
+    assert_eq!((images(&shop.world, web.service), problems(&shop.world)), (vec!["web:2".to_owned()], vec![]));
+}
+
+#[test]
+fn a_restore_names_the_services_that_do_not_run_on_the_older_data() {
+    let mut shop = Shop::new();
+    shop.release(2);
+    shop.world.fate("migrate:2", Fate::FailsAfter(SECOND));
+    let restored = shop.restore(of_shop());
+    let mut names: Vec<_> =
+        restored.errors.iter().filter_map(|error| error.split_once(" does not run")).map(|it| it.0).collect();
+    names.sort_unstable();
+    assert_eq!((restored.step, names), (RestoreStep::Failed, vec!["service migrate", "service web"]));
+}
+
+#[test]
+fn a_failed_download_stops_nothing_and_a_failed_install_keeps_the_stack_stopped_until_the_next_restore() {
+    let mut shop = Shop::new();
+    let before = shop.tasks();
+    shop.fails_in = Some(MovePhase::Copy);
+    assert_eq!(shop.restore(of_shop()).errors, ["volume shop_data was not restored: no space left"]);
+    assert_eq!((shop.tasks(), moves(&shop.world.view()).len()), (before, 0));
+
+    shop.fails_in = Some(MovePhase::Cutover);
+    assert!(shop.restore(of_shop()).is_holding);
+    shop.world.pass(60 * SECOND);
+    assert!(shop.world.running(shop.ids[0]).is_empty());
+    assert!(problems(&shop.world).iter().any(|problem| problem.contains("restore 2 has left its data incomplete")));
+    assert_eq!(shop.restore(of_shop()).step, RestoreStep::Done);
+    assert_eq!(problems(&shop.world), [""; 0]);
+}
+
+#[test]
+fn a_lost_host_is_recovered_on_another() {
+    let mut shop = Shop::new();
+    let lost = shop.world.only(shop.ids[0]).node.unwrap();
+    shop.world.node_state(lost.0, NodeState::Down);
+    shop.world.pass(60 * SECOND);
+    assert_eq!(shop.restore(RestoreOrder { scope: RestoreScope::Lost, ..RestoreOrder::default() }).errors, [""; 0]);
+    let running = shop.world.tasks(shop.ids[0]).into_iter().filter(|task| task.is_wanted() && task.is_up());
+    assert_eq!(running.map(|task| task.node == Some(lost)).collect::<Vec<_>>(), [false]);
+}
+
+#[test]
+fn a_copy_shares_nothing_with_its_original_and_leaves_it_running() {
+    let mut shop = Shop::new();
+    let before = shop.tasks();
+    let restored = shop.restore(RestoreOrder { copy: "test".into(), ..of_shop() });
+    assert_eq!((restored.step, shop.tasks()), (RestoreStep::Done, before));
+    let view = shop.world.view();
+    let [db, web] = ["test_db", "test_web"].map(|name| &view.service_by_name(name).unwrap().spec);
+    let mounted: Vec<_> = db.task.container.mounts.iter().filter_map(|mount| mount.source.volume_name()).collect();
+    assert_eq!(mounted, ["test_data", "test_wal"]);
+    assert!(db.backups.is_empty() && web.task.container.mounts.is_empty());
+    assert_eq!(web.labels, Labels::from([(LABEL_NAMESPACE.to_owned(), "test".to_owned())]));
+    assert_eq!(web.depends_on[0].service, "test_migrate");
+}
