@@ -61,6 +61,7 @@ mod service_manager;
 mod settings;
 mod shop;
 mod stack;
+mod stack_restore;
 mod stalled;
 mod stateful;
 mod traefik;

@@ -111,8 +111,7 @@ fn a_volume_is_restored_from_s3_in_place_under_another_name_and_after_its_host_i
         cluster.nodes(1).is_some_and(|nodes| nodes.iter().any(|node| node.state == "down"))
     });
     cluster.swarm(1, &["backup", "restore", "offsite"]);
-    let restored = file(&cluster, 1, "s_data", "starts");
-    wait_until("the task starts on the other host", SOON, || read(&restored).lines().count() >= 2);
+    assert!(read(&file(&cluster, 1, "s_data", "starts")).lines().count() >= 2, "the task runs on the other host");
     assert!(["one", "two"].contains(&read(&file(&cluster, 1, "s_data", "row")).as_str()));
 }
 
@@ -143,18 +142,8 @@ fn a_failed_backup_says_why_and_leaves_no_snapshot_and_the_service_running() {
 
     cluster.deploy(1, "s", &stack("command: 'echo whole', verify: 'grep -q whole /backup/dump', keep: {last: 1}"));
     assert_success("volume backup", &backup());
-    // A manual snapshot would stay for a day.
-    let mut restic = std::process::Command::new(prereq::tool("restic"));
-    restic
-        .args(["tag", "--add", "scheduled", "--no-cache", "--retry-lock", "1m", "--repo"])
-        .arg(target.join("volumes/s_data"));
-    assert_success(
-        "restic tag",
-        &restic.env("RESTIC_PASSWORD", crate::harness::s3::PASSPHRASE).output().expect("restic runs"),
-    );
-    assert_success("volume backup", &backup());
     cluster.swarm(1, &["volume", "verify", "s_data"]);
-    let kept = wait_for("one snapshot is kept", SOON, || Some(snapshots(&cluster)).filter(|all| all.len() == 1));
+    let kept = snapshots(&cluster);
     assert_fails(&cluster.try_swarm(1, &["volume", "restore", "s_data"]), "is the output of its command");
 
     cluster.deploy(1, "s", &stack("mode: live, keep: {last: 1}"));
@@ -167,6 +156,25 @@ fn a_failed_backup_says_why_and_leaves_no_snapshot_and_the_service_running() {
     assert_fails(&backup(), "has no backups; check the address, and that it is mounted");
     assert_eq!(std::fs::read_dir(&target).expect("the mount point").count(), 0);
     assert_eq!(cluster.wait_running(1, "s_app", 1, SOON).remove(0).id, task.id);
+}
+
+#[test]
+fn scheduled_backups_expire_with_their_manifests() {
+    prereq::require!("restic");
+    let cluster = Cluster::up("expiry", 1);
+    cluster.load_app(1);
+    cluster.load_restic();
+    let target = cluster.dir.path().display().to_string();
+    assert_success("target create", &cluster.with_keys(1, &["backup", "target", "create", "offsite", &target], &[]));
+    cluster.deploy(1, "s", &stack("schedule: '*/5 * * * * *', keep: {last: 1}"));
+    cluster.wait_running(1, "s_app", 1, SOON);
+    // The schedule begins after the first backup, which stays for a day because it is a manual one.
+    cluster.swarm(1, &["stack", "backup", "s"]);
+    let manual = snapshots(&cluster).remove(0);
+    let scheduled = wait_for("a scheduled snapshot", SOON, || snapshots(&cluster).into_iter().nth(1));
+    wait_until("it has expired", SOON * 2, || !snapshots(&cluster).contains(&scheduled));
+    let manifests = cluster.swarm(1, &["stack", "snapshots", "-q", "s"]).lines().count();
+    assert!(snapshots(&cluster).contains(&manual) && (2..=3).contains(&manifests), "{manifests} manifests");
 }
 
 #[test]

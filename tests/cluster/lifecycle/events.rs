@@ -35,6 +35,7 @@ pub const EVENTS: &[(&str, Act)] = &[
     ("edit-file", Act::Project(|site, project, _| edit(site, project, |it| it.release.files += 1))),
     ("edit-secret", Act::Project(|site, project, _| edit(site, project, |it| it.release.secret += 1))),
     ("restore", Act::Project(restore)),
+    ("restore-stack", Act::Project(restore_stack)),
     ("failing-release", Act::Project(deploy_a_failing_release)),
     ("rollback", Act::Project(roll_back)),
     ("scale", Act::Project(scale_up_and_down)),
@@ -180,6 +181,15 @@ fn restore(site: &Site, project: &mut Project, _: u64) {
     }
 }
 
+/// The command waits, so the project must serve its saved rows when it ends.
+fn restore_stack(site: &Site, project: &mut Project, _: u64) {
+    let line = format!("stack restore {}", project.name);
+    if project.has("backups") && succeeds(site, &project.administrator(), &line).is_some() {
+        lock(&project.client).rows.extend(project.saved.clone());
+        serves_after(site, project, &line);
+    }
+}
+
 fn prune(site: &mut Site, _: &mut [Project]) {
     succeeds(site, &Caller::default(), "image prune --cluster --force");
     for host in HOSTS {
@@ -268,10 +278,14 @@ fn lose_all_hosts(site: &mut Site, projects: &mut [Project]) {
     site.live.insert(1);
     let (address, target) = (site.cluster.host(1).address, site.path(TARGET));
     let line = format!("init --advertise-addr {address} --restic-image restic:test --restore-from {target}");
-    site.must(1, &line);
+    let output = site.run(&Caller { host: Some(1), ..Caller::default() }, &line);
+    assert!(output.text.contains("Swarm restored"), "swarm {line}: {}", output.text);
     each(projects, |project| {
+        let is_named = output.text.lines().any(|it| it.contains("does not run") && it.contains(&project.name));
         if project.checkout.stores.iter().all(|store| project.is_backed_up(store)) {
             serves_after(site, project, "init --restore-from");
+        } else if output.is_ok || !is_named {
+            site.journal.fail(&project.name, Check::Truth, "the restore does not say that it is down".into());
         }
     });
 }

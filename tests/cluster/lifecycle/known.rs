@@ -15,40 +15,14 @@ pub struct Known {
     pub cause: &'static str,
 }
 
-pub const KNOWN: &[Known] = &[
-    Known {
-        traits: &["migration"],
-        events: &["restore"],
-        other_events: &["lost-host", "lost-cluster"],
-        checks: &[Check::Serves, Check::Truth, Check::Advice],
-        text: "",
-        cause: "a migration does not run again on data that is older than it",
-    },
-    Known {
-        traits: &["host-directory"],
-        events: &["remove-node"],
-        other_events: &[],
-        checks: &[Check::Serves, Check::Advice],
-        text: "",
-        cause: "a host directory is recorded by node and not by disk, so it is not found after its host has joined again",
-    },
-    Known {
-        traits: &["host-directory"],
-        events: &["lost-host", "lost-cluster"],
-        other_events: &[],
-        checks: &[Check::Serves, Check::Advice],
-        text: "",
-        cause: "the remedy for a lost host directory is not a command",
-    },
-    Known {
-        traits: &["backups"],
-        events: &[],
-        other_events: &["power-cut", "lost-host", "lost-cluster"],
-        checks: &[Check::Truth],
-        text: "is locked by another restic",
-        cause: "a host that dies while it removes old snapshots leaves a lock, which stops backups for 30 minutes",
-    },
-];
+pub const KNOWN: &[Known] = &[Known {
+    traits: &["backups"],
+    events: &[],
+    other_events: &["power-cut", "lost-host", "lost-cluster"],
+    checks: &[Check::Truth],
+    text: "is locked by another restic",
+    cause: "a host that dies while it removes old snapshots leaves a lock, which stops backups for 30 minutes",
+}];
 
 impl Known {
     pub fn covers(&self, traits: &[&str], event: &str, failure: &Failure) -> bool {

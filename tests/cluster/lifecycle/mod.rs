@@ -83,7 +83,7 @@ fn print_pairs(results: &Results) {
 fn a_project_outlives_a_failing_release_and_the_loss_of_its_host() {
     prereq::require!("restic", "docker-registry", "git", "mkfs.ext4", "xfs_io");
     let project = "backups data-directory file tracked-ignored-file secret allow-list token";
-    let results = Plan::fixed(&[project], "failing-release lost-host restore").run();
+    let results = Plan::fixed(&[project], "failing-release lost-host restore-stack").run();
     results.assert_only_known_failures();
     assert!(results.known.is_empty(), "{:?}", results.known);
 }

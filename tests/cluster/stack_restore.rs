@@ -1,0 +1,150 @@
+//! Restores of whole stacks: `swarm stack restore`, and `swarm backup restore` with a real database.
+
+use crate::harness::{Cluster, SOON, assert_success, wait_until};
+use crate::project::{Laptop, upload_images};
+
+const PROJECT: &str = "
+x-backup: {target: offsite, schedule: '@yearly', except: [cache]}
+x-common: &common {stop_grace_period: 0s, deploy: {update_config: {monitor: 1ms}}}
+services:
+  db: {<<: *common, image: 'store:1', command: [sleep, '9999'], volumes: ['./data:/data', 'cache:/cache']}
+  migrate:
+    <<: *common
+    image: app:1
+    command: [sh, -c, 'test ! -e /data/locked && echo $V > /data/schema']
+    volumes: ['./data:/data']
+    depends_on: [db]
+  web:
+    <<: *common
+    image: app:1
+    command: [sh, -c, 'cp /data/schema /tmp/seen; exec sleep 9999']
+    environment: [V]
+    ports: ['8080:8080']
+    volumes: ['./data:/data:ro']
+    depends_on: {migrate: {condition: service_completed_successfully}}
+volumes: {cache: {}}
+";
+
+fn create_target(cluster: &Cluster) -> std::path::PathBuf {
+    let target = cluster.dir.path().join("target");
+    std::fs::create_dir(&target).expect("the directory is writable");
+    cluster.load_restic();
+    let create = ["backup", "target", "create", "offsite", &target.display().to_string()];
+    assert_success("target create", &cluster.with_keys(1, &create, &[]));
+    target
+}
+
+#[test]
+fn a_project_goes_back_to_its_backup_in_place_and_as_a_copy_although_its_leader_dies() {
+    prereq::require!("restic", "git");
+    let cluster = Cluster::up("stack-back", 1);
+    let laptop = Laptop::new(&cluster);
+    upload_images(&laptop);
+    create_target(&cluster);
+    laptop.write("compose.yaml", PROJECT);
+    let exec = |service: &str, script: &str| laptop.sh(&format!("swarm service exec {service} sh -ec '{script}'"));
+    let rows = |stack: &str| exec(&format!("{stack}_db"), "cat /data/rows /var/store/rows");
+    assert!(laptop.sh("V=1 swarm deploy").contains("No backup:    shop_cache\n"));
+    assert!(laptop.sh("swarm backup ls").contains("Data without a backup:\n  shop_cache (service shop_db)\nA top"));
+    exec("shop_db", "echo old | tee /data/rows /var/store/rows");
+    laptop.sh("swarm stack backup shop");
+    assert_eq!(laptop.sh("swarm stack snapshots --format '{{.Volumes}}' shop"), "shop_db.1-var-store, shop_dir-data");
+    laptop.sh("V=2 swarm deploy");
+    exec("shop_db", "echo new | tee /data/rows /var/store/rows");
+
+    laptop.sh("swarm stack restore --as check shop");
+    assert_eq!([rows("check"), rows("shop"), exec("check_web", "cat /tmp/seen")], ["old\nold", "new\nnew", "2"]);
+    assert_eq!(laptop.sh("swarm stack services --format '{{.Ports}}' check"), "");
+
+    assert!(laptop.sh("swarm stack restore --detach shop").contains("Run again on the older data: shop_migrate"));
+    cluster.dev(&["kill", "1"]);
+    cluster.dev(&["start", "1"]);
+    wait_until("the restore has ended", SOON * 2, || {
+        let listed = cluster.try_swarm(1, &["backup", "restores", "--format", "{{.State}}"]);
+        listed.stdout == b"succeeded\nsucceeded\n"
+    });
+    assert_eq!([rows("shop"), exec("shop_web", "cat /tmp/seen")], ["old\nold", "2"]);
+
+    exec("shop_db", "touch /data/locked");
+    laptop.sh("swarm stack backup shop; swarm service exec shop_db rm /data/locked; V=3 swarm deploy");
+    let failed = cluster.try_swarm(1, &["stack", "restore", "shop"]);
+    let said = String::from_utf8_lossy(&failed.stderr);
+    assert!(!failed.status.success() && said.contains("service shop_web does not run"), "{said}");
+}
+
+mod long {
+    use super::create_target;
+    use crate::harness::images::script;
+    use crate::harness::{Cluster, Probe as _, SOON, wait_until};
+    use std::process::Stdio;
+    use std::time::{Duration, Instant};
+
+    /// The image's own script starts the server once the data directory exists.
+    const STACK: &str = r#"
+x-backup: {target: offsite, schedule: "@yearly", max_freeze: 1m}
+services:
+  db:
+    image: postgres:17
+    hostname: db
+    environment: {PGHOST: /tmp, PGUSER: shop, PGDATABASE: postgres}
+    command:
+      - sh
+      - -ec
+      - |
+        cd /var/lib/postgresql/data; chown nobody . /wal
+        [ -d db ] || start-stop-daemon --start --chuid nobody --chdir . --pidfile /none --exec /usr/bin/initdb -- \
+          -D db -X /wal/log -U shop --no-locale --wal-segsize 1
+        exec sh /start
+    volumes: ["data:/var/lib/postgresql/data", "wal:/wal"]
+    healthcheck: {test: [CMD, pg_isready], interval: 1s, start_period: 1m}
+    deploy: {placement: {constraints: [node.role==worker]}}
+volumes: {data: {}, wal: {}}
+"#;
+    const BALANCED: &str = "SELECT (SELECT sum(abalance) FROM pgbench_accounts) = sum(delta) FROM pgbench_history";
+
+    #[test]
+    #[ignore = "long"]
+    fn postgresql_starts_on_its_data_and_its_log_after_its_host_was_destroyed_at_each_step_of_a_backup() {
+        prereq::require!("postgres", "restic");
+        let cluster = Cluster::apart("torn", 6);
+        cluster.form(2, 1);
+        let (target, dir) = (create_target(&cluster), cluster.dir.path().display().to_string());
+        script("demo-images.sh", &["shop", &dir]);
+        cluster.swarm(1, &["image", "load", "--cluster", "-i", &format!("{dir}/postgres.tar")]);
+        cluster.deploy(1, "s", STACK);
+        let in_db = |command: &[&str]| cluster.swarm(1, &[&["service", "exec", "s_db"], command].concat());
+        cluster.wait_running(1, "s_db", 1, SOON);
+        in_db(&["pgbench", "--initialize", "--scale=3"]);
+        let count =
+            |repository: &str| std::fs::read_dir(target.join(repository).join("snapshots")).map_or(0, Iterator::count);
+
+        // While it is frozen, and after each of the three things that a backup writes.
+        for (host, step) in (2..).zip(["", "volumes/s_data", "volumes/s_wal", "stacks/s"]) {
+            let work = || in_db(&["sh", "-c", "pgbench --no-vacuum --transactions=500 && psql -c CHECKPOINT"]);
+            work();
+            cluster.swarm(1, &["stack", "backup", "s"]);
+            // The log of the first backup is recycled, so it cannot serve the data of the second.
+            (0..3).for_each(|_| drop(work()));
+            let container = cluster.wait_running(1, "s_db", 1, SOON).remove(0).container;
+            let marker = cluster.host(host).socket.with_file_name("containers").join(container).join("held");
+            let (before, deadline) = (count(step), Instant::now() + SOON * 2);
+            let mut backup = cluster.swarm_command(1);
+            backup.args(["stack", "backup", "--detach", "s"]).stdout(Stdio::null());
+            let mut backup = backup.spawn().expect("swarm runs");
+            while if step.is_empty() { !marker.exists() } else { count(step) == before } {
+                assert!(Instant::now() < deadline, "the backup did not reach {step:?}");
+                std::thread::sleep(Duration::from_micros(200));
+            }
+            cluster.halt(host);
+            backup.wait().expect("our child");
+            cluster.destroy(host);
+            cluster.join(host + 1, 1, "worker");
+            wait_until("the host is down", SOON, || {
+                let nodes = cluster.nodes(1).unwrap_or_default();
+                nodes.iter().filter(|node| node.state == "down").count() == usize::from(host - 1)
+            });
+            println!("{step}: {}", cluster.swarm(1, &["backup", "restore"]));
+            assert_eq!(in_db(&["psql", "-Atc", BALANCED]), "t\n", "after {step:?}");
+        }
+    }
+}
