@@ -388,7 +388,8 @@ for part in "$@"; do
             take_proxies ;;
         test-webapps) packages cc=gcc nft=nftables ip=iproute2 python3=python3 openssl=openssl; apt_update ;;
         test-projects) packages cc=gcc nft=nftables ip=iproute2 python3=python3 git=git /usr/lib/python3/dist-packages/pip=python3-pip
-            apt_update; take_conda traefik traefik=3 || die "cannot get traefik without micromamba; put it into PATH" ;;
+            apt_update; take_conda traefik traefik=3 || die "cannot get traefik without micromamba; put it into PATH"
+            take_conda restic restic=0.18 || die "cannot get restic: install it, or micromamba" ;;
         bench-network) packages cc=gcc nft=nftables ip=iproute2 sysctl=procps iperf3=iperf3 ping=iputils-ping wg=wireguard-tools
             take_wireguard_go || die "cannot get wireguard-go from Debian testing or unstable; put it into target/tools"
             [ -x "$top/target/tools/boringtun-cli" ] || {

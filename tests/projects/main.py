@@ -28,6 +28,8 @@ STEPS = {
     "crash": Deployment.crash,
     "redeploy": Deployment.redeploy,
     "volume move": Deployment.move_volumes,
+    "lost host": Deployment.lose_host,
+    "lost cluster": Deployment.lose_all_hosts,
 }
 
 
@@ -74,6 +76,7 @@ def main() -> None:
     if not all((ARCHIVES / f"{image}.pins").exists() for name in names for image in PROJECTS[name].images):
         sys.exit("the images are missing; run tests/projects/setup.sh")
     os.environ["PATH"] += ":/usr/sbin:/sbin"
+    os.environ["SWARM_BACKUP_PASSPHRASE"] = "a passphrase for the tests"
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     results = [passes(Path(sys.argv[1]).resolve(), PROJECTS[name]) for name in names]
     sys.exit(0 if all(results) else 1)

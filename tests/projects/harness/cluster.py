@@ -1,7 +1,6 @@
 """A three-host `swarm dev` cluster."""
 
 import json
-import shutil
 import socket
 from contextlib import ExitStack
 from pathlib import Path
@@ -15,16 +14,45 @@ NAME = "projects"
 class Cluster:
     def __init__(self, binary: Path, work: Path, cleanup: ExitStack) -> None:
         self.binary, self.work = binary, work
-        run(binary, "dev", "up", "--name", NAME, "--data-root", work / "data")
-        cleanup.callback(wait_for, "the cluster's link to be removed", lambda: len(socket.if_nameindex()) == 1)
-        cleanup.callback(run, binary, "dev", "down", "--name", NAME)
-        listing = run(binary, "dev", "ls", "--name", NAME, "--format", "json").stdout
-        hosts = [json.loads(line) for line in listing.splitlines()]
-        self.addresses: list[str] = [host["Address"] for host in hosts]
-        self.socket: str = hosts[0]["Socket"]
-        for host in hosts:
-            log = Path(host["Socket"]).with_name("daemon.log")
-            cleanup.callback(shutil.copy, log, work / f"host{host['Index']}.log")
+        self.hosts: list[dict[str, str]] = []
+        cleanup.callback(self.destroy)
+        self.create()
+
+    def create(self, *options: str) -> None:
+        run(self.binary, "dev", "up", "--name", NAME, "--data-root", self.work / "data", *options)
+        listing = run(self.binary, "dev", "ls", "--name", NAME, "--format", "json").stdout
+        self.hosts = [json.loads(line) for line in listing.splitlines()]
+        self.live = list(self.hosts)
+
+    def destroy(self) -> None:
+        """Deletes all hosts with their disks."""
+        for host in self.hosts:
+            with (self.work / f"host{host['Index']}.log").open("a") as log:
+                log.write(Path(host["Socket"]).with_name("daemon.log").read_text())
+        self.hosts = []
+        run(self.binary, "dev", "down", "--name", NAME)
+        wait_for("the cluster's link to be removed", lambda: len(socket.if_nameindex()) == 1)
+
+    def cut_off(self, node: str) -> None:
+        """The node's host never answers again."""
+        lost = next(host for host in self.live if node == f"{NAME}-{host['Index']}")
+        self.live.remove(lost)
+        run(self.binary, "dev", "partition", "--name", NAME, str(lost["Index"]))
+
+    def load_restic(self) -> None:
+        """Each host needs it before it can read a backup."""
+        archive = self.work / "restic.tar"
+        run(Path(__file__).resolve().parents[3] / "scripts/demo-images.sh", "restic", archive)
+        for host in self.live:
+            run(self.binary, "-H", f"unix://{host['Socket']}", "image", "load", "-i", archive)
+
+    @property
+    def addresses(self) -> list[str]:
+        return [host["Address"] for host in self.live]
+
+    @property
+    def socket(self) -> str:
+        return self.live[0]["Socket"]
 
     def swarm(self, *arguments: str | Path) -> str:
         """Runs a command that must succeed, and appends its output to commands.log."""

@@ -95,6 +95,31 @@ class Deployment:
             check(self.node_of(volume) != source, f"{volume} is still on {source}")
             self.cluster.swarm("volume", "rm", "--node", source, volume)
 
+    def lose_host(self) -> None:
+        """Turns backups on, and loses the host of the first volume."""
+        cluster, target = self.cluster, self.cluster.work / "target"
+        target.mkdir()
+        cluster.load_restic()
+        cluster.swarm("backup", "target", "create", "--restic-image=restic:test", "offsite", target)
+        with (self.checkout / "compose.yaml").open("a") as file:
+            file.write("x-backup: {target: offsite, max_freeze: 1m}\n")
+        self.deploy()
+        cluster.swarm("backup", "run", "offsite")
+        lost = self.node_of(f"{self.project.name}_{self.project.volumes[0]}")
+        cluster.cut_off(lost)
+        down = (lost, "Down")
+        eventually(lambda: check(down in [(n["Hostname"], n["Status"]) for n in cluster.rows("node", "ls")], "it is up"))
+        cluster.swarm("backup", "restore")
+
+    def lose_all_hosts(self) -> None:
+        cluster = self.cluster
+        cluster.swarm("backup", "run", "offsite")
+        cluster.destroy()
+        cluster.create("--nodes=1", "--no-join", "--subnet=10.240.99.0/24")
+        cluster.load_restic()
+        source = ("--restore-from", str(cluster.work / "target"), "--restic-image=restic:test")
+        cluster.swarm("init", "--advertise-addr", cluster.addresses[0], *source)
+
     def node_of(self, volume: str) -> str:
         copies = self.cluster.rows("volume", "ls", "--cluster")
         nodes = [copy["Node"] for copy in copies if copy["Name"] == volume and copy["Status"] == "current"]
