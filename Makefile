@@ -17,7 +17,7 @@ PREFIX ?= /usr/local
 ARCH := $(shell uname -m)
 # The clients that `make dist` also builds.
 CLIENTS := macos-aarch64 macos-x86_64 windows-x86_64
-# A prebuilt binary for `install`, `dist`, `test-docker`, `test-compose`, `test-proxy-comparison`, `test-windows`, `bench`, `bench-proxy`, `bench-metrics`, `bench-backup`, `bench-scale`, `test-vm-systemd` and `test-vm-arm64` to use instead of building one.
+# A prebuilt binary for `install`, `dist`, `test-docker`, `test-compose`, `test-proxy-comparison`, `test-windows`, `bench`, `bench-proxy`, `bench-metrics`, `bench-backup`, `bench-restore`, `bench-scale`, `test-vm-systemd` and `test-vm-arm64` to use instead of building one.
 BINARY :=
 # $(call with_binary,ARCH,PROFILE): sets the shell variable `binary`.
 with_binary = binary=$(or $(BINARY),$$(scripts/cross-build.sh $(1) $(2)));
@@ -252,7 +252,7 @@ test-webapps: ## run Socket.IO, Next.js, gRPC, oauth2-proxy, HAProxy and lego wi
 	$(AS_ROOT) scripts/isolate.sh python3 -B tests/webapps/main.py $(or $(BINARY),target/debug/swarm) $(ONLY)
 
 .PHONY: test-projects
-test-projects: ## take Compose projects of real software through a crash, a redeploy and a volume move; ONLY="wordpress django" selects some
+test-projects: ## take Compose projects of real software through a crash, a redeploy, a volume move and lost hosts; ONLY="wordpress django" selects some
 	scripts/setup.sh test-projects
 	tests/projects/setup.sh
 	$(if $(BINARY),,$(CARGO) build --locked --workspace --bin swarm)
@@ -403,6 +403,11 @@ bench-deploy: $(if $(BINARY),,build) ## compare `swarm deploy` with Docker Compo
 bench-backup: $(if $(BINARY),,build) ## measure how long a backup freezes a busy database of 1 GB, on XFS and ext4
 	scripts/setup.sh test
 	$(AS_ROOT) scripts/isolate.sh python3 -B tests/bench/backup.py $(or $(BINARY),$(SWARM))
+
+.PHONY: bench-restore
+bench-restore: $(if $(BINARY),,build) ## measure how long the restore of a stack with 1 GB takes, beside plain restic
+	scripts/setup.sh test
+	$(AS_ROOT) scripts/isolate.sh python3 -B tests/bench/restore.py $(or $(BINARY),$(SWARM))
 
 .PHONY: bench-dashboard
 bench-dashboard: $(if $(BINARY),,build) ## measure the dashboard in Chromium with 1,000 services and 10,000 tasks
