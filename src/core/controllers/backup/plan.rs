@@ -9,7 +9,8 @@ use crate::model::*;
 use crate::schedule::{CORRECTION_MIN, Calendar};
 use crate::store::View;
 use crate::volume_move::plan::needed_image;
-use crate::{ClusterId, NodeId, RepositoryId, WallTime, copies, volume};
+use crate::volume_move::plan::with_companions;
+use crate::{ClusterId, NodeId, RepositoryId, TargetId, TaskId, WallTime, copies, volume};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -176,8 +177,7 @@ impl Subject<'_> {
                 });
             }
             (Duty::Backup, Some((service, policy))) => {
-                let task =
-                    self.task(view).filter(|task| task.is_wanted() && task.is_container_up()).map(|task| task.id);
+                let task = self.task_for_commands(view);
                 if task.is_none() && policy.mode == BackupMode::Command {
                     return Err(Obstacle::Fail(format!("service {} has no task that is up", service.spec.name)));
                 }
@@ -188,11 +188,11 @@ impl Subject<'_> {
                     let incidental = (of_stack.is_some() && !is_due(one)).then(|| INCIDENTAL.to_owned());
                     tags.iter().cloned().chain(of_stack.into_iter().flatten()).chain(incidental).collect()
                 };
-                let others = together.iter().filter(|one| one.id() != self.id()).filter_map(|one| one.owner);
-                let (mut policy, companions): (_, Vec<_>) =
-                    (policy.clone(), others.map(|(_, it)| it.clone()).collect());
+                let others = together.iter().filter(|one| one.id() != self.id());
+                let companions = others.filter_map(|one| Some((one.owner?.1.clone(), one.task_for_commands(view))));
+                let (mut policy, companions): (_, Vec<_>) = (policy.clone(), companions.collect());
                 // One freeze must suit them all, and one upload follows the other.
-                for other in &companions {
+                for (other, _) in &companions {
                     policy.max_freeze = policy.max_freeze.min(other.max_freeze);
                     policy.timeout = policy.timeout.max(other.timeout);
                 }
@@ -259,16 +259,29 @@ impl Subject<'_> {
         Ok((record.node, current))
     }
 
-    /// Whether one freeze backs up both: a task mounts them together, and they go to the same target. That also holds
-    /// while there is no task, since one could start between two backups.
+    /// Whether one freeze backs up both.
     pub fn is_frozen_with(&self, view: &View, other: &Self) -> bool {
-        let freezes = |one: &Self| one.owner.is_some_and(|(_, policy)| policy.mode == BackupMode::Freeze);
-        let task = |one: &Self| one.task(view).map(|task| task.id);
-        let is_alike = freezes(self) && freezes(other) && self.target.id == other.target.id;
-        let place = |one: &Self| Some((one.owner?.0.id, view.volume_by_name(&one.volume)?.node));
-        is_alike
-            && task(self) == task(other)
-            && (task(self).is_some() || place(self).is_some() && place(self) == place(other))
+        other.is_among(self.target.id, &self.companions(view))
+    }
+
+    /// The volumes that tasks mount together with this one, if it is frozen. That also holds while there is no task,
+    /// since one could start between two backups.
+    pub(super) fn companions(&self, view: &View) -> Vec<String> {
+        let record = view.volume_by_name(&self.volume).filter(|_| self.is_frozen());
+        record.map(|record| with_companions(view, record)).unwrap_or_default()
+    }
+
+    pub(super) fn is_among(&self, target: TargetId, companions: &[String]) -> bool {
+        self.is_frozen() && self.target.id == target && companions.contains(&self.volume)
+    }
+
+    fn is_frozen(&self) -> bool {
+        self.owner.is_some_and(|(_, policy)| policy.mode == BackupMode::Freeze)
+    }
+
+    /// The task whose container runs the volume's commands.
+    fn task_for_commands(&self, view: &View) -> Option<TaskId> {
+        self.task(view).filter(|task| task.is_wanted() && task.is_container_up()).map(|task| task.id)
     }
 }
 

@@ -87,9 +87,9 @@ pub struct Save {
     /// Further tags of each volume's snapshot.
     #[serde(default)]
     pub tags: Vec<Vec<String>>,
-    /// The policies of the other volumes, whose `before` and `after` run too.
+    /// The policies of the other volumes, whose `before` and `after` run too, each with its task.
     #[serde(default)]
-    pub companions: Vec<BackupPolicy>,
+    pub companions: Vec<(BackupPolicy, Option<TaskId>)>,
 }
 
 /// Restores the last good snapshot to a scratch directory, and runs a command on it.

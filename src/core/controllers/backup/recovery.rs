@@ -1,13 +1,13 @@
 //! Chooses what to restore after hosts were lost, and where to.
 
-use super::subjects;
+use super::{Subject, subjects};
 use crate::copies::Verdict;
 use crate::image::copies::is_ready;
-use crate::model::{BackupMode, PlatformImage, Volume};
+use crate::model::{PlatformImage, Volume};
 use crate::store::View;
 use crate::volume_move::plan::{candidates, with_companions};
-use crate::{NodeId, TargetId, VolumeId, copies};
-use std::collections::{BTreeMap, BTreeSet};
+use crate::{NodeId, RepositoryId, TargetId, copies};
+use std::collections::BTreeSet;
 
 /// Whether the volume's data is out of reach: its node is lost or does not have it, and no other node does.
 pub fn is_lost(view: &View, record: &Volume) -> bool {
@@ -25,14 +25,14 @@ pub fn lost_volumes(view: &View, target: TargetId) -> BTreeSet<Vec<String>> {
 
 /// The sets of volumes that one freeze backs up to `target`.
 pub fn frozen_together(view: &View, target: TargetId) -> Vec<BTreeSet<String>> {
-    let mut sets: BTreeMap<_, BTreeSet<String>> = BTreeMap::new();
-    for subject in subjects(view).into_values().filter(|it| it.target.id == target) {
-        if let Some((service, _)) = subject.owner.filter(|(_, policy)| policy.mode == BackupMode::Freeze) {
-            let tasks = view.tasks_of_volume(VolumeId::of(&subject.volume)).filter(|task| task.service == service.id);
-            sets.entry((service.id, tasks.map(|task| task.slot).min())).or_default().insert(subject.volume);
-        }
-    }
-    sets.into_values().filter(|set| set.len() > 1).collect()
+    let all = subjects(view);
+    let set = |subject: &Subject<'_>| {
+        let companions = subject.companions(view);
+        let others = companions.iter().filter_map(|name| all.get(&RepositoryId::of(&subject.target.name, name)));
+        others.filter(|other| other.is_among(target, &companions)).map(|other| other.volume.clone()).collect()
+    };
+    let sets: BTreeSet<BTreeSet<String>> = all.values().filter(|it| it.target.id == target).map(set).collect();
+    sets.into_iter().filter(|set| set.len() > 1).collect()
 }
 
 /// The needed cluster images that no ready node holds.

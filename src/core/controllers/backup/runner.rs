@@ -147,9 +147,9 @@ impl Runner {
                 effects.wake_at(now.mono + at.since(now.leader).min(SLEEP_MAX));
                 continue;
             }
-            let is_with = |other: &&Subject<'_>| {
-                other.id() == subject.id() || duty == Duty::Backup && subject.is_frozen_with(view, other)
-            };
+            let companions = if duty == Duty::Backup { subject.companions(view) } else { Vec::new() };
+            let is_with =
+                |other: &&Subject<'_>| other.id() == subject.id() || other.is_among(subject.target.id, &companions);
             let together: Vec<&Subject<'_>> = subjects.values().filter(is_with).collect();
             let attempt = |one: &&Subject<'_>| {
                 let serves = one.record(view).filter(|record| !busy.contains(&record.id))?.attempts(duty).requested;

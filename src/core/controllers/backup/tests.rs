@@ -166,7 +166,7 @@ fn a_volume_that_is_only_frozen_with_another_keeps_its_own_policy() {
         save.volumes.iter().zip(&save.tags).filter(|(_, tags)| tags.contains(&snapshot::INCIDENTAL.into()));
     assert_eq!(incidental.map(|((name, _), _)| name.as_str()).collect::<Vec<_>>(), ["data"]);
     assert_eq!(
-        (save.policy.max_freeze, &save.companions[0].before[..]),
+        (save.policy.max_freeze, &save.companions[0].0.before[..]),
         (Duration::from_secs(1), &["sync".to_owned()][..])
     );
 }

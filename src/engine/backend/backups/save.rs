@@ -15,6 +15,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use swarm_core::TaskId;
 use swarm_core::backup::snapshot::{DUMP, DUMP_FILE, IMAGE_FILE, SCHEDULED, STATE_FILE, Snapshot, cluster_tag};
 use swarm_core::backup::{Location, Save, Saved, manifest};
 use swarm_core::model::{BackupMode, BackupPolicy, CopyContent};
@@ -55,8 +56,8 @@ impl BoundBackups {
         // `after` undoes what `before` did, so it also runs after a failure, and when the request is dropped.
         let after = After(Some((self.clone(), save.clone())));
         let captured = within(left(), async {
-            for command in commands(save, |policy| &policy.before) {
-                self.hook(save, "before", command).await?;
+            for (task, command) in commands(save, |policy| &policy.before) {
+                self.execute(Some(task), "the before command", command, None).await?;
             }
             self.capture(save, &turns).await
         });
@@ -92,7 +93,7 @@ impl BoundBackups {
                 let scratch = self.on_disk(|transfers| transfers.scratch()).await?;
                 let file = scratch.data().join(DUMP_FILE);
                 self.execute(
-                    save,
+                    save.task,
                     "the backup command",
                     &save.policy.command,
                     turns.first().map(|turn| (&*file, &**turn)),
@@ -206,25 +207,17 @@ impl BoundBackups {
         Ok(users)
     }
 
-    /// Without a task that is up there is nothing to prepare.
-    async fn hook(&self, save: &Save, name: &str, command: &[String]) -> Result<(), Failure> {
-        match save.task.filter(|_| !command.is_empty()) {
-            Some(_) => self.execute(save, &format!("the {name} command"), command, None).await,
-            None => Ok(()),
-        }
-    }
-
     /// Runs a command in the task's container, with its stdout in a file or discarded. Dropped, it is killed.
     async fn execute(
         &self,
-        save: &Save,
+        task: Option<TaskId>,
         what: &str,
         command: &[String],
         file: Option<(&Path, &Turn)>,
     ) -> Result<(), Failure> {
         let failed = |why: String| Failure::Internal(format!("{what} {why}"));
         let not_run = |error: runtime::container::Error| failed(format!("did not run to its end: {error}"));
-        let (containers, id) = (&self.engine.containers, save.task.map(container_id).unwrap_or_default());
+        let (containers, id) = (&self.engine.containers, task.map(container_id).unwrap_or_default());
         let process = containers.spec(&id).map_err(not_run)?.process;
         let process = ProcessSpec { args: command.to_vec(), tty: false, ends_with_caller: true, ..process };
         let mut handle = containers.exec(&id, &process).await.map_err(not_run)?;
@@ -300,11 +293,14 @@ impl BoundBackups {
     }
 }
 
-/// One kind of command of all the volumes' policies. One that several of them have runs once.
-fn commands(save: &Save, kind: fn(&BackupPolicy) -> &Vec<String>) -> Vec<&[String]> {
-    let mut all: Vec<&[String]> = Vec::new();
-    for command in [&save.policy].into_iter().chain(&save.companions).map(kind) {
-        all.extend((!all.contains(&&command[..])).then_some(&command[..]));
+/// One kind of command of all the volumes' policies. One that several of them have runs once. Without a task that is up
+/// there is nothing to prepare.
+fn commands(save: &Save, kind: fn(&BackupPolicy) -> &Vec<String>) -> Vec<(TaskId, &[String])> {
+    let mut all = Vec::new();
+    for (policy, task) in
+        [(&save.policy, save.task)].into_iter().chain(save.companions.iter().map(|(it, task)| (it, *task)))
+    {
+        all.extend(task.map(|task| (task, &kind(policy)[..])).filter(|one| !one.1.is_empty() && !all.contains(one)));
     }
     all
 }
@@ -334,8 +330,9 @@ impl After {
         let (backups, save) = self.0.take()?;
         let hook = async move {
             let mut result = Ok(());
-            for command in commands(&save, |policy| &policy.after).into_iter().rev() {
-                result = result.and(within(AFTER_TIMEOUT, backups.hook(&save, "after", command)).await);
+            for (task, command) in commands(&save, |policy| &policy.after).into_iter().rev() {
+                result = result
+                    .and(within(AFTER_TIMEOUT, backups.execute(Some(task), "the after command", command, None)).await);
             }
             result
         };
