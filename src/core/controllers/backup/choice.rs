@@ -7,6 +7,12 @@ use super::writer::Whose;
 use crate::WallTime;
 use crate::model::TargetAccess;
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// For how long the backups of a volume that was created again may be ones that nobody wants.
+const NEW_COPY_TIME: Duration = Duration::from_secs(24 * 3600);
+/// Smaller volumes change their size all the time.
+const SHRINK_BYTES_MIN: u64 = 1 << 19;
 
 /// The repositories that have been listed, by their target's address and their path. An error is not an empty list.
 #[derive(Clone, Debug, Default)]
@@ -47,6 +53,10 @@ pub struct Choice {
     /// Why each of the other volumes has none.
     pub missing: BTreeMap<String, String>,
     pub warnings: Vec<String>,
+    /// Those of the warnings that call for a user's decision.
+    pub doubts: Vec<String>,
+    /// The other volumes of the backup that was chosen.
+    pub others: BTreeSet<String>,
 }
 
 impl Wanted<'_> {
@@ -79,6 +89,9 @@ impl Wanted<'_> {
             let named =
                 open.filter_map(|(name, one)| Some((name, listed.get(name)?.iter().find(|it| it.id == one.id))));
             let whole: Option<Vec<_>> = named.map(|(name, found)| Some((name.clone(), found?.clone()))).collect();
+            if choice.snapshots.is_empty() && whole.as_ref().is_some_and(|whole| !whole.is_empty()) {
+                choice.others = manifest.volumes.keys().filter(|name| !self.volumes.contains(*name)).cloned().collect();
+            }
             choice.snapshots.extend(whole.into_iter().flatten());
         }
         // Format version 3 has no manifests. The snapshots of one freeze have the same time.
@@ -122,9 +135,31 @@ impl Wanted<'_> {
         let newer =
             own().filter(|one| one.is_up_to(self.at) && one.order() > chosen.order()).max_by_key(|one| one.order());
         let newer = newer.map(|one| format!("its newer snapshot {:.8} is not part of a complete backup", one.id));
-        let notes = newer.into_iter().chain(hint.filter(|_| self.at.is_none()));
+        let mut earlier: Vec<&Snapshot> = own().filter(|one| one.order() < chosen.order()).collect();
+        earlier.sort_by_key(|one| std::cmp::Reverse(one.order()));
+        let doubt = self.at.is_none().then(|| started_empty(chosen, &earlier)).flatten();
+        choice.doubts.extend(doubt.iter().map(|doubt| format!("volume {name}: {doubt}")));
+        let larger = earlier.first().filter(|it| it.size_bytes / 2 > chosen.size_bytes.max(SHRINK_BYTES_MIN));
+        let shrink =
+            larger.map(|it| format!("its backup of {} is over twice as large; --at takes that one", it.time.rfc3339()));
+        let notes = newer.into_iter().chain(doubt.or(shrink)).chain(hint.filter(|_| self.at.is_none()));
         choice.warnings.extend(notes.map(|note| format!("volume {name}: {note}")));
     }
+}
+
+/// Says so if `chosen` is of a copy that has lately begun without the data of the `earlier` snapshots, newest first. A
+/// stack that is deployed again is backed up before anybody has had the time to restore it.
+fn started_empty(chosen: &Snapshot, earlier: &[&Snapshot]) -> Option<String> {
+    let own = earlier.iter().take_while(|one| one.lineage() == chosen.lineage()).count();
+    let began = earlier[..own].last().map_or(chosen.time, |first| first.time);
+    let before = earlier[own..].iter().find(|one| !one.is_empty()).filter(|one| one.lineage().is_some())?;
+    (chosen.is_of_new_copy() && chosen.time.since(began) < NEW_COPY_TIME).then(|| {
+        format!(
+            "it was created again before its latest backup; --at {} takes its earlier data, and --at {} the latest",
+            before.time.rfc3339(),
+            chosen.time.rfc3339()
+        )
+    })
 }
 
 #[cfg(test)]
@@ -193,6 +228,22 @@ mod tests {
             let (chosen, notes) = choose(listed, listed, listed, None);
             assert!(chosen == expected && notes.contains(&hint), "{chosen:?} {notes}");
         }
+    }
+
+    #[test]
+    fn the_first_backups_of_a_volume_that_was_created_again_are_doubtful() {
+        let of = |number: u64, tags: &str| {
+            let plain = snapshot(1, number, true);
+            Snapshot { tags: plain.tags.iter().cloned().chain(tags.split(' ').map(str::to_owned)).collect(), ..plain }
+        };
+        let (old, new) = (of(1, "lineage=1 origin=new"), of(2, "lineage=2 origin=new"));
+        let is_doubtful =
+            |all: &[Snapshot], at| choose(all, all, all, at).1.contains("--at 1970-01-01T00:00:01Z takes");
+        assert!(is_doubtful(&[old.clone(), new.clone(), of(3, "lineage=2 origin=new")], None));
+        assert!(!is_doubtful(&[old.clone(), new.clone()], Some(2000)));
+        assert!(!is_doubtful(&[old.clone(), new.clone(), of(90_000, "lineage=2 origin=new")], None));
+        assert!(!is_doubtful(&[old, of(2, "lineage=2")], None), "a restored copy has a parent");
+        assert!(!is_doubtful(&[of(1, "lineage=1 content=empty"), new], None));
     }
 
     #[test]

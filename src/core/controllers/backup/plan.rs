@@ -1,7 +1,7 @@
 //! When each duty is due, and the request that carries it out.
 
 use super::manifest::{Draft, Expiry};
-use super::snapshot::{INCIDENTAL, Snapshot, stack_tags};
+use super::snapshot::{INCIDENTAL, Snapshot, copy_tags, stack_tags};
 use super::writer::Ancestry;
 use super::{Location, Operation, Save, Subject, Verify, revision_of, subjects};
 use crate::image::Named;
@@ -186,7 +186,9 @@ impl Subject<'_> {
                 let tags_of = |one: &&Self| {
                     let of_stack = one.stack(view).map(|stack| stack_tags(stack, revision_of(view, stack)));
                     let incidental = (of_stack.is_some() && !is_due(one)).then(|| INCIDENTAL.to_owned());
-                    tags.iter().cloned().chain(of_stack.into_iter().flatten()).chain(incidental).collect()
+                    let copy = node.and_then(|node| view.disk(node)?.copies.get(&one.volume)).map(copy_tags);
+                    let own = of_stack.into_iter().flatten().chain(incidental).chain(copy.unwrap_or_default());
+                    tags.iter().cloned().chain(own).collect()
                 };
                 let others = together.iter().filter(|one| one.id() != self.id());
                 let companions = others.filter_map(|one| Some((one.owner?.1.clone(), one.task_for_commands(view))));

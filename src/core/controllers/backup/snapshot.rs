@@ -4,6 +4,7 @@
 //! one. An image is stored once, without a cluster's tag, and stays while a snapshot of some cluster's state needs it.
 
 use super::writer::Writer;
+use crate::model::{CopyContent, HeldCopy};
 use crate::{ClusterId, WallTime};
 use serde::{Deserialize, Serialize};
 
@@ -28,6 +29,13 @@ pub struct Snapshot {
 
 pub fn cluster_tag(cluster: ClusterId) -> String {
     format!("cluster={cluster}")
+}
+
+/// Of a snapshot of this copy. `origin=new` says that it did not take over from an earlier copy.
+pub fn copy_tags(copy: &HeldCopy) -> Vec<String> {
+    let facts = [(copy.stamp.parent == 0, "origin=new"), (copy.content != CopyContent::Data, "content=empty")];
+    let facts = facts.into_iter().filter(|(holds, _)| *holds).map(|(_, tag)| tag.to_owned());
+    facts.chain([format!("lineage={}", copy.stamp.lineage)]).collect()
 }
 
 /// Of a volume's snapshot or a manifest that was started while the stack had this revision.
@@ -69,6 +77,19 @@ impl Snapshot {
     /// The stack whose manifests name it, if its backup was completed.
     pub fn stack(&self) -> Option<&str> {
         self.values("stack=").next()
+    }
+
+    /// See [`copy_tags`].
+    pub fn lineage(&self) -> Option<u64> {
+        self.number("lineage=")
+    }
+
+    pub fn is_of_new_copy(&self) -> bool {
+        self.values("origin=").any(|origin| origin == "new")
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.values("content=").any(|content| content == "empty")
     }
 
     pub fn revision(&self) -> Option<u64> {

@@ -213,7 +213,15 @@ impl<'a> Survey<'a> {
     ) -> Result<(Chosen, BTreeMap<String, String>), String> {
         let (mut chosen, mut left) = (Chosen::new(), BTreeMap::new());
         for (target, wanted) in self.wanted(stack) {
-            let Choice { mut snapshots, mut missing, warnings: notes } = wanted.choose(catalog)?;
+            let Choice { mut snapshots, mut missing, warnings: notes, doubts, others } = wanted.choose(catalog)?;
+            if !self.order.scope.is_recovery() {
+                doubts.into_iter().next().map_or(Ok(()), Err)?;
+                warnings.extend(
+                    others
+                        .iter()
+                        .map(|name| format!("volume {name} is in the backup but not in use, and is not restored")),
+                );
+            }
             missing.extend(
                 snapshots.extract_if(.., |_, one| one.is_dump()).map(|(name, _)| (name.clone(), dump_remedy(&name))),
             );
