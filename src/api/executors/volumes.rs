@@ -25,9 +25,11 @@ pub async fn transfer(ports: Ports, request: Request) -> Result<Response, CallEr
         }
         Request::Seal { node, name, seal } => on(node, volumes(node).await?.seal(&name, seal)).await?,
         Request::Restore { node, stage } => {
-            let name = stage.name.clone();
-            if let Reply::Staged(Some(pass)) = on(node, run_backup(&ports, Some(node), Operation::Stage(stage))).await?
-            {
+            // Its error also ends the restore of the volumes that go with it.
+            let (name, path) = (stage.name.clone(), stage.location.path());
+            let staged = on(node, run_backup(&ports, Some(node), Operation::Stage(stage))).await;
+            let staged = staged.map_err(|error| CallError { message: format!("reading {path}: {error}"), ..error })?;
+            if let Reply::Staged(Some(pass)) = staged {
                 return Ok(Response::Copied { name, pass });
             }
         }

@@ -161,7 +161,7 @@ pub(super) async fn follow(client: &Client, id: u64, mut is_shown: bool) -> Resu
     let restore = loop {
         let Some(restore) = watch.poll(client.get(&path)).await?.map(decode::<Restore>).transpose()? else { continue };
         if restore.state == RestoreState::Planning {
-            watch.progress("restore", "waiting for the nodes to report their volumes, and reading the backups");
+            watch.progress("restore", "looking for lost nodes and volumes, and reading the backups");
             continue;
         }
         if !std::mem::replace(&mut is_shown, true) {
@@ -197,7 +197,7 @@ fn describe(stack: &RestoredStack) -> String {
         RestoreStep::Downloading => format!("downloading: {} of {}", sum(|it| it.downloaded), sum(|it| it.size)),
         RestoreStep::Stopping => "stopping its services".to_owned(),
         RestoreStep::Installing => "putting its volumes in place".to_owned(),
-        RestoreStep::Starting => format!("starting {}", stack.waiting.first().map_or("", String::as_str)),
+        RestoreStep::Starting => format!("starting {}", stack.waiting.first().map_or("its services", String::as_str)),
         RestoreStep::Done => "done".to_owned(),
         RestoreStep::Failed => "failed".to_owned(),
     }
@@ -242,5 +242,8 @@ pub async fn snapshots(client: &Client, stack: &str, args: &FormatArgs) -> Resul
         })
     };
     let all: Vec<StackSnapshot> = decode(client.get(&format!("/stacks/{}/snapshots", segment(stack))).await?)?;
+    if all.is_empty() {
+        eprintln!("There is no complete backup. \"swarm volume snapshots\" also lists those of earlier releases.");
+    }
     SNAPSHOTS.print(&all.iter().map(row).collect::<Vec<_>>(), &args.output())
 }

@@ -109,10 +109,7 @@ impl Subject<'_> {
         match (duty, self.owner) {
             (Duty::Retention, Some(_)) => "; if the target forbids deletion, set keep: all in the volume's x-backup",
             (Duty::Retention, None) => "; if the target forbids deletion, update it with --keep all",
-            (Duty::Check, _) => {
-                "; if the repository is damaged, its snapshots may not restore: move it aside and back up again"
-            }
-            (Duty::Backup | Duty::Verification, _) => "",
+            (Duty::Backup | Duty::Verification | Duty::Check, _) => "",
         }
     }
 

@@ -261,7 +261,15 @@ impl<'a> Restic<'a> {
 
     pub async fn check(&self) -> Result<(), Failure> {
         // Its exclusive lock would outlive a host that dies meanwhile, and stop the backups.
-        self.checked(self.transfer(&["check", "--no-lock", "--with-cache"], None, None).await?).map(drop)
+        let report = self.transfer(&["check", "--no-lock", "--with-cache"], None, None).await?;
+        let is_damaged = report.error.contains("repository contains errors");
+        self.checked(report).map(drop).map_err(|failure| match is_damaged {
+            true => Failure::Internal(format!(
+                "{failure}; the snapshots in {} may not restore, so move it aside and back up again",
+                self.location.path()
+            )),
+            false => failure,
+        })
     }
 
     async fn query(&self, args: &[&str]) -> Result<Report, Failure> {

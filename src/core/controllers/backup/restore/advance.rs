@@ -195,6 +195,9 @@ impl Step<'_> {
                 return;
             }
         }
+        if services.is_empty() {
+            self.stack.errors.push(format!("{} was removed during the restore", self.stack.name));
+        }
         for (name, (_, why)) in unready {
             let mut error = format!("service {name} does not run: {why}");
             TaskStatus::cut(&mut error);

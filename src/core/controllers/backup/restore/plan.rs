@@ -4,7 +4,7 @@ use super::services::{affected, is_updating, members};
 use crate::backup::choice::{Catalog, Choice, Wanted};
 use crate::backup::snapshot::Snapshot;
 use crate::backup::writer::Whose;
-use crate::backup::{Location, coverage, find_target, recovery, revision_of, subjects, unit_of};
+use crate::backup::{Location, Subject, coverage, find_target, recovery, revision_of, subjects, unit_of};
 use crate::model::*;
 use crate::spec::Refusal;
 use crate::store::View;
@@ -260,8 +260,8 @@ impl<'a> Survey<'a> {
         }
         (of_data < present && !is_back && !self.order.scope.is_recovery() && self.order.copy.is_empty()).then(|| {
             format!(
-                "the data of {stack} is from revision {of_data}, and its services stay at revision {present}; to take them \
-                 back too, run \"swarm stack rollback --to {of_data} {stack}\" before the restore"
+                "the data of {stack} is from revision {of_data}, and its services stay at revision {present}; for that revision's \
+                 code, run \"swarm stack rollback --to {of_data} {stack}\" before the restore"
             )
         })
     }
@@ -269,6 +269,14 @@ impl<'a> Survey<'a> {
     fn whole_stack(&self, catalog: &Catalog, warnings: &mut Vec<String>) -> Result<Chosen, Refusal> {
         let name = &self.order.stack;
         let (chosen, missing) = self.choose(name, catalog, warnings).map_err(Refusal::NotNow)?;
+        let is_dump = |it: &Subject<'_>| it.owner.is_some_and(|(_, policy)| policy.mode == BackupMode::Command);
+        if let Some(dump) = subjects(self.view).values().find(|it| is_dump(it) && missing.contains_key(&it.volume)) {
+            let others = Vec::from_iter(chosen.keys().map(String::as_str)).join(" ");
+            let others = Some(format!("; \"swarm volume restore {others}\" restores its other volumes"))
+                .filter(|_| !chosen.is_empty());
+            let (others, why) = (others.unwrap_or_default(), &missing[&dump.volume]);
+            return Err(Refusal::NotNow(format!("stack {name} cannot be restored as a whole: {why}{others}")));
+        }
         // A volume may be younger than the time that is asked for. Anything else would mix old data with new.
         let first_use = |volume: &str| self.view.volume_by_name(volume).map(|record| record.meta.created.wall);
         let is_younger = |volume: &str| first_use(volume) > chosen.values().map(|(_, one)| one.time).max();

@@ -21,6 +21,8 @@ const CALLS_MAX: usize = 4;
 /// Requests of one run that are repeated because a node was unavailable.
 const RETRIES_MAX: u32 = 10;
 const RETRY_DELAY: Duration = Duration::from_secs(1);
+/// A host that has just died still counts as up. So a restore that finds nothing lost keeps looking for this long.
+const DETECTION_TIME: Duration = Duration::from_secs(15);
 /// Services become ready by the passing of time too.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -138,6 +140,7 @@ impl Job {
                 self.call(Request::List(location.clone()), effects);
             }
         }
+        let unplanned = run.clone();
         let error = match missing.is_empty() {
             true if self.is_too_large => {
                 Some("it has too many volumes for one restore; restore single stacks first".to_owned())
@@ -145,6 +148,9 @@ impl Job {
             true => plan::plan(view, run, &self.catalog).err().map(|refusal| refusal.to_string()),
             false => None,
         };
+        if error.is_none() && run.stacks.is_empty() && now.leader.since(run.started) < DETECTION_TIME {
+            *run = unplanned;
+        }
         run.ended = error.as_ref().map(|_| now.leader);
         run.errors.extend(error);
     }
