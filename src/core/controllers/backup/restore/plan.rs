@@ -244,8 +244,11 @@ impl<'a> Survey<'a> {
             left.append(&mut missing);
             chosen.extend(snapshots.into_iter().map(|(name, snapshot)| (name, (target.to_owned(), snapshot))));
         }
-        let revision =
-            chosen.values().filter_map(|(_, one)| one.revision()).max().filter(|_| self.order.from.is_empty());
+        // The numbers begin again when a stack is removed.
+        let created = self.view.stack_by_name(stack).map(|record| record.meta.created.index);
+        let comparable =
+            chosen.values().map(|(_, one)| one).filter(|one| one.index() >= created && self.order.from.is_empty());
+        let revision = comparable.filter_map(Snapshot::revision).max();
         warnings.extend(revision.and_then(|revision| self.other_revision(stack, revision)));
         Ok((chosen, left))
     }

@@ -25,7 +25,7 @@ struct Shop {
     world: World,
     ids: [ServiceId; 3],
     catalog: Catalog,
-    /// The next move fails in this phase.
+    /// The next move of the first volume fails in this phase.
     fails_in: Option<MovePhase>,
 }
 
@@ -43,12 +43,7 @@ impl Shop {
         let mut db = service("db:1", ServiceRole::Server);
         db.task.container.mounts = VOLUMES.map(|name| Mount { target: format!("/{name}"), ..mount(name) }).into();
         db.backups = VOLUMES.map(|name| BackupPolicy::new(name, "s3")).into();
-        let (migrate, mut web) =
-            (format!("migrate:{version}"), service(&format!("web:{version}"), ServiceRole::Server));
-        let source =
-            MountSource::Bind { path: "/var/run/docker.sock".into(), propagation: String::new(), create: false };
-        web.task.container.mounts.push(Mount { target: "/socket".into(), source, read_only: true });
-        web.labels.insert("traefik.enable".into(), "true".into());
+        let (migrate, web) = (format!("migrate:{version}"), service(&format!("web:{version}"), ServiceRole::Server));
         self.world.fate(&migrate, Fate::CompletesAfter(SECOND));
         let migrate = after("db", DependencyCondition::Healthy, service(&migrate, ServiceRole::OneShot));
         self.ids = deploy(&mut self.world, [db, migrate, after("migrate", DependencyCondition::Completed, web)]);
@@ -96,7 +91,7 @@ impl Shop {
             for name in &one.names {
                 let view = self.world.view();
                 let phase = if restore::gate(&view, name).is_some() { MovePhase::Copy } else { MovePhase::Cutover };
-                if self.fails_in.take_if(|failing| *failing == phase).is_some() {
+                if self.fails_in.take_if(|failing| *failing == phase && name == VOLUMES[0]).is_some() {
                     self.world.apply(&control::fail_move(&view, name, "no space left", now).unwrap());
                 } else if phase == MovePhase::Copy {
                     restore::downloaded(&view, std::slice::from_ref(name), now)
@@ -180,6 +175,13 @@ fn a_lost_host_is_recovered_on_another() {
 #[test]
 fn a_copy_shares_nothing_with_its_original_and_leaves_it_running() {
     let mut shop = Shop::new();
+    shop.world.update(shop.ids[2], |web| {
+        let source =
+            MountSource::Bind { path: "/var/run/docker.sock".into(), propagation: String::new(), create: false };
+        web.task.container.mounts.push(Mount { target: "/socket".into(), source, read_only: true });
+        web.labels.insert("traefik.enable".into(), "true".into());
+    });
+    shop.world.pass(60 * SECOND);
     let before = shop.tasks();
     let restored = shop.restore(RestoreOrder { copy: "test".into(), ..of_shop() });
     assert_eq!((restored.step, shop.tasks()), (RestoreStep::Done, before));
