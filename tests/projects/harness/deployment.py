@@ -107,8 +107,8 @@ class Deployment:
         cluster.swarm("backup", "run", "offsite")
         lost = self.node_of(f"{self.project.name}_{self.project.volumes[0]}")
         cluster.cut_off(lost)
-        down = (lost, "Down")
-        eventually(lambda: check(down in [(n["Hostname"], n["Status"]) for n in cluster.rows("node", "ls")], "it is up"))
+        state = ("node", "inspect", "--format={{.Status.State}}", lost)
+        eventually(lambda: check_equal(f"the state of {lost}", cluster.swarm(*state).strip(), "down"))
         cluster.swarm("backup", "restore")
 
     def lose_all_hosts(self) -> None:

@@ -254,7 +254,7 @@ fn the_summary_names_what_is_public_new_and_left_out() {
     assert_eq!(
         super::super::summary::page(vec!["compose.yaml".to_owned()], &stack, &plan, &deployed),
         "Files:        compose.yaml\nPublic:       web (5432/tcp)\nStarts empty: shop_dir-pg for ./pg, shop_rows\n\
-         Left out:     ./app/vendor\n"
+         No backup:    far, shop_dir-pg, shop_old, shop_rows\nLeft out:     ./app/vendor\n"
     );
 }
 
