@@ -72,7 +72,7 @@ pub fn scale(spec: &mut ServiceSpec) {
 
 /// Most tasks leave their project files as they are.
 pub fn writes(task: &Task) -> bool {
-    task.spec.container.files.is_empty() || task.id.0.is_multiple_of(4)
+    task.spec.container.files.is_empty() || task.id.0.is_multiple_of(3)
 }
 
 impl Checks {
@@ -89,7 +89,10 @@ impl Checks {
             };
             let is_right = match before.service_by_name(&old.owner).filter(|_| name.starts_with("ring")) {
                 Some(ring) => before.is_node_lost(old.node) && before.tasks_of_service(ring.id).any(is_source),
-                None => name.starts_with("site") && !self.volumes.was_reported(name),
+                None => {
+                    name.starts_with("site")
+                        && !old.current.as_ref().is_some_and(|it| self.volumes.was_reported(name, it.lineage))
+                }
             };
             if !is_right {
                 self.fail(GIVEN_UP_RIGHTLY, format!("{name} on node {:.8}", old.node));

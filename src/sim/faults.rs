@@ -163,7 +163,7 @@ impl World {
         self.hosts[host].paused_until = self.now + still;
     }
 
-    fn hand_over(&mut self) {
+    pub fn hand_over(&mut self) {
         if let Some(leader) = self.leader() {
             self.note(&format!("h{leader} hands over"));
             self.wake_manager(leader, 10, ManagerWake::Transfer);

@@ -62,7 +62,7 @@ pub enum Mutation {
     HideCopies,
     /// Only the recorded copy of a volume is reserved.
     ReserveRecordedOnly,
-    /// After a fault of a disk or a recovery, nodes report their copies as unwritten.
+    /// A node reports project files as unwritten after it has reported a write to them.
     ForgetWrites,
     /// No manifest is written, and each snapshot has a time of its own.
     TakeNewestPieces,

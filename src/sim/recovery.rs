@@ -9,7 +9,7 @@ use crate::faults::Fault;
 use crate::host::address;
 use crate::net::HostId;
 use crate::record::Records;
-use crate::settings::SECOND;
+use crate::settings::{SECOND, Trouble};
 use crate::submit::For;
 use crate::table::Source;
 use crate::world::World;
@@ -76,6 +76,9 @@ impl World {
     /// Now and then one of this module's faults. Returns whether there was one.
     pub fn disagreement(&mut self) -> bool {
         self.complete_rejoins();
+        if self.settings.trouble == Trouble::Data && self.chance(25) && self.miss_a_move() {
+            return true;
+        }
         let host = self.rng.random_range(0..self.hosts.len());
         let checkpoint = self.check.recovery.checkpoints.choose(&mut self.rng).cloned();
         self.check.take_checkpoint();
@@ -93,6 +96,25 @@ impl World {
             }
             _ => return false,
         }
+        true
+    }
+
+    /// Goes back to before a volume's move, while the host that has its data is down. Returns whether there was one.
+    fn miss_a_move(&mut self) -> bool {
+        let now = self.check.newest();
+        let moved = |old: &View| {
+            old.volumes().find_map(|it| now.volume(it.id).map(|new| new.node).filter(|new| *new != it.node))
+        };
+        let missed = self
+            .check
+            .recovery
+            .checkpoints
+            .iter()
+            .filter_map(|old| Some((old.clone(), *self.nodes.get(&moved(old)?)?)));
+        let Some((old, holder)) = missed.choose(&mut self.rng) else { return false };
+        self.recover(&old, Method::ForceNewCluster);
+        let lasts = self.draw(10 * SECOND, 40 * SECOND);
+        self.begin_fault(Fault::Host(holder), lasts);
         true
     }
 

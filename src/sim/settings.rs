@@ -263,17 +263,16 @@ impl Settings {
             Self { mutation, asks: Asks { recovery, backups, ..drawn.asks }, ..drawn }
         };
         match mutation {
-            Some(Mutation::SkipReadAfterTickets | Mutation::SkipReservation | Mutation::DropListVersion) => {
-                data(false, false)
-            }
+            Some(
+                Mutation::SkipReadAfterTickets
+                | Mutation::SkipReservation
+                | Mutation::DropListVersion
+                | Mutation::ForgetWrites,
+            ) => data(false, false),
             Some(Mutation::TakeNewestPieces | Mutation::ExpirePieces | Mutation::InstallEarly) => data(false, true),
             Some(Mutation::UnreadableIsAbsent) => data(true, true),
             Some(
-                Mutation::SkipSeal
-                | Mutation::SkipCopyCheck
-                | Mutation::HideCopies
-                | Mutation::ReserveRecordedOnly
-                | Mutation::ForgetWrites,
+                Mutation::SkipSeal | Mutation::SkipCopyCheck | Mutation::HideCopies | Mutation::ReserveRecordedOnly,
             ) => data(true, false),
             Some(Mutation::IgnoreHolders) => scripted(&controllers::LOST_HOLDER),
             Some(Mutation::ForgetOrder) => scripted(&controllers::OPEN_ORDER),

@@ -144,6 +144,9 @@ impl World {
         let next = self.draw(every / 4, every * 2);
         self.push(next, Event::Wish);
         let is_about_data = self.settings.trouble == Trouble::Data;
+        if is_about_data && self.settings.asks.recovery {
+            self.check.take_checkpoint();
+        }
         let mut actions = if is_about_data { crate::data::ACTIONS.to_vec() } else { actions(self.settings.asks) };
         actions.extend(self.settings.asks.backups.then_some((Action::Restore, 16)));
         let chosen = actions.choose_weighted(&mut self.rng, |(_, weight)| *weight);

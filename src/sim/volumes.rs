@@ -85,8 +85,8 @@ struct Data {
     on_disk: BTreeMap<HostId, u64>,
     /// The store has shown a task that started with it.
     is_known: bool,
-    /// The store has shown that the recorded copy has data.
-    is_reported: bool,
+    /// The lineages of the recorded copies that the store has shown with data.
+    reported: BTreeSet<u64>,
     /// Tasks that were given a node, with its host.
     assigned: BTreeMap<TaskId, Option<HostId>>,
     /// Containers that were started with it: their host and slot.
@@ -163,7 +163,7 @@ impl Volumes {
     pub fn recovered(&mut self, view: &View) {
         let names = self.data.keys().filter(|name| view.volume_by_name(name).is_none_or(|it| it.current.is_none()));
         self.forgotten.extend(names.cloned());
-        self.data.values_mut().for_each(|data| data.is_reported = false);
+        self.data.values_mut().for_each(|data| data.reported.clear());
         self.reported(view);
     }
 
@@ -185,12 +185,15 @@ impl Volumes {
             let copy = view.disk(record.node).and_then(|disk| disk.copies.get(&record.name));
             let has_data = copy
                 .is_some_and(|copy| copy.content == CopyContent::Data && Some(copy.stamp.lineage) == lineage(record));
-            self.data.get_mut(&record.name).into_iter().for_each(|data| data.is_reported |= has_data);
+            self.data
+                .get_mut(&record.name)
+                .into_iter()
+                .for_each(|data| data.reported.extend(lineage(record).filter(|_| has_data)));
         }
     }
 
-    pub fn was_reported(&self, name: &str) -> bool {
-        self.data.get(name).is_some_and(|data| data.is_reported)
+    pub fn was_reported(&self, name: &str, lineage: u64) -> bool {
+        self.data.get(name).is_some_and(|data| data.reported.contains(&lineage))
     }
 
     pub fn is_forgotten(&self, name: &str) -> bool {

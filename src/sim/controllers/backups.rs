@@ -36,6 +36,8 @@ pub struct Target {
     repositories: BTreeMap<String, Vec<Snapshot>>,
     /// By snapshot: its write, and the freeze that it is from.
     contents: BTreeMap<String, (u64, u64)>,
+    /// The snapshots from a time when a user had separated the volumes of `db`, so that its task could not run.
+    apart: BTreeSet<String>,
 }
 
 impl Target {
@@ -174,6 +176,9 @@ impl World {
             };
             let (id, write) = (self.number().to_string(), self.check.read_volume(name, host));
             self.check.target.contents.insert(id.clone(), (write, freeze));
+            let [data, log] =
+                ["db-data", "db-log"].map(|name| self.check.newest().volume_by_name(name).map(|it| it.node));
+            self.check.target.apart.extend((data != log).then(|| id.clone()));
             let tags = tags
                 .into_iter()
                 .chain([cluster_tag(save.cluster)])
@@ -274,8 +279,8 @@ impl Checks {
                     .volumes
                     .iter()
                     .find(is_intact)
-                    .filter(|_| run.order.scope.is_recovery() && was == Some(RestoreStep::Queued));
-                if let Some(volume) = intact.filter(|_| stack.step == RestoreStep::Downloading) {
+                    .filter(|_| run.order.scope.is_recovery() && was == Some(RestoreStep::Stopping));
+                if let Some(volume) = intact.filter(|_| stack.step == RestoreStep::Installing) {
                     self.fail(LOST_ONLY, format!("restore {} of {}", run.id, volume.name));
                 }
             }
@@ -283,13 +288,17 @@ impl Checks {
     }
 
     fn begins_to_install(&mut self, view: &View, run: &RestoreRun, stack: &StackRestore) {
-        let of_db = stack.volumes.iter().filter(|it| it.name.starts_with("db-"));
-        let freezes: BTreeSet<u64> = of_db.map(|it| self.target.contents[&it.source.snapshot].1).collect();
-        let was_warned = run.warnings.iter().any(|it| it.contains("may not fit"))
-            && self.target.repositories.contains_key("stacks/shop");
-        if freezes.len() > 1
-            && !self.exemptions.excuse([("a restore has warned that no backup has two volumes together", was_warned)])
-        {
+        let of_db = || stack.volumes.iter().filter(|it| it.name.starts_with("db-")).map(|it| &it.source.snapshot);
+        let freezes: BTreeSet<u64> = of_db().map(|id| self.target.contents[id].1).collect();
+        let has_warned = run.warnings.iter().any(|it| it.contains("may not fit"));
+        let cases = [
+            ("two volumes of a task were apart during their backups", of_db().any(|id| self.target.apart.contains(id))),
+            (
+                "a restore has warned that no backup has two volumes together",
+                has_warned && self.target.repositories.get("stacks/shop").is_some_and(|all| !all.is_empty()),
+            ),
+        ];
+        if freezes.len() > 1 && !self.exemptions.excuse(cases) {
             self.fail(TOGETHER, format!("restore {} takes {:?}", run.id, stack.volumes));
         }
         let tasks = stack.held.iter().flat_map(|id| view.tasks_of_service(*id));

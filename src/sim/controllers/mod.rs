@@ -26,6 +26,9 @@ use swarm_core::{Mono, NodeId};
 const LOST_PERCENT: u32 = 2;
 const LATE_PERCENT: u32 = 3;
 const LATE_US: (u64, u64) = (SECOND, 30 * SECOND);
+/// For the last pass of a move in a run about data, whose leader is deposed at that moment.
+const OVERTAKEN_PERCENT: u32 = 35;
+const OVERTAKEN_US: (u64, u64) = (4 * SECOND, 40 * SECOND);
 
 pub type RequestOf<E> = <<E as Executor>::Controller as Controller>::Request;
 pub type ResponseOf<E> = <<E as Executor>::Controller as Controller>::Response;
@@ -201,6 +204,11 @@ impl<E: Executor> Instance<E> {
             if world.chance(50) {
                 Rc::clone(&self).time_out(world, op, to);
             }
+        }
+        // Long enough for the next leader to finish this move and further ones.
+        if world.settings.trouble == Trouble::Data && kind == volumes::LAST_PASS && world.injects(OVERTAKEN_PERCENT) {
+            after += world.draw(OVERTAKEN_US.0, OVERTAKEN_US.1);
+            world.hand_over();
         }
         let arrival = deferred(to, move |world| {
             if world.hosts[to].daemon.is_none() || world.hosts[to].node != node {

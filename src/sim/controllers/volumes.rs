@@ -66,6 +66,7 @@ struct Directory {
 #[derive(Debug)]
 struct Staged {
     write: u64,
+    is_unwritten: bool,
     /// The length of [`Directory::users`] when the ticket was issued.
     users: usize,
 }
@@ -127,7 +128,9 @@ impl Disks {
             after.volumes().filter(|it| adopted(after, it.id).is_some_and(|new| adopted(before, it.id) != Some(new)))
         {
             for disk in self.hosts.values_mut().filter(|disk| !disk.reservations.names.contains(&volume.name)) {
-                disk.directories.get_mut(&volume.name).into_iter().for_each(|directory| directory.was_reserved = false);
+                if let Some(directory) = disk.directories.get_mut(&volume.name) {
+                    (directory.was_reserved, directory.installed_by) = (false, None);
+                }
             }
         }
     }
@@ -173,7 +176,9 @@ impl Executor for Moves {
                     return Ok(Response::Done);
                 }
                 directory.ready.begin_pass();
-                directory.ready.issue(ticket.into(), Staged { write, users: directory.users.len() });
+                directory
+                    .ready
+                    .issue(ticket.into(), Staged { write, is_unwritten: false, users: directory.users.len() });
                 Ok(Response::Copied { name: stage.name, pass: Pass { ticket: ticket.to_string(), ..Pass::default() } })
             }),
             Request::Seal { .. } if mutation == Some(Mutation::SkipSeal) => Progress::Done(Ok(Response::Done)),
@@ -237,13 +242,14 @@ impl PassInFlight {
             None => Progress::Done(failure(self.from, CallErrorKind::NotFound)),
             Some(copy) if copy.in_use && self.last => Progress::Done(failure(self.from, CallErrorKind::Conflict)),
             Some(_) => {
-                let write = world.check.read_volume(&self.name, source);
-                send("volume data", self.to, move |world, target| self.receive(world, target, write))
+                let is_unwritten = world.check.disks.directory(source, &self.name).is_unwritten;
+                let content = (world.check.read_volume(&self.name, source), is_unwritten);
+                send("volume data", self.to, move |world, target| self.receive(world, target, content))
             }
         }
     }
 
-    fn receive(self, world: &mut World, target: HostId, write: u64) -> ResponseOf<Moves> {
+    fn receive(self, world: &mut World, target: HostId, (write, is_unwritten): (u64, bool)) -> ResponseOf<Moves> {
         // Large enough that some moves need several live passes.
         let mut pass = Pass { data_bytes: world.draw(0, 24 << 20), ..Pass::default() };
         let directory = world.check.disks.directory(target, &self.name);
@@ -251,7 +257,7 @@ impl PassInFlight {
             return failure(self.to, CallErrorKind::Unavailable);
         }
         if self.last {
-            directory.ready.issue(self.id.into(), Staged { write, users: directory.users.len() });
+            directory.ready.issue(self.id.into(), Staged { write, is_unwritten, users: directory.users.len() });
             pass.ticket = self.id.to_string();
         }
         Ok(Response::Copied { name: self.name, pass })
@@ -367,8 +373,11 @@ impl World {
     pub fn report_volumes(&mut self, host: HostId) {
         let mut copies = self.check.disks.copies(host);
         copies.retain(|_, _| self.settings.mutation != Some(Mutation::HideCopies));
-        if self.settings.mutation == Some(Mutation::ForgetWrites) && self.check.recovery.has_happened {
-            copies.values_mut().for_each(|copy| copy.content = CopyContent::Empty);
+        if let Some(copy) =
+            copies.get_mut("site-data").filter(|_| self.settings.mutation == Some(Mutation::ForgetWrites))
+            && self.check.volumes.was_reported("site-data", copy.stamp.lineage)
+        {
+            copy.content = CopyContent::Empty;
         }
         let mut scan = VolumeScan { disk: Some(DiskId(host as u128 + 1)), ..copies.into() };
         if self.check.disks.is_unreadable(host) {
@@ -395,15 +404,16 @@ impl World {
         let is_replaceable = self.is_replaceable(host, name, &arrival);
         let directory = self.check.disks.directory(host, name);
         let was_used = |staged: &Staged| staged.users != directory.users.len();
-        let write = match directory.ready.redeem(ticket.parse().unwrap_or_default(), was_used) {
-            Ok(staged) if is_replaceable => staged.write,
-            Ok(_) | Err(TicketError::VolumeUsed) => return Err(CallErrorKind::Conflict),
-            Err(TicketError::Superseded) => return Err(CallErrorKind::Unavailable),
-        };
+        let Staged { write, is_unwritten, .. } =
+            match directory.ready.redeem(ticket.parse().unwrap_or_default(), was_used) {
+                Ok(staged) if is_replaceable => staged,
+                Ok(_) | Err(TicketError::VolumeUsed) => return Err(CallErrorKind::Conflict),
+                Err(TicketError::Superseded) => return Err(CallErrorKind::Unavailable),
+            };
         let stamp = arrival.stamp.unwrap_or_else(|| CopyStamp::new(self.number(), CopyOrigin::Local));
         self.set_stamp(host, name, stamp);
         self.check.disks.directory(host, name).installed_by = Some(arrival.move_id);
-        self.check.disks.directory(host, name).is_unwritten &= write == 0;
+        self.check.disks.directory(host, name).is_unwritten = is_unwritten;
         self.check.disks.directory(host, name).was_gone = true;
         let replaced = self.check.volumes.replace(name, host, write);
         if arrival.keep_as.is_some() && replaced > 0 && replaced == self.check.volumes.newest(name) {
