@@ -157,7 +157,7 @@ fn show(restore: &Restore) {
 /// Waits until the restore has ended, and fails unless the services run. `is_shown`: the user has seen its plan.
 pub(super) async fn follow(client: &Client, id: u64, mut is_shown: bool) -> Result<()> {
     let (path, check) = (format!("/restores/{id}"), "swarm backup restores");
-    let mut watch = Watch::new(check);
+    let (mut watch, mut warned) = (Watch::new(check), None);
     let restore = loop {
         let Some(restore) = watch.poll(client.get(&path)).await?.map(decode::<Restore>).transpose()? else { continue };
         if restore.state == RestoreState::Planning {
@@ -168,6 +168,7 @@ pub(super) async fn follow(client: &Client, id: u64, mut is_shown: bool) -> Resu
             watch = Watch::new(check);
             show(&restore);
         }
+        warned.get_or_insert(restore.warnings.len());
         if restore.state != RestoreState::Running {
             break restore;
         }
@@ -182,6 +183,11 @@ pub(super) async fn follow(client: &Client, id: u64, mut is_shown: bool) -> Resu
         watch.end(&stack.name, (stack.step == RestoreStep::Done).then_some("its services run"));
     }
     drop(watch);
+    restore
+        .warnings
+        .iter()
+        .skip(warned.unwrap_or(0))
+        .for_each(|warning| eprintln!("warning: {}", escape::line(warning)));
     let stopped = restore.stacks.iter().filter(|stack| stack.is_left_stopped).map(|stack| {
         let hint =
             format!("restore it again or remove it; \"swarm backup cancel {id}\" starts it on the data that it has");

@@ -3,6 +3,7 @@
 use super::{find, members, store};
 use crate::control::backup::{set_paused, start_held_restore};
 use crate::control::volume::cancel_move;
+use crate::copies::{self, Verdict};
 use crate::health::{Readiness, readiness};
 use crate::model::*;
 use crate::spec::Refusal;
@@ -29,6 +30,9 @@ pub fn advance(view: &View, run: &mut RestoreRun, stalls: &mut Stalls, now: Wall
     for (place, stack) in (0..).zip(&mut run.stacks) {
         let mut step = Step { view, scope: run.order.scope, id: run.id, stack, txn: &mut txn };
         let (before, name) = (step.stack.step, step.stack.name.clone());
+        if run.order.scope.is_recovery() && before < RestoreStep::Installing {
+            run.warnings.extend(step.leave_returned());
+        }
         match before {
             RestoreStep::Queued if downloads < DOWNLOADS_MAX || step.stack.volumes.is_empty() => {
                 downloads += usize::from(!step.stack.volumes.is_empty());
@@ -138,6 +142,24 @@ impl Step<'_> {
         }
         (self.stack.step, self.stack.is_holding) = (RestoreStep::Downloading, self.stack.is_incomplete);
         Ok(())
+    }
+
+    /// Drops the volumes whose node is back with their data, which is newer than any snapshot. Returns a notice for each.
+    fn leave_returned(&mut self) -> Vec<String> {
+        let view = self.view;
+        let is_back = |it: &mut VolumeRestore| {
+            let record = view.volume_by_name(&it.name).filter(|record| !view.is_node_lost(record.node));
+            record.is_some_and(|record| copies::judge(view, record) == Verdict::Use)
+        };
+        let mut notices = Vec::new();
+        for volume in self.stack.volumes.extract_if(.., is_back) {
+            if view.volume_by_name(&volume.name).and_then(|record| record.restore()) == Some(&volume.source) {
+                self.txn.append(cancel_move(view, &volume.name, "", self.txn.wall).unwrap_or_default());
+            }
+            tracing::info!(volume = volume.name, "its data is back, so it is not restored");
+            notices.push(format!("volume {} is back with its data, and is not restored", volume.name));
+        }
+        notices
     }
 
     fn replace_data(&mut self, images: &[ImageRestore]) {

@@ -173,6 +173,24 @@ fn a_lost_host_is_recovered_on_another() {
 }
 
 #[test]
+fn a_host_that_returns_before_its_volumes_are_replaced_keeps_them() {
+    let mut shop = Shop::new();
+    let home = shop.world.only(shop.ids[0]).node.unwrap();
+    shop.world.node_state(home.0, NodeState::Down);
+    let (view, now) = (shop.world.view(), shop.world.now);
+    let mut run =
+        restore::new_run(&view, RestoreOrder { scope: RestoreScope::Lost, ..RestoreOrder::default() }, now).unwrap();
+    plan::plan(&view, &mut run, &shop.catalog).unwrap();
+    let start = advance::begin(&view, &mut run, now).unwrap();
+    shop.world.apply(&restore::store(&view, run.clone(), start));
+    assert_eq!(moves(&shop.world.view()).len(), 1);
+    shop.world.node_state(home.0, NodeState::Ready);
+    let cancel = advance::advance(&shop.world.view(), &mut run, &mut Stalls::new(), now);
+    shop.world.apply(&cancel);
+    assert_eq!((moves(&shop.world.view()).len(), run.warnings.len()), (0, 2));
+}
+
+#[test]
 fn a_copy_shares_nothing_with_its_original_and_leaves_it_running() {
     let mut shop = Shop::new();
     shop.world.update(shop.ids[2], |web| {
