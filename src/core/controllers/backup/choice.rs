@@ -105,16 +105,16 @@ impl Wanted<'_> {
                 .collect();
             let at = |name: &String, time: WallTime| eligible(name).find(|one| one.time == time);
             let is_shared = |one: &&Snapshot| open.iter().all(|name| at(name, one.time).is_some());
-            match open.first().map(|first| eligible(first).filter(is_shared).max_by_key(|one| one.order())) {
-                Some(Some(shared)) => {
-                    let found = open.iter().filter_map(|name| Some(((*name).clone(), at(name, shared.time)?.clone())));
-                    choice.snapshots.extend(found);
-                }
-                Some(None) => {
-                    let names = open.iter().map(|name| name.as_str()).collect::<Vec<_>>().join(" and ");
-                    choice.warnings.push(format!("no backup has {names} together, so they may not fit each other"));
-                }
-                None => {}
+            let shared = open.first().and_then(|first| eligible(first).filter(is_shared).max_by_key(|one| one.order()));
+            let found = open.iter().filter_map(|name| Some(((*name).clone(), at(name, shared?.time)?.clone())));
+            choice.snapshots.extend(found);
+        }
+        for group in &self.frozen {
+            let times: BTreeSet<WallTime> =
+                group.iter().filter_map(|name| Some(choice.snapshots.get(name)?.time)).collect();
+            if times.len() > 1 {
+                let names = group.iter().map(String::as_str).collect::<Vec<_>>().join(" and ");
+                choice.warnings.push(format!("no backup has {names} together, so they may not fit each other"));
             }
         }
         listed.into_iter().for_each(|(name, all)| self.explain(&name, all, &mut choice));
