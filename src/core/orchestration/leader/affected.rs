@@ -42,6 +42,9 @@ pub(super) fn affected(delta: &Delta, view: &View) -> BTreeSet<ServiceId> {
     }
     for node in nodes.into_iter().filter_map(|node| node.both().next()) {
         services.extend(view.tasks_of_node(node.id).map(|task| task.service));
+        // A task may be waiting for a volume there that can be released now.
+        let volumes = view.disk(node.id).into_iter().flat_map(|disk| disk.copies.keys());
+        services.extend(volumes.flat_map(|name| view.tasks_of_volume(VolumeId::of(name))).map(|task| task.service));
     }
     // A step holds back and stops the tasks of its node.
     for step in delta.maintenance.iter().flat_map(Changed::both).filter_map(|stored| stored.run.step.as_ref()) {
