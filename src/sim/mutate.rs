@@ -171,7 +171,7 @@ impl Mutation {
             Self::TakeNewestPieces => &[backups::TOGETHER],
             Self::ExpirePieces => &[backups::LAST_WHOLE],
             Self::InstallEarly => &[backups::STOPPED_FIRST],
-            Self::UnreadableIsAbsent => &[backups::LOST_ONLY],
+            Self::UnreadableIsAbsent => &[backups::LOST_ONLY, volumes::LIVE_KEPT],
             Self::IgnoreHolders => &[images::LAST_COPY_KEPT],
             Self::ForgetOrder => &[certificates::ORDER_CONTINUED],
             Self::TolerateErrors => &[canaries::JUDGED_RIGHTLY],

@@ -263,17 +263,13 @@ impl Settings {
             Self { mutation, asks: Asks { recovery, backups, ..drawn.asks }, ..drawn }
         };
         match mutation {
-            Some(
-                Mutation::SkipReadAfterTickets
-                | Mutation::SkipReservation
-                | Mutation::DropListVersion
-                | Mutation::ForgetWrites,
-            ) => data(false, false),
+            Some(Mutation::SkipReservation | Mutation::DropListVersion | Mutation::ForgetWrites) => data(false, false),
             Some(Mutation::TakeNewestPieces | Mutation::ExpirePieces | Mutation::InstallEarly) => data(false, true),
             Some(Mutation::UnreadableIsAbsent) => data(true, true),
             Some(
                 Mutation::SkipSeal | Mutation::SkipCopyCheck | Mutation::HideCopies | Mutation::ReserveRecordedOnly,
             ) => data(true, false),
+            Some(Mutation::SkipReadAfterTickets) => scripted(&controllers::LATE_PASS),
             Some(Mutation::IgnoreHolders) => scripted(&controllers::LOST_HOLDER),
             Some(Mutation::ForgetOrder) => scripted(&controllers::OPEN_ORDER),
             Some(Mutation::TolerateErrors) => scripted(&controllers::ANALYSED_RELEASES),

@@ -29,6 +29,8 @@ pub const STOPPED_FIRST: &str = "no task of a held service runs while a restore 
 pub const LOST_ONLY: &str = "a restore of lost data never replaces a copy that its node has";
 
 pub const TARGET: &str = "target";
+/// Of the backups of two volumes, those that fail after the first.
+const INTERRUPTED_PERCENT: u32 = 25;
 
 #[derive(Debug, Default)]
 pub struct Target {
@@ -122,6 +124,13 @@ impl Upload {
         }
         let (node, (location, snapshot)) = (self.node, self.left.remove(0));
         let upload = move |world: &mut World, _| {
+            if !self.saved.snapshots.is_empty() && world.injects(INTERRUPTED_PERCENT) {
+                return Progress::Done(Err(CallError {
+                    node,
+                    kind: CallErrorKind::Failed,
+                    message: "interrupted".to_owned(),
+                }));
+            }
             self.saved.snapshots.push(snapshot.id.clone());
             self.saved.details.push(snapshot.clone());
             world.check.target.repositories.entry(location.path()).or_default().push(snapshot);
