@@ -107,6 +107,7 @@ impl Checks {
         (self.history, self.newest, self.acknowledged) = (BTreeMap::new(), View::default(), 0);
         self.leaders.clear();
         self.reads.clear();
+        self.attempts.clear();
         // It ends the maintenance run, and nobody waits for its commands any more.
         self.maintenance_pauses += 1;
         self.started = Default::default();

@@ -148,7 +148,7 @@ impl World {
     fn begin_command(&mut self, host: HostId, step: u64, is_current: bool) {
         let running = self.hosts[host].engine.all_running().next();
         if let Some(task) = running.filter(|_| is_current) {
-            self.check.fail(DRAINED_FIRST, format!("task {task} on h{host}"));
+            self.check.fail_for(&[task], DRAINED_FIRST, format!("task {task} on h{host}"));
         }
         let (now, pauses) = (self.now, self.check.maintenance_pauses);
         let is_waited_for = |begun: &Begun| begun.ends_at > now && begun.pauses == Some(pauses);
