@@ -22,7 +22,7 @@ use swarm_core::backup::restore::plan::{self, dump_remedy};
 use swarm_core::backup::restore::{self, advance};
 use swarm_core::backup::snapshot::{STATE_FILE, Snapshot};
 use swarm_core::backup::writer::{self, Ambiguous, Whose};
-use swarm_core::backup::{Location, find_target, recovery, subjects, unit_of};
+use swarm_core::backup::{Location, find_target, recovery, subjects};
 use swarm_core::control::backup::start_restore;
 use swarm_core::image::replication::Replication;
 use swarm_core::model::{BackupTarget, PlatformImage, RestoreSource, TargetAccess};
@@ -76,7 +76,7 @@ pub async fn list_of_stack(call: Call, name: &str) -> Outcome {
     let view = call.view().await?;
     let cluster = view.cluster().ok_or_else(|| ApiError::unavailable("the cluster is being created"))?;
     let (own, subjects, mut all) = (Whose::of(cluster, ""), subjects(&view), Vec::new());
-    let of_stack = || subjects.values().filter(|it| it.owner.is_some_and(|(service, _)| unit_of(service) == name));
+    let of_stack = || subjects.values().filter(|it| it.unit() == Some(name));
     // A stack that was removed may have its backups on any target.
     let is_used = |id| of_stack().next().is_none() || of_stack().any(|it| it.target.id == id);
     for target in view.backup_targets().filter(|target| is_used(target.id)).cloned().collect::<Vec<_>>() {
@@ -296,8 +296,10 @@ async fn load_image(
     let snapshot = snapshot.ok_or_else(|| ApiError::not_found("it is not in the backup; upload it again"))?;
     backups::load_image(&call.ports, location(target, ""), &snapshot.id, name, &image.id).await?;
     let own = call.ports.cluster.status().node;
-    let add = |holders: &mut Vec<NodeId>| holders.extend(own.filter(|own| !holders.contains(own)));
-    decide_and_submit(call, |view, now| Ok(image::set_holders(view, name, &image.id, &add, now))).await?;
+    decide_and_submit(call, |view, now| {
+        Ok(own.map(|own| image::add_holder(view, name, &image.id, own, now)).unwrap_or_default())
+    })
+    .await?;
     // One copy is enough to go on with, and the leader adds what is missing.
     drop(unfenced::run(Replication::new(name, &image.id), &call.unscoped, images::replicate).await);
     Ok(())

@@ -186,7 +186,6 @@ fn write(view: &View, run: &RestoreRun, now: WallTime) -> Restore {
 }
 
 fn write_volume(view: &View, volume: &VolumeRestore) -> RestoredVolume {
-    let current = view.volume_by_name(&volume.name).and_then(|record| record.current.as_ref());
     RestoredVolume {
         name: volume.name.clone(),
         node: view.node_name(volume.node),
@@ -194,7 +193,7 @@ fn write_volume(view: &View, volume: &VolumeRestore) -> RestoredVolume {
         time: rfc3339_ms(volume.time),
         size: volume.size_bytes,
         downloaded: if volume.is_downloaded { volume.size_bytes } else { 0 },
-        is_installed: current.is_some_and(|current| current.lineage == volume.lineage),
+        is_installed: restore::is_installed(view, volume),
         kept_as: volume.kept_as.clone(),
         kept_on: volume.kept_on.map(|node| view.node_name(node)).unwrap_or_default(),
     }

@@ -12,7 +12,7 @@ use axum::http::StatusCode;
 use serde_json::{Value, json};
 use std::time::Duration;
 use swarm_core::NodeId;
-use swarm_core::backup::{Location, Operation, Reply, Subject, coverage, find_target, subjects, unit_of};
+use swarm_core::backup::{Location, Operation, Reply, Subject, coverage, find_target, subjects};
 use swarm_core::control::backup as control;
 use swarm_core::model::{BackupTarget, Duty, TargetAccess};
 use swarm_core::store::View;
@@ -111,7 +111,7 @@ pub async fn run_volume(call: Call, name: &str, duty: Duty) -> Outcome {
 
 /// `POST /stacks/{name}/backup`.
 pub async fn run_stack(call: Call, name: &str) -> Outcome {
-    let is_own = |it: &Subject<'_>| it.owner.is_some_and(|(service, _)| unit_of(service) == name);
+    let is_own = |it: &Subject<'_>| it.unit() == Some(name);
     let none = format!("no service of a stack {name} has used a volume with x-backup; see \"swarm backup ls\"");
     request(&call, Duty::Backup, |view| select(view, Duty::Backup, is_own).ok_or_else(|| ApiError::not_found(&none)))
         .await

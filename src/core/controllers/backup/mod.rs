@@ -107,9 +107,14 @@ impl<'a> Subject<'a> {
         Location::of_volume(&self.target.access, &self.volume)
     }
 
+    /// See [`unit_of`]. `None` for the cluster.
+    pub fn unit(&self) -> Option<&'a str> {
+        self.owner.map(|(service, _)| unit_of(service))
+    }
+
     /// The stack whose manifests name its snapshots. `None` for the cluster, and below feature level 4.
     pub fn stack(&self, view: &View) -> Option<&'a str> {
-        self.owner.filter(|_| feature::level(view) >= 4).map(|(service, _)| unit_of(service))
+        self.unit().filter(|_| feature::level(view) >= 4)
     }
 
     /// The newest task of the owner that mounts the volume, preferably one that runs.

@@ -132,8 +132,7 @@ impl Replication {
                 self.last_failure = Some(ReplicationError::Copy { name, node: replica.node_name(target), reason });
             }
             (State::Recording { holder, .. }, Input::Read(_, Some(view))) => {
-                let add = |holders: &mut Vec<NodeId>| holders.extend((!holders.contains(&holder)).then_some(holder));
-                let txn = super::set_holders(&view, &name, &self.image.id, &add, now.leader);
+                let txn = super::add_holder(&view, &name, &self.image.id, holder, now.leader);
                 if !txn.changes.is_empty() {
                     effects.write(txn);
                     return Ok(self.state);

@@ -99,6 +99,11 @@ pub fn set_holders(view: &View, name: &str, id: &str, change: &dyn Fn(&mut Vec<N
     replace(old, new, now)
 }
 
+/// Records that `node` holds the image `id`, unless that is known.
+pub fn add_holder(view: &View, name: &str, id: &str, node: NodeId, now: WallTime) -> Txn {
+    set_holders(view, name, id, &|holders| holders.extend((!holders.contains(&node)).then_some(node)), now)
+}
+
 /// Removes a name, or one version if `reference` has a digest. Content that a kept revision or a task names stays, without
 /// the name. So does that of a present service, which takes `force`.
 pub fn remove(view: &View, reference: &str, force: bool, now: WallTime) -> Result<Txn, Refusal> {

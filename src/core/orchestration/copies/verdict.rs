@@ -2,6 +2,7 @@
 //! one verdict.
 
 use super::standing::{Located, Seen, Standing, report, seen, share_address, standings};
+use super::unreadable_on;
 use crate::model::*;
 use crate::store::View;
 use crate::{NodeId, feature, volume};
@@ -54,8 +55,8 @@ pub fn judge(view: &View, record: &Volume) -> Verdict {
     let is_within_reach = || candidates(view, record).any(|(node, _)| !view.is_node_lost(node));
     let is_gone = matches!(mismatch, Some(CopyMismatch::Missing | CopyMismatch::Unrelated));
     if (is_away || is_gone) && !is_within_reach() {
-        let is_unreadable = |disk: &&Arc<Disk>| !view.is_node_lost(disk.node) && disk.unreadable.contains(&record.name);
-        let unreadable = || view.disks().find(is_unreadable).map(|disk| Doubt::Unreadable(disk.node));
+        let unreadable =
+            || unreadable_on(view, &record.name).find(|node| !view.is_node_lost(*node)).map(Doubt::Unreadable);
         return awaited(view).map(Doubt::Unreported).or_else(unreadable).map_or(Verdict::Lost(fault), Verdict::Wait);
     }
     match (mismatch, rival) {

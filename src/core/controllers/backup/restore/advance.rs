@@ -1,6 +1,6 @@
 //! Takes each stack of a planned restore from one [`RestoreStep`] to the next.
 
-use super::{find, members, store};
+use super::{find, is_installed, is_moving, members, store};
 use crate::control::backup::{set_paused, start_held_restore};
 use crate::control::volume::cancel_move;
 use crate::copies::{self, Verdict};
@@ -153,7 +153,7 @@ impl Step<'_> {
         };
         let mut notices = Vec::new();
         for volume in self.stack.volumes.extract_if(.., is_back) {
-            if view.volume_by_name(&volume.name).and_then(|record| record.restore()) == Some(&volume.source) {
+            if is_moving(view, &volume) {
                 self.txn.append(cancel_move(view, &volume.name, "", self.txn.wall).unwrap_or_default());
             }
             tracing::info!(volume = volume.name, "its data is back, so it is not restored");
@@ -164,14 +164,10 @@ impl Step<'_> {
 
     fn replace_data(&mut self, images: &[ImageRestore]) {
         let view = self.view;
-        let record = |volume: &VolumeRestore| view.volume_by_name(&volume.name);
-        let is_installed = |it: &VolumeRestore| {
-            record(it).and_then(|it| it.current.as_ref()).is_some_and(|now| now.lineage == it.lineage)
-        };
-        let is_moving = |it: &VolumeRestore| record(it).and_then(|record| record.restore()) == Some(&it.source);
-        for failed in self.stack.volumes.extract_if(.., |it| !is_moving(it) && !is_installed(it)).collect::<Vec<_>>() {
-            let why =
-                record(&failed).map(|it| it.error.as_str()).filter(|why| !why.is_empty()).unwrap_or("it was cancelled");
+        let has_failed = |it: &mut VolumeRestore| !is_moving(view, it) && !is_installed(view, it);
+        for failed in self.stack.volumes.extract_if(.., has_failed).collect::<Vec<_>>() {
+            let record = view.volume_by_name(&failed.name);
+            let why = record.map(|it| it.error.as_str()).filter(|why| !why.is_empty()).unwrap_or("it was cancelled");
             let error = format!("volume {} was not restored: {why}", failed.name);
             if self.scope.is_recovery() {
                 self.stack.errors.push(error);
@@ -190,7 +186,7 @@ impl Step<'_> {
                 stack.is_incomplete |= stack.volumes.len() > 1;
                 stack.step = RestoreStep::Installing;
             }
-            RestoreStep::Installing if !stack.volumes.iter().any(is_moving) => {
+            RestoreStep::Installing if !stack.volumes.iter().any(|it| is_moving(view, it)) => {
                 (stack.step, stack.is_holding, stack.is_incomplete) = (RestoreStep::Starting, false, false);
             }
             _ => {}
@@ -230,11 +226,10 @@ impl Step<'_> {
 
     /// Cancels the stack's moves, unless one may have replaced its volume already.
     fn fail(&mut self, error: String) {
-        let is_own =
-            |it: &&VolumeRestore| self.view.volume_by_name(&it.name).and_then(|it| it.restore()) == Some(&it.source);
         if matches!(self.stack.step, RestoreStep::Downloading | RestoreStep::Stopping) {
             let cancel = |it: &VolumeRestore| cancel_move(self.view, &it.name, "", self.txn.wall).ok();
-            let all: Vec<Txn> = self.stack.volumes.iter().filter(is_own).filter_map(cancel).collect();
+            let moving = self.stack.volumes.iter().filter(|it| is_moving(self.view, it));
+            let all: Vec<Txn> = moving.filter_map(cancel).collect();
             all.into_iter().for_each(|txn| self.txn.append(txn));
         }
         if self.stack.step < RestoreStep::Installing {

@@ -12,7 +12,7 @@ mod services;
 
 pub use services::{Affected, affected, members};
 
-use crate::model::{Cluster, RestoreOrder, RestoreRun, RestoreStep, StackRestore};
+use crate::model::{Cluster, RestoreOrder, RestoreRun, RestoreStep, StackRestore, VolumeRestore};
 use crate::spec::Refusal;
 use crate::store::{Change, Object, ObjectRef, Precondition, Txn, View};
 use crate::{WallTime, feature};
@@ -71,6 +71,17 @@ pub fn store(view: &View, run: RestoreRun, mut txn: Txn) -> Txn {
     txn.preconditions.push(Precondition::Version(ObjectRef::Cluster, old.meta.version));
     txn.changes.push(Change::Replace(Object::Cluster(Arc::new(Cluster { restores, held, ..(**old).clone() }))));
     txn
+}
+
+/// Whether the move that restores the volume is under way.
+fn is_moving(view: &View, volume: &VolumeRestore) -> bool {
+    view.volume_by_name(&volume.name).and_then(|record| record.restore()) == Some(&volume.source)
+}
+
+/// Whether the restored copy is the volume's current one.
+pub fn is_installed(view: &View, volume: &VolumeRestore) -> bool {
+    let current = view.volume_by_name(&volume.name).and_then(|record| record.current.as_ref());
+    current.is_some_and(|current| current.lineage == volume.lineage)
 }
 
 /// The run that does not let this volume be replaced yet.

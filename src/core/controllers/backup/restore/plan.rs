@@ -176,7 +176,7 @@ impl<'a> Survey<'a> {
         let (all, mut volumes, mut seen) =
             (subjects(view), BTreeMap::<_, BTreeMap<_, BTreeSet<_>>>::new(), BTreeSet::new());
         for subject in targets.iter().flat_map(|target| all.values().filter(|it| it.target.id == target.id)) {
-            let Some(stack) = subject.owner.map(|(service, _)| unit_of(service)) else { continue };
+            let Some(stack) = subject.unit() else { continue };
             let is_wanted = match order.scope.is_recovery() {
                 true => view.volume_by_name(&subject.volume).is_some_and(|record| recovery::is_lost(view, record)),
                 false => stack == order.stack,
@@ -204,6 +204,11 @@ impl<'a> Survey<'a> {
         self.targets.iter().filter_map(of_target).collect()
     }
 
+    /// Such a volume needs no snapshot, because any node can get its project files again.
+    fn is_unwritten(&self, name: &str) -> bool {
+        self.view.volume_by_name(name).is_some_and(|record| copies::is_unwritten(self.view, record))
+    }
+
     /// The snapshots, and why each of the other volumes has none. None is taken without those that were frozen with it.
     fn choose(
         &self,
@@ -226,9 +231,8 @@ impl<'a> Survey<'a> {
                 snapshots.extract_if(.., |_, one| one.is_dump()).map(|(name, _)| (name.clone(), dump_remedy(&name))),
             );
             for set in &wanted.frozen {
-                let is_files =
-                    |name: &str| self.view.volume_by_name(name).is_some_and(|it| copies::is_unwritten(self.view, it));
-                let Some(other) = set.iter().find(|name| !snapshots.contains_key(*name) && !is_files(name)) else {
+                let Some(other) = set.iter().find(|name| !snapshots.contains_key(*name) && !self.is_unwritten(name))
+                else {
                     continue;
                 };
                 let is_intact = !wanted.volumes.contains(other);
@@ -311,8 +315,8 @@ impl<'a> Survey<'a> {
             run.warnings.extend(losses);
             let planned = self.choose(name, catalog, &mut run.warnings).and_then(|(chosen, missing)| {
                 let part = stack(view, (name, services), self.order, &chosen, None, &mut run.warnings);
-                let is_files = |name: &str| view.volume_by_name(name).is_some_and(|it| copies::is_unwritten(view, it));
-                let errors = missing.into_iter().filter(|(name, _)| !is_files(name)).map(|(_, why)| why).collect();
+                let errors =
+                    missing.into_iter().filter(|(name, _)| !self.is_unwritten(name)).map(|(_, why)| why).collect();
                 Ok(StackRestore { images, errors, ..part.map_err(|refusal| refusal.to_string())? })
             });
             let failed = |error| StackRestore {

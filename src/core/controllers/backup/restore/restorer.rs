@@ -166,9 +166,7 @@ impl Job {
             match (loaded, find_target(view, &it.target).map_err(|refusal| refusal.to_string())) {
                 // One at a time, because two may be in one record. The repair of images adds further copies.
                 (Some(Ok(node)), _) if txn.changes.is_empty() => {
-                    let add =
-                        |holders: &mut Vec<NodeId>| holders.extend(Some(node).filter(|node| !holders.contains(node)));
-                    txn.append(image::set_holders(view, &it.name, &it.id, &add, txn.wall));
+                    txn.append(image::add_holder(view, &it.name, &it.id, node, txn.wall));
                     it.has_ended = true;
                 }
                 (Some(Err(why)), _) | (None, Err(why)) => {
