@@ -44,12 +44,30 @@ pub fn removable(snapshots: &[&Snapshot], keep: Retention, named: &[String], now
     expired
 }
 
+/// The snapshots that stay although `keep` does not select them, each with the reason. `None`: a manifest needs it.
+pub fn spared<'a>(
+    snapshots: &[&'a Snapshot],
+    keep: Retention,
+    removed: &[String],
+    now: WallTime,
+) -> Vec<(&'a str, Option<Protection>)> {
+    let (selected, protected) = (selected(snapshots, keep), protected(snapshots.iter().copied(), now));
+    let left = snapshots.iter().filter(|one| !selected.contains(&*one.id) && !removed.contains(&one.id));
+    left.map(|one| (one.id.as_str(), protected.get(&*one.id).copied())).collect()
+}
+
 /// The IDs of the snapshots that `keep` selects, of the protected ones, and of the newest.
 pub fn kept<'a>(snapshots: &[&'a Snapshot], keep: Retention, now: WallTime) -> BTreeSet<&'a str> {
+    let mut kept = selected(snapshots, keep);
+    kept.extend(protected(snapshots.iter().copied(), now).into_keys());
+    kept
+}
+
+/// The IDs of the snapshots that `keep` selects, and of the newest.
+fn selected<'a>(snapshots: &[&'a Snapshot], keep: Retention) -> BTreeSet<&'a str> {
     let mut series = snapshots.to_vec();
     series.sort_by_key(|one| Reverse(one.order()));
-    let mut kept: BTreeSet<&str> = protected(snapshots.iter().copied(), now).into_keys().collect();
-    kept.extend(series.first().map(|newest| newest.id.as_str()));
+    let mut kept: BTreeSet<&str> = series.first().map(|newest| newest.id.as_str()).into_iter().collect();
     series.retain(|one| !one.is_incidental());
     for (rule, (_, count)) in keep.counts().enumerate() {
         let periods: Vec<_> = (0..).zip(&series).map(|(place, one)| periods(place, one.time)[rule]).collect();
@@ -130,6 +148,8 @@ mod tests {
             |named: &str| removable(&all.each_ref(), Retention::of([1, 0, 0, 0, 0, 0]), &[named.into()], WallTime(5));
         assert_eq!(removed("2"), ["1"]);
         assert_eq!(removed("4"), ["1", "2", "3"]);
+        let keep = Retention::of([1, 0, 0, 0, 0, 0]);
+        assert_eq!(spared(&all.each_ref(), keep, &removed("2"), WallTime(5)), [("2", None), ("3", None)]);
     }
 
     #[test]

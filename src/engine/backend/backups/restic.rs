@@ -244,7 +244,14 @@ impl<'a> Restic<'a> {
     pub async fn forget(&self, own: &Ancestry, keep: Retention, named: &[String]) -> Result<(), Failure> {
         let mut all = self.snapshots().await?;
         let own: Vec<&Snapshot> = all.iter().filter(|one| own.owns(one)).collect();
-        let expired = retention::removable(&own, keep, named, wall_time(OffsetDateTime::now_utc()));
+        let (repository, now) = (self.location.path(), wall_time(OffsetDateTime::now_utc()));
+        let expired = retention::removable(&own, keep, named, now);
+        let spared = retention::spared(&own, keep, &expired, now).into_iter().map(|(id, why)| {
+            format!("{id:.8} ({})", why.map_or_else(|| "Manifest".to_owned(), |why| format!("{why:?}")))
+        });
+        if let Some(snapshots) = spared.reduce(|all, one| format!("{all}, {one}")) {
+            tracing::info!(repository, snapshots, "keeping expired snapshots");
+        }
         self.remove(&expired).await?;
         all.retain(|one| !expired.contains(&one.id));
         self.remove(&unneeded_images(&all)).await
