@@ -210,3 +210,64 @@ fn the_shim_thaws_a_container_at_the_deadline_while_the_daemon_hangs() {
     assert_fails(&backup.wait_with_output().expect("it exits"), "took longer than max_freeze");
     assert!(snapshots(&cluster).is_empty());
 }
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "long"]
+    fn the_lock_of_a_host_that_has_died_is_removed_and_that_of_another_restic_stays() {
+        prereq::require!("restic");
+        let cluster = Cluster::up("dead-lock", 1);
+        cluster.load_app(1);
+        cluster.load_restic();
+        let target = cluster.dir.path().display().to_string();
+        assert_success(
+            "target create",
+            &cluster.with_keys(1, &["backup", "target", "create", "offsite", &target], &[]),
+        );
+        cluster.deploy(1, "s", &stack("schedule: '*/5 * * * * *', keep: {last: 1}"));
+        cluster.wait_running(1, "s_app", 1, SOON);
+        cluster.swarm(1, &["stack", "backup", "s"]);
+        let repository = cluster.dir.path().join("volumes/s_data");
+        let await_lock = || {
+            let deadline = std::time::Instant::now() + SOON;
+            loop {
+                assert!(std::time::Instant::now() < deadline, "restic took no lock");
+                let files = std::fs::read_dir(repository.join("locks")).expect("the repository exists").flatten();
+                let complete = files.map(|file| file.path()).find(|path| !path.to_string_lossy().contains("-tmp-"));
+                match complete.and_then(|path| Some((std::fs::read(&path).ok()?, path))) {
+                    Some(lock) => break lock,
+                    None => std::thread::sleep(std::time::Duration::from_millis(1)),
+                }
+            }
+        };
+        // restic may have ended before the host did, so the lock is put back.
+        let die_with = |(content, path): (Vec<u8>, PathBuf)| {
+            cluster.halt(1);
+            std::fs::write(&path, content).expect("the repository is writable");
+            cluster.dev(&["start", "1"]);
+            path
+        };
+        let status = || cluster.swarm(1, &["backup", "ls", "--format", "{{.Status}}"]);
+
+        let own = die_with(await_lock());
+        wait_until("the lock is removed", SOON * 4, || !own.exists());
+        cluster.swarm(1, &["stack", "backup", "s"]);
+        assert_eq!(status(), "ok\nok\n");
+
+        cluster.stop_daemon(1);
+        wait_until("no restic runs", SOON * 2, || {
+            std::fs::read_dir(repository.join("locks")).is_ok_and(|it| it.count() == 0)
+        });
+        let mut restic = std::process::Command::new(crate::harness::tool("restic"));
+        restic.args(["--no-cache", "backup", "--stdin", "--repo"]).arg(&repository).stdin(std::process::Stdio::piped());
+        let mut restic = restic.env("RESTIC_PASSWORD", crate::harness::s3::PASSPHRASE).spawn().expect("restic runs");
+        let (_, foreign) = await_lock();
+        cluster.dev(&["start", "1"]);
+        cluster.wait_all_ready(1);
+        wait_until("the lock is reported", SOON * 4, || status().contains("is locked by another restic"));
+        assert!(foreign.exists());
+        restic.kill().and_then(|()| restic.wait()).expect("our child");
+    }
+}

@@ -22,10 +22,11 @@ pub async fn run(ports: Ports, request: Request) -> Result<Saved, CallError> {
             Reply::Saved(saved) => Ok(saved),
             _ => Ok(Saved::default()),
         },
-        Request::SaveCluster { target, access, cluster, images, is_scheduled, mut tags } => {
+        Request::SaveCluster { target, access, cluster, images, is_scheduled, mut tags, owner } => {
             tags.extend(state_tags(cluster, &target, images.iter().map(|(_, image)| image.id.as_str())));
             tags.extend(is_scheduled.then(|| SCHEDULED.to_owned()));
-            on(own, save_cluster(&ports, Location::of_volume(&access, ""), tags, &images)).await
+            let location = Location { owner: Some(owner), ..Location::of_volume(&access, "") };
+            on(own, save_cluster(&ports, location, tags, &images)).await
         }
         Request::SaveManifest(location, draft) => on(own, save_manifest(&ports, location, draft)).await,
         Request::Expire { manifests, expiry, node, mut forget } => {

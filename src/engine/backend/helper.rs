@@ -7,6 +7,7 @@ use runtime::container::{AttachOptions, Attached, Status};
 use runtime::image::Image;
 use runtime::shim::Output;
 use runtime::spec::{ContainerSpec, Mount, MountKind, Network, Propagation};
+use std::convert::Infallible;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -27,6 +28,8 @@ pub(crate) struct Helper {
     /// A part of its name.
     purpose: &'static str,
     role: Role,
+    /// The start of its host name, which is otherwise its name.
+    pub host_prefix: Option<String>,
     output: Option<Attached>,
     /// What has been read of stdout and of stderr, and not returned.
     partial: [Vec<u8>; 2],
@@ -70,7 +73,7 @@ impl Helper {
 
     pub fn with_role(engine: &LocalEngine, purpose: &'static str, role: Role) -> Self {
         let id = format!("{:032x}{:032x}", rand::random::<u128>(), rand::random::<u128>());
-        Self { engine: engine.clone(), id, purpose, role, output: None, partial: Default::default() }
+        Self { engine: engine.clone(), id, purpose, role, host_prefix: None, output: None, partial: Default::default() }
     }
 
     /// Writes files to a directory in memory, and returns its path.
@@ -100,8 +103,9 @@ impl Helper {
         let (images, id, of) = (self.engine.images.clone(), self.id.clone(), image.clone());
         spec.rootfs = blocking(move || images.prepare(&id, &of).map_err(|error| internal(&error))).await?.path;
         // restic takes a lock for stale if its own host name is on it and the PID is free.
-        spec.hostname = format!("swarm-{}-{}", self.purpose, &self.id[..12]);
-        let (name, image, image_id) = (spec.hostname.clone(), image_name.to_owned(), image.id.to_string());
+        let name = format!("swarm-{}-{}", self.purpose, &self.id[..12]);
+        spec.hostname = self.host_prefix.take().map_or_else(|| name.clone(), |prefix| prefix + &self.id[..12]);
+        let (image, image_id) = (image_name.to_owned(), image.id.to_string());
         Notes { role: self.role, name, image, image_id, ..Notes::default() }
             .put(&mut spec)
             .map_err(|error| Failure::Internal(error.0))?;
@@ -115,6 +119,19 @@ impl Helper {
         let streams = AttachOptions { stdin: false, stdout: true, stderr: true, keep_input_open: false };
         self.output = Some(containers.attach(&self.id, streams).await.map_err(|error| internal(&error))?);
         containers.start(&self.id).await.map_err(|error| internal(&error))
+    }
+
+    /// Has the shim stop the container once the future has not been polled for `time`, as when the daemon has died.
+    pub fn keep_leased(&self, time: Duration) -> impl Future<Output = Infallible> + use<> {
+        let (containers, id) = (self.engine.containers.clone(), self.id.clone());
+        async move {
+            loop {
+                let until = runtime::clock::boot_ms().saturating_add(time.as_secs() * 1000);
+                // It fails once the command has ended, which its output shows.
+                let _ = containers.lease(&id, until, libc::SIGINT, STOP_GRACE).await;
+                tokio::time::sleep(time / 6).await;
+            }
+        }
     }
 
     /// The next line of output; `None` at its end.

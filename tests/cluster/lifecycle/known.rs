@@ -15,14 +15,7 @@ pub struct Known {
     pub cause: &'static str,
 }
 
-pub const KNOWN: &[Known] = &[Known {
-    traits: &["backups"],
-    events: &[],
-    other_events: &["power-cut", "lost-host", "lost-cluster"],
-    checks: &[Check::Truth],
-    text: "is locked by another restic",
-    cause: "a host that dies while it removes old snapshots leaves a lock, which stops backups for 30 minutes",
-}];
+pub const KNOWN: &[Known] = &[];
 
 impl Known {
     pub fn covers(&self, traits: &[&str], event: &str, failure: &Failure) -> bool {

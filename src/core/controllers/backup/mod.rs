@@ -4,6 +4,7 @@
 
 pub mod choice;
 pub mod coverage;
+pub mod lock;
 pub mod manifest;
 pub mod plan;
 mod protocol;

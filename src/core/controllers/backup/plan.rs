@@ -1,5 +1,6 @@
 //! When each duty is due, and the request that carries it out.
 
+use super::lock::Owner;
 use super::manifest::{Draft, Expiry};
 use super::snapshot::{INCIDENTAL, Snapshot, copy_tags, stack_tags};
 use super::writer::Ancestry;
@@ -38,6 +39,7 @@ pub enum Request {
         is_scheduled: bool,
         /// See [`Ancestry::tags`].
         tags: Vec<String>,
+        owner: Owner,
     },
     SaveManifest(Location, Draft),
     /// Removes a stack's expired manifests, and then has `node` run `forget` without the snapshots that the others name.
@@ -135,19 +137,21 @@ impl Subject<'_> {
 
     /// The request for the duty. `together` are the volumes of a backup, this one among them.
     pub fn request(&self, view: &View, duty: Duty, together: &[&Self]) -> Result<Request, Obstacle> {
-        self.request_with(view, duty, together, |_| true)
+        self.request_with(view, duty, together, |_| true, WallTime(0))
     }
 
-    /// As [`Self::request`], where only some of the volumes are due.
+    /// As [`Self::request`], where only some of the volumes are due. For `interrupted`, see [`Owner`].
     pub(super) fn request_with(
         &self,
         view: &View,
         duty: Duty,
         together: &[&Self],
         is_due: impl Fn(&Self) -> bool,
+        interrupted: WallTime,
     ) -> Result<Request, Obstacle> {
-        let (location, ancestry) = (self.location(), Ancestry::of(view.cluster().ok_or(Obstacle::Wait)?));
+        let ancestry = Ancestry::of(view.cluster().ok_or(Obstacle::Wait)?);
         let (cluster, tags) = (ancestry.cluster, ancestry.tags(view.index()));
+        let (location, owner) = (self.location(), Owner { cluster, interrupted });
         // Its volumes may be from different times.
         if self.owner.is_some_and(|(service, _)| view.holder(service.id).is_some()) {
             return Err(Obstacle::Wait);
@@ -159,6 +163,7 @@ impl Subject<'_> {
             (Duty::Check, _) => Operation::Check(location),
             (Duty::Retention, _) => {
                 let (keep, epochs) = (self.keep(), ancestry.epochs.clone());
+                let location = Location { owner: Some(owner), ..location };
                 let forget = Operation::Forget { location, cluster, keep, epochs, named: Vec::new() };
                 let Some(stack) = self.stack(view) else { return Ok(Request::Run(node, forget)) };
                 let keep = self.siblings(view).iter().map(|it| (it.volume.clone(), it.keep())).collect();
@@ -174,6 +179,7 @@ impl Subject<'_> {
                     images,
                     is_scheduled,
                     tags,
+                    owner,
                 });
             }
             (Duty::Backup, Some((service, policy))) => {
@@ -207,6 +213,7 @@ impl Subject<'_> {
                     is_scheduled,
                     tags: together.iter().map(tags_of).collect(),
                     companions,
+                    owner: Some(owner),
                 }))
             }
             (Duty::Verification, owner) => {

@@ -1,5 +1,6 @@
 //! What a manager asks of the node that runs restic. These types are sent between nodes as JSON.
 
+use super::lock::Owner;
 use super::snapshot::Snapshot;
 use crate::model::{BackupPolicy, CurrentCopy, Retention, TargetAccess, Task};
 use crate::volume_move::{NeededImage, Pass};
@@ -16,12 +17,15 @@ pub struct Location {
     /// Set for the repository of a stack's manifests, which only the node that needs it opens.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub stack: String,
+    /// Set for a command that locks the repository. Without it, no dead lock is removed before its time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owner: Option<Owner>,
 }
 
 impl Location {
     /// `volume` is empty for the cluster's repository.
     pub fn of_volume(access: &TargetAccess, volume: &str) -> Self {
-        Self { access: access.clone(), volume: volume.to_owned(), stack: String::new() }
+        Self { access: access.clone(), volume: volume.to_owned(), stack: String::new(), owner: None }
     }
 
     pub fn of_manifests(access: &TargetAccess, stack: &str) -> Self {
@@ -90,6 +94,9 @@ pub struct Save {
     /// The policies of the other volumes, whose `before` and `after` run too, each with its task.
     #[serde(default)]
     pub companions: Vec<(BackupPolicy, Option<TaskId>)>,
+    /// See [`Location::owner`].
+    #[serde(default)]
+    pub owner: Option<Owner>,
 }
 
 /// Restores the last good snapshot to a scratch directory, and runs a command on it.

@@ -8,7 +8,7 @@
 use super::plan::{Obstacle, Request};
 use super::snapshot::Snapshot;
 use super::{Saved, Subject, subjects};
-use crate::controller::{CallError, Controller, Effects, Input, Now, OpId, WriteOutcome};
+use crate::controller::{CallError, CallErrorKind, Controller, Effects, Input, Now, OpId, WriteOutcome};
 use crate::model::{Duty, Repository, TaskStatus};
 use crate::store::{Change, ObjectRef, Precondition, Txn, View};
 use crate::{Mono, NodeId, RepositoryId, TargetId, WallTime};
@@ -74,6 +74,8 @@ pub struct Runner {
     ended: BTreeMap<RepositoryId, (Attempt, Outcome)>,
     is_writing: bool,
     write_at: Mono,
+    /// See [`Owner::interrupted`](super::lock::Owner::interrupted).
+    interrupted: Option<WallTime>,
 }
 
 impl Controller for Runner {
@@ -86,8 +88,10 @@ impl Controller for Runner {
     fn input(&mut self, now: Now, view: &View, input: Input<Self::Response>, effects: &mut Effects<Request>) {
         match input {
             Input::Response(op, result) => {
-                if result.is_ok() {
-                    effects.succeeded();
+                match &result {
+                    Ok(_) => effects.succeeded(),
+                    Err(error) if error.kind == CallErrorKind::Unavailable => self.interrupted = Some(now.leader),
+                    Err(_) => {}
                 }
                 let attempts = self.jobs.remove(&op).map(|job| job.attempts).unwrap_or_default();
                 let result = result.map_err(|error| error.message);
@@ -112,8 +116,10 @@ impl Controller for Runner {
             let is_restored = |name: &str| view.volume_by_name(name).is_some_and(|record| record.restore().is_some());
             subjects.get(&attempt.repository).is_none_or(|it| it.target.paused || is_restored(&it.volume))
         };
-        let unwanted = self.jobs.extract_if(.., |_, job| job.attempts.iter().any(is_unwanted));
-        unwanted.for_each(|(op, _)| effects.cancel(op));
+        for (op, _) in self.jobs.extract_if(.., |_, job| job.attempts.iter().any(is_unwanted)) {
+            effects.cancel(op);
+            self.interrupted = Some(now.leader);
+        }
         self.unlisted.values_mut().for_each(|it| it.backups.retain(|(attempt, _)| !is_unwanted(attempt)));
         let unfinished = self.start(now, view, &subjects, effects);
         self.save_manifests(now, view, &subjects, &unfinished, effects);
@@ -130,6 +136,7 @@ impl Runner {
         subjects: &BTreeMap<RepositoryId, Subject<'_>>,
         effects: &mut Effects<Request>,
     ) -> BTreeSet<StackKey> {
+        let interrupted = *self.interrupted.get_or_insert(now.leader);
         let attempts = || self.jobs.values().flat_map(|job| &job.attempts);
         let mut unfinished: BTreeSet<StackKey> = attempts().filter_map(|attempt| attempt.stack.clone()).collect();
         let unlisted =
@@ -171,7 +178,7 @@ impl Runner {
             busy.extend(together.iter().map(|one| one.id()));
             let Some(attempts) = attempts else { continue };
             let is_due = |one: &Subject<'_>| one.due(view, duty, now.leader).is_some_and(|at| at <= now.leader);
-            match subject.request_with(view, duty, &together, is_due) {
+            match subject.request_with(view, duty, &together, is_due, interrupted) {
                 Ok(request) => {
                     unfinished.extend(attempts.iter().filter_map(|attempt| attempt.stack.clone()));
                     let node =

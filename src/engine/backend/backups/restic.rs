@@ -12,6 +12,7 @@ use serde_json::Value;
 use std::path::Path;
 use std::time::Duration;
 use swarm_core::WallTime;
+use swarm_core::backup::lock::{self, Lock};
 use swarm_core::backup::snapshot::{Snapshot, allocated_tag, unneeded_images};
 use swarm_core::backup::writer::Ancestry;
 use swarm_core::backup::{Location, retention};
@@ -35,6 +36,8 @@ const QUERY_RETRIES: usize = 2;
 const TRANSFER_RETRIES: usize = 12;
 /// Keeps a command line well below the kernel's limit.
 const IDS_PER_COMMAND: usize = 1000;
+/// Of [`Report::output`].
+const OUTPUT_BYTES_MAX: usize = 16 << 10;
 
 /// Snapshots have one directory, `_data`, so that its owner and mode are in them.
 const WORK_DIR: &str = "/backup";
@@ -54,8 +57,8 @@ struct Report {
     code: i32,
     /// The last line of stdout, apart from progress.
     result: String,
-    /// Of the repository, from `cat config`, which prints each field on a line of its own.
-    id: String,
+    /// The first lines of stdout, for `cat` and `list`, whose result has several.
+    output: String,
     /// The first error about a file, and the last one of any kind.
     file_error: String,
     error: String,
@@ -83,10 +86,12 @@ impl Report {
             }
             (Some("error"), _) => {}
             _ if line.is_empty() => {}
-            (_, Output::Stdout) => match line.strip_prefix("\"id\":") {
-                Some(id) => id.trim_matches([' ', '"', ',']).clone_into(&mut self.id),
-                None => line.clone_into(&mut self.result),
-            },
+            (_, Output::Stdout) => {
+                line.clone_into(&mut self.result);
+                if self.output.len() < OUTPUT_BYTES_MAX {
+                    self.output.extend([line, "\n"]);
+                }
+            }
             (_, Output::Stderr) => match line.split_once("returned error, retrying after ") {
                 Some((_, rest)) => {
                     self.retries += 1;
@@ -99,7 +104,7 @@ impl Report {
     }
 
     fn json(&self) -> Value {
-        serde_json::from_str(&self.result).unwrap_or_default()
+        serde_json::from_str(&self.result).or_else(|_| serde_json::from_str(&self.output)).unwrap_or_default()
     }
 }
 
@@ -118,12 +123,16 @@ fn wall_time(time: OffsetDateTime) -> WallTime {
     WallTime(time.unix_timestamp() * 1000 + i64::from(time.millisecond()))
 }
 
+fn read_time(time: &Value) -> Option<WallTime> {
+    OffsetDateTime::parse(time.as_str()?, &Rfc3339).ok().map(wall_time)
+}
+
 /// Oldest first.
 fn read_snapshots(listed: &Value) -> Result<Vec<Snapshot>, Failure> {
     let snapshot = |one: &Value| {
         Some(Snapshot {
             id: one["id"].as_str()?.to_owned(),
-            time: wall_time(OffsetDateTime::parse(one["time"].as_str()?, &Rfc3339).ok()?),
+            time: read_time(&one["time"])?,
             size_bytes: one["summary"]["total_bytes_processed"].as_u64().unwrap_or(0),
             tags: serde_json::from_value(one["tags"].clone()).unwrap_or_default(),
         })
@@ -168,12 +177,13 @@ impl<'a> Restic<'a> {
 
     /// Fails early if a backup could not be stored. Creates a volume's repository, and returns its ID.
     pub async fn prepare(&self) -> Result<String, Failure> {
-        match self.query(&["cat", "config", "--no-lock"]).await? {
-            report if report.code == NO_REPOSITORY => self.check_target().await?,
-            report => return self.checked(report).map(|report| report.id),
+        let mut report = self.query(&["cat", "config", "--no-lock"]).await?;
+        if report.code == NO_REPOSITORY {
+            self.check_target().await?;
+            tracing::info!(repository = self.location.path(), "creating a backup repository");
+            report = self.query(&["init"]).await?;
         }
-        tracing::info!(repository = self.location.path(), "creating a backup repository");
-        Ok(self.checked(self.query(&["init"]).await?)?.json()["id"].as_str().unwrap_or_default().to_owned())
+        Ok(self.checked(report)?.json()["id"].as_str().unwrap_or_default().to_owned())
     }
 
     /// The cluster's repository shows that this is the target, and not the empty mount point of one.
@@ -280,7 +290,7 @@ impl<'a> Restic<'a> {
     }
 
     async fn query(&self, args: &[&str]) -> Result<Report, Failure> {
-        within(QUERY_TIMEOUT, self.run(args, None, None, QUERY_RETRIES)).await
+        within(QUERY_TIMEOUT, Box::pin(self.run(args, None, None, QUERY_RETRIES))).await
     }
 
     /// `unlock` removes only locks that nobody has renewed for 30 minutes.
@@ -290,15 +300,39 @@ impl<'a> Restic<'a> {
         mount: Option<Mount>,
         progress: Option<(&Turn, &str)>,
     ) -> Result<Report, Failure> {
-        let report = within(TRANSFER_TIMEOUT, self.run(args, mount.clone(), progress, TRANSFER_RETRIES)).await?;
+        let run = async |options: &[&str]| {
+            let args = [options, args].concat();
+            // The future is large, and each caller would hold copies of it on the stack.
+            within(TRANSFER_TIMEOUT, Box::pin(self.run(&args, mount.clone(), progress, TRANSFER_RETRIES))).await
+        };
+        let report = run(&[]).await?;
         if report.code != LOCKED {
             return Ok(report);
         }
         // Only the tags of a manifest are read, and no prune can harm those.
         let unlock = if self.location.stack.is_empty() { &["unlock"][..] } else { &["unlock", "--remove-all"] };
         self.checked(self.query(unlock).await?)?;
-        let waiting = [&["--retry-lock=1m"], args].concat();
-        within(TRANSFER_TIMEOUT, self.run(&waiting, mount, progress, TRANSFER_RETRIES)).await
+        let report = run(&[&format!("--retry-lock={}s", lock::WAIT.as_secs())]).await?;
+        let Some(owner) = self.location.owner.filter(|_| report.code == LOCKED) else { return Ok(report) };
+        let locks = self.locks().await?;
+        if !owner.may_remove(&locks) {
+            return Ok(report);
+        }
+        tracing::info!(repository = self.location.path(), ?locks, "removing the locks of an interrupted restic");
+        self.checked(self.query(&["unlock", "--remove-all"]).await?)?;
+        run(&[]).await
+    }
+
+    async fn locks(&self) -> Result<Vec<Lock>, Failure> {
+        let mut locks = Vec::new();
+        for id in self.checked(self.query(&["list", "locks", "--no-lock"]).await?)?.output.lines() {
+            let found = self.checked(self.query(&["cat", "lock", "--no-lock", "--", id]).await?)?.json();
+            let lock = found["hostname"].as_str().zip(read_time(&found["time"]));
+            let (hostname, renewed) =
+                lock.ok_or_else(|| Failure::Internal(format!("cannot read restic's lock {id}")))?;
+            locks.push(Lock { hostname: hostname.to_owned(), renewed });
+        }
+        Ok(locks)
     }
 
     fn checked(&self, report: Report) -> Result<Report, Failure> {
@@ -313,7 +347,7 @@ impl<'a> Restic<'a> {
             }
             WRONG_PASSPHRASE => Failure::Invalid(format!("wrong passphrase for the backups in {address}")),
             LOCKED => Failure::Conflict(format!(
-                "{address}/{} is locked by another restic; the lock of one that was killed expires after 30 minutes",
+                "{address}/{} is locked by another restic; if that was killed, its lock expires after 30 minutes",
                 self.location.path()
             )),
             _ => Failure::Internal(format!("{address}: {cause}")),
@@ -328,11 +362,25 @@ impl<'a> Restic<'a> {
         retries: usize,
     ) -> Result<Report, Failure> {
         let mut helper = Helper::new(&self.backups.engine, "backup");
+        helper.host_prefix = self.location.owner.map(lock::Owner::host_prefix);
         let mut spec = self.container(&helper, args)?;
         // Reading `trusted.*` attributes and setting `security.*` ones takes this. Only a volume's files have any.
         spec.cap_add.extend((mount.is_some() && !self.location.volume.is_empty()).then(|| "CAP_SYS_ADMIN".to_owned()));
         spec.mounts.extend(mount);
         helper.start(spec, &self.image, self.location.access.image()).await?;
+        let lease = helper.keep_leased(lock::LEASE);
+        tokio::select! {
+            report = self.follow(helper, progress, retries) => report,
+            never = lease, if self.location.owner.is_some() => match never {},
+        }
+    }
+
+    async fn follow(
+        &self,
+        mut helper: Helper,
+        progress: Option<(&Turn, &str)>,
+        retries: usize,
+    ) -> Result<Report, Failure> {
         let mut report = Report::default();
         while let Some((stream, line)) = helper.line().await? {
             report.read(stream, &line);

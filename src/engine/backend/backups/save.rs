@@ -47,7 +47,8 @@ impl BoundBackups {
         }
         turns.iter().for_each(|turn| turn.report("connecting", 0, 0));
         for (name, _) in &save.volumes {
-            let restic = Restic::new(self, Location::of_volume(&save.access, name)).await?;
+            let restic =
+                Restic::new(self, Location { owner: save.owner, ..Location::of_volume(&save.access, name) }).await?;
             ids.push(restic.prepare().await?);
             repositories.push(restic);
         }
