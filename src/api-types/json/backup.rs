@@ -6,8 +6,9 @@ use super::object::Object;
 use super::time::rfc3339_ms;
 use crate::error::ApiError;
 use serde_json::{Value, json};
-use swarm_core::backup::Subject;
+
 use swarm_core::backup::snapshot::Snapshot;
+use swarm_core::backup::{Subject, status};
 use swarm_core::model::{BackupMode, BackupPolicy, BackupTarget, Duty, Repository, Retention, TargetAccess};
 use swarm_core::store::View;
 use swarm_core::{Sensitive, WallTime};
@@ -131,6 +132,7 @@ pub fn write_backup(view: &View, subject: &Subject<'_>, now: WallTime) -> Value 
             "Served": attempts.served,
         })
     };
+    let failed_restore = || Some(status::failed_restore(view.volume_by_name(&subject.volume)?, now)?.message);
     json!({
         "Target": subject.target.name,
         "Volume": subject.volume,
@@ -143,7 +145,7 @@ pub fn write_backup(view: &View, subject: &Subject<'_>, now: WallTime) -> Value 
         "Verification": subject.calendar(Duty::Verification).map(|_| attempts(Duty::Verification)),
         "Retention": attempts(Duty::Retention),
         "Check": attempts(Duty::Check),
-        "Problem": subject.problem(view, now).unwrap_or_default(),
+        "Problem": subject.problem(view, now).or_else(failed_restore).unwrap_or_default(),
     })
 }
 

@@ -3,7 +3,7 @@
 use super::snapshot::Snapshot;
 use super::{Subject, subjects};
 use crate::WallTime;
-use crate::model::{Duty, Problem, ProblemKind, Repository, RepositoryContent, Retention, Shrink};
+use crate::model::{Duty, Problem, ProblemKind, Repository, RepositoryContent, Retention, Shrink, Volume};
 use crate::store::View;
 use crate::units::rough_duration;
 use std::time::Duration;
@@ -46,13 +46,15 @@ pub fn alarms(view: &View, now: WallTime) -> Vec<Problem> {
         );
         Some(Problem::new(ProblemKind::Volume, name, "shrunk", shrink.noticed, message, remedy))
     });
-    let failed = view.volumes().filter(|it| !it.error.is_empty()).filter_map(|volume| {
-        let since = volume.restore_failed.filter(|since| now.since(*since) < ALARM_TIME)?;
-        let (message, remedy) =
-            (format!("its restore failed: {}", volume.error), "try again, or take an earlier snapshot with --at");
-        Some(Problem::new(ProblemKind::Backup, &volume.name, "restore", since, message, remedy.to_owned()))
-    });
-    shrunk.chain(failed).collect()
+    shrunk.chain(view.volumes().filter_map(|volume| failed_restore(volume, now))).collect()
+}
+
+/// Within the last day. Its backups may be useless, however well they went.
+pub fn failed_restore(volume: &Volume, now: WallTime) -> Option<Problem> {
+    let since = volume.restore_failed.filter(|since| now.since(*since) < ALARM_TIME && !volume.error.is_empty())?;
+    let (message, remedy) =
+        (format!("its restore failed: {}", volume.error), "try again, or take an earlier snapshot with --at");
+    Some(Problem::new(ProblemKind::Backup, &volume.name, "restore", since, message, remedy.to_owned()))
 }
 
 /// Each with the name of its volume, or of its target for the cluster's backup.
