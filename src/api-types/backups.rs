@@ -36,6 +36,8 @@ pub struct StackSnapshot {
     /// Whether a restore takes it without naming its cluster.
     pub is_own: bool,
     pub volumes: Vec<String>,
+    /// Those of them whose snapshot has been deleted. A restore passes over such a backup.
+    pub missing: Vec<String>,
 }
 
 /// The body of `POST /restores` and `POST /restores/plan`.

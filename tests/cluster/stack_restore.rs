@@ -40,7 +40,7 @@ fn a_project_goes_back_to_its_backup_in_place_and_as_a_copy_although_its_leader_
     let cluster = Cluster::up("stack-back", 1);
     let laptop = Laptop::new(&cluster);
     upload_images(&laptop);
-    create_target(&cluster);
+    let target = create_target(&cluster);
     laptop.write("compose.yaml", PROJECT);
     let exec = |service: &str, script: &str| laptop.sh(&format!("swarm service exec {service} sh -ec '{script}'"));
     let rows = |stack: &str| exec(&format!("{stack}_db"), "cat /data/rows /var/store/rows");
@@ -70,6 +70,13 @@ fn a_project_goes_back_to_its_backup_in_place_and_as_a_copy_although_its_leader_
     let failed = cluster.try_swarm(1, &["stack", "restore", "shop"]);
     let said = String::from_utf8_lossy(&failed.stderr);
     assert!(!failed.status.success() && said.contains("service shop_web does not run"), "{said}");
+
+    // As a bucket's expiry rule would.
+    std::fs::remove_dir_all(target.join("volumes/shop_dir-data/data")).expect("the repository exists");
+    assert!(!cluster.try_swarm(1, &["stack", "restore", "shop"]).status.success());
+    assert!(laptop.sh("swarm backup ls | grep shop_dir-data").contains("fail"));
+    std::fs::remove_dir_all(target.join("volumes/shop_dir-data")).expect("the repository exists");
+    assert!(laptop.sh("swarm stack snapshots shop").ends_with("shop_db.1-var-store, shop_dir-data (deleted)"));
 }
 
 mod long {

@@ -14,7 +14,7 @@ use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse as _;
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use swarm_core::backup::choice::{Choice, Wanted};
 use swarm_core::backup::manifest::Manifest;
@@ -80,17 +80,23 @@ pub async fn list_of_stack(call: Call, name: &str) -> Outcome {
     // A stack that was removed may have its backups on any target.
     let is_used = |id| of_stack().next().is_none() || of_stack().any(|it| it.target.id == id);
     for target in view.backup_targets().filter(|target| is_used(target.id)).cloned().collect::<Vec<_>>() {
-        let listed = snapshots(&call.ports, Location::of_manifests(&target.access, name)).await?;
-        all.extend(Manifest::all(&listed).into_iter().map(|Manifest { header, volumes }| StackSnapshot {
-            time: rfc3339_ms(header.time),
-            size: header.size_bytes,
-            revision: header.revision().unwrap_or(0),
-            target: target.name.clone(),
-            cluster: header.writer().map(|writer| writer.to_string()).unwrap_or_default(),
-            is_own: own.admits(&header),
-            volumes: volumes.into_keys().collect(),
-            id: header.id,
-        }));
+        let manifests = Manifest::all(&snapshots(&call.ports, Location::of_manifests(&target.access, name)).await?);
+        let names: BTreeSet<&String> = manifests.iter().flat_map(|manifest| manifest.volumes.keys()).collect();
+        let listed = catalog(&call.ports, |_| names.iter().map(|name| location(&target, name)).collect()).await;
+        for manifest in &manifests {
+            let (header, missing) = (&manifest.header, listed.missing(&target.access, manifest));
+            all.push(StackSnapshot {
+                id: header.id.clone(),
+                time: rfc3339_ms(header.time),
+                size: header.size_bytes,
+                revision: header.revision().unwrap_or(0),
+                target: target.name.clone(),
+                cluster: header.writer().map(|writer| writer.to_string()).unwrap_or_default(),
+                is_own: own.admits(header),
+                volumes: manifest.volumes.keys().cloned().collect(),
+                missing: missing.map_err(|error| ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, error))?,
+            });
+        }
     }
     if all.is_empty() && of_stack().next().is_none() {
         return Err(ApiError::not_found(format!("stack {name} has no backups and no x-backup")));

@@ -237,6 +237,7 @@ pub async fn ls(client: &Client, args: &FormatArgs) -> Result<()> {
 
 pub async fn snapshots(client: &Client, stack: &str, args: &FormatArgs) -> Result<()> {
     let row = |one: &StackSnapshot| {
+        let volume = |name: &String| format!("{name}{}", if one.missing.contains(name) { " (deleted)" } else { "" });
         json!({
             "ID": format!("{:.8}", one.id),
             "Time": seconds(&one.time),
@@ -244,7 +245,7 @@ pub async fn snapshots(client: &Client, stack: &str, args: &FormatArgs) -> Resul
             "Size": size(one.size),
             "Target": one.target,
             "Cluster": if one.is_own { "this one" } else { &one.cluster },
-            "Volumes": one.volumes.join(", "),
+            "Volumes": one.volumes.iter().map(volume).collect::<Vec<_>>().join(", "),
         })
     };
     let all: Vec<StackSnapshot> = decode(client.get(&format!("/stacks/{}/snapshots", segment(stack))).await?)?;

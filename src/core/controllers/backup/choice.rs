@@ -33,6 +33,16 @@ impl Catalog {
             None => Err(format!("{} has not been listed", location.path())),
         }
     }
+
+    /// The volumes of the manifest whose snapshots no longer exist.
+    pub fn missing(&self, access: &TargetAccess, manifest: &Manifest) -> Result<Vec<String>, String> {
+        let mut missing = Vec::new();
+        for (name, named) in &manifest.volumes {
+            let exists = self.get(&Location::of_volume(access, name))?.iter().any(|one| one.id == named.id);
+            missing.extend((!exists).then(|| name.clone()));
+        }
+        Ok(missing)
+    }
 }
 
 /// The volumes to restore from one target.

@@ -29,6 +29,7 @@ interface Snapshot {
   Cluster: string;
   IsOwn: boolean;
   Volumes: string[];
+  Missing: string[];
 }
 
 const POLL_MS = 2000;
@@ -126,11 +127,14 @@ function Snapshots({ stack }: { stack: string }) {
       title: "",
       width: "124px",
       align: "right",
-      cell: (one) => (
-        <ActionButton label="Restore" small need="full">
-          <RestoreDialog stack={stack} snapshot={one} />
-        </ActionButton>
-      ),
+      cell: (one) =>
+        one.Missing.length > 0 ? (
+          <span title={`Deleted from the target: ${one.Missing.join(", ")}`}>Incomplete</span>
+        ) : (
+          <ActionButton label="Restore" small need="full">
+            <RestoreDialog stack={stack} snapshot={one} />
+          </ActionButton>
+        ),
     },
   ];
   const backUp = (
