@@ -7,10 +7,11 @@ use crate::copies::{self, Verdict};
 use crate::health::{Readiness, readiness};
 use crate::model::*;
 use crate::spec::Refusal;
-use crate::store::{Txn, View};
+use crate::store::{ObjectRef, Precondition, Txn, View};
 use crate::volume_move::plan::{Move, kept_name};
 use crate::{NodeId, WallTime, plan};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Stacks of one run that download at a time. Each runs restic, and the first ones should be back first.
@@ -185,6 +186,13 @@ impl Step<'_> {
             RestoreStep::Stopping if has_stopped() => {
                 stack.is_incomplete |= stack.volumes.len() > 1;
                 stack.step = RestoreStep::Installing;
+                // A lost node that is back before this is committed has its tasks and its data.
+                let tasks = stack.held.iter().flat_map(|id| view.tasks_of_service(*id)).filter_map(|task| task.node);
+                let homes = stack.volumes.iter().filter_map(|it| Some(view.volume_by_name(&it.name)?.node));
+                let lost: BTreeSet<NodeId> = tasks.chain(homes).filter(|node| view.is_node_lost(*node)).collect();
+                let is_unchanged =
+                    |node: &Arc<Node>| Precondition::Version(ObjectRef::Node(node.id), node.meta.version);
+                self.txn.preconditions.extend(lost.into_iter().filter_map(|node| view.node(node)).map(is_unchanged));
             }
             RestoreStep::Installing if !stack.volumes.iter().any(|it| is_moving(view, it)) => {
                 (stack.step, stack.is_holding, stack.is_incomplete) = (RestoreStep::Starting, false, false);

@@ -172,9 +172,8 @@ fn a_lost_host_is_recovered_on_another() {
     assert_eq!(running.map(|task| task.node == Some(lost)).collect::<Vec<_>>(), [false]);
 }
 
-#[test]
-fn a_host_that_returns_before_its_volumes_are_replaced_keeps_them() {
-    let mut shop = Shop::new();
+/// A restore that has begun, and the lost node of its volumes.
+fn lose_host(shop: &mut Shop) -> (RestoreRun, crate::NodeId) {
     let home = shop.world.only(shop.ids[0]).node.unwrap();
     shop.world.node_state(home.0, NodeState::Down);
     let (view, now) = (shop.world.view(), shop.world.now);
@@ -184,10 +183,34 @@ fn a_host_that_returns_before_its_volumes_are_replaced_keeps_them() {
     let start = advance::begin(&view, &mut run, now).unwrap();
     shop.world.apply(&restore::store(&view, run.clone(), start));
     assert_eq!(moves(&shop.world.view()).len(), 1);
+    (run, home)
+}
+
+#[test]
+fn a_host_that_returns_before_its_volumes_are_replaced_keeps_them() {
+    let mut shop = Shop::new();
+    let (mut run, home) = lose_host(&mut shop);
     shop.world.node_state(home.0, NodeState::Ready);
-    let cancel = advance::advance(&shop.world.view(), &mut run, &mut Stalls::new(), now);
+    let cancel = advance::advance(&shop.world.view(), &mut run, &mut Stalls::new(), shop.world.now);
     shop.world.apply(&cancel);
     assert_eq!((moves(&shop.world.view()).len(), run.warnings.len()), (0, 2));
+}
+
+#[test]
+fn the_decision_to_replace_volumes_is_void_if_their_host_returns_before_it_is_committed() {
+    let mut shop = Shop::new();
+    let (mut run, home) = lose_host(&mut shop);
+    (run.stacks[0].step, run.stacks[0].is_holding) = (RestoreStep::Stopping, true);
+    shop.world.apply(&restore::store(&shop.world.view(), run.clone(), Txn::default()));
+    shop.world.pass(60 * SECOND);
+    let install = advance::advance(&shop.world.view(), &mut run, &mut Stalls::new(), shop.world.now);
+    assert_eq!(run.stacks[0].step, RestoreStep::Installing);
+    let applies = |view: crate::store::View| {
+        crate::store::Store::from_view(view.clone()).apply(view.index() + 1, 1, &install).is_ok()
+    };
+    assert!(applies(shop.world.view()));
+    shop.world.node_state(home.0, NodeState::Ready);
+    assert!(!applies(shop.world.view()));
 }
 
 #[test]
