@@ -40,11 +40,14 @@ pub(super) fn affected(delta: &Delta, view: &View) -> BTreeSet<ServiceId> {
     if !nodes.is_empty() {
         services.extend(view.global_services().map(|service| service.id));
     }
-    for node in nodes.into_iter().filter_map(|node| node.both().next()) {
-        services.extend(view.tasks_of_node(node.id).map(|task| task.service));
-        // A task may be waiting for a volume there that can be released now.
-        let volumes = view.disk(node.id).into_iter().flat_map(|disk| disk.copies.keys());
-        services.extend(volumes.flat_map(|name| view.tasks_of_volume(VolumeId::of(name))).map(|task| task.service));
+    let nodes: BTreeSet<NodeId> = nodes.into_iter().filter_map(|node| Some(node.both().next()?.id)).collect();
+    services.extend(nodes.iter().flat_map(|node| view.tasks_of_node(*node)).map(|task| task.service));
+    if !nodes.is_empty() {
+        // A task may be waiting for a volume there that can be released now, also one that its node has lost.
+        let reported = nodes.iter().filter_map(|node| view.disk(*node)).flat_map(|disk| disk.copies.keys());
+        let recorded = view.volumes().filter(|record| nodes.contains(&record.node)).map(|record| record.id);
+        let volumes = reported.map(|name| VolumeId::of(name)).chain(recorded);
+        services.extend(volumes.flat_map(|volume| view.tasks_of_volume(volume)).map(|task| task.service));
     }
     // A step holds back and stops the tasks of its node.
     for step in delta.maintenance.iter().flat_map(Changed::both).filter_map(|stored| stored.run.step.as_ref()) {

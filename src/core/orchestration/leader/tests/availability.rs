@@ -144,3 +144,16 @@ fn a_replaceable_volume_is_given_up_only_late_for_a_spare_node_and_with_replicas
     assert!(!lose(PLACEMENT_REPLACEABLE, 5, &[1, 2], 20 * MINUTE));
     assert!(!lose("pinned", 4, &[1], 7 * MINUTE));
 }
+
+#[test]
+fn a_replaceable_volume_that_its_node_has_lost_is_given_up_once_that_node_is_down() {
+    let (mut world, db) = trio(4, per_slot(PLACEMENT_REPLACEABLE));
+    let (home, task) = (NodeId(node_of(&world, db, 1)), world.tasks(db).into_iter().find(|task| task.slot == 1));
+    world.silent.insert(home);
+    let emptied = Change::NodeVolumes { node: home, changed: Copies::new(), gone: vec!["db-1".into()] };
+    world.change(vec![emptied, Change::Delete(crate::store::ObjectRef::Task(task.unwrap().id))]);
+    world.pass(MINUTE);
+    world.node_state(home.0, NodeState::Down);
+    world.pass(7 * MINUTE);
+    assert_eq!(serving(&world.view(), db).count(), 3);
+}
