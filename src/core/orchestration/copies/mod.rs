@@ -127,7 +127,13 @@ pub fn problem(view: &View, record: &Volume) -> Option<String> {
     }
     let remedy = match mismatch? {
         CopyMismatch::Missing => {
-            format!("bring its disk back, or {}", loss_remedy(name))
+            // It may be all there is, and after a recovery it may even be the newest.
+            let old = standings(view, record).filter(|(node, _, it)| *it == Standing::Old && !view.is_node_lost(*node));
+            let old = old.max_by_key(|(_, copy, _)| copy.stamp.generation).map(|(node, ..)| {
+                let adopt = adopt(&view.node_name(node));
+                format!("; {adopt} uses a copy from a move, without the data that was written since")
+            });
+            format!("bring its disk back, or {}{}", loss_remedy(name), old.unwrap_or_default())
         }
         CopyMismatch::HandedOver { to } => format!(
             "bring {} back, which received the data, or run {} to use the old copy, without what was written since the move",

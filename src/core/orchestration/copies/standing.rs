@@ -122,6 +122,8 @@ fn standing(view: &View, record: &Volume, (node, copy): Located<'_>) -> Standing
         // An adopted copy keeps its handover until it is used, and its host may join again before that.
         Ok(_) if is_at_home && !is_delivered => Standing::Candidate,
         Ok(_) if !is_at_home && stamp.handover.is_some() => Standing::Old,
+        // A user has chosen the recorded disk's copy over all others, also those that the store did not know of then.
+        Ok(_) if !is_at_home && stamp.lineage == current.adopted => Standing::Separate,
         Ok(_) if !is_at_home && stamp.parent == current.lineage && is_from_snapshot(view, &record.name, stamp) => {
             Standing::Restored
         }

@@ -154,3 +154,29 @@ fn a_clone_of_the_disk_is_not_followed_while_the_original_may_run() {
         assert_eq!(matches!(judge(&view, view.volume_by_name(NAME).unwrap()), Verdict::Follow(..)), is_followed);
     }
 }
+
+#[test]
+fn an_adoption_holds_against_a_copy_that_is_reported_later() {
+    let up = Some(NodeState::Ready);
+    let mut store = store([(up, Nothing), (up, Sealed), (up, Nothing)]);
+    let chosen = disk(NodeId(2), Sealed).copies.remove(NAME).unwrap().stamp;
+    let adoption = control::adopt(&store.view(), NAME, NodeId(2), &chosen, WallTime(0)).unwrap();
+    apply(&mut store, adoption.changes);
+    let late = Change::NodeVolumes { node: NodeId(3), changed: disk(NodeId(3), Newer).copies, gone: Vec::new() };
+    apply(&mut store, vec![late, Change::Delete(ObjectRef::Node(NodeId(2)))]);
+    let view = store.view();
+    let record = view.volume_by_name(NAME).unwrap();
+    assert!(matches!(judge(&view, record), Verdict::Lost(_)) && record.disk == Some(DiskId(2)), "{record:?}");
+    assert_eq!(worth_keeping(&view, record), [NodeId(3)]);
+}
+
+#[test]
+fn the_remedy_for_a_missing_volume_names_a_copy_that_a_move_has_left() {
+    let up = Some(NodeState::Ready);
+    for (state, is_named) in [(up, true), (Some(NodeState::Down), false)] {
+        let view = store([(up, Nothing), (state, Sealed), (up, Unrelated)]).view();
+        let problem = problem(&view, view.volume_by_name(NAME).unwrap()).unwrap();
+        let adoption = format!("swarm volume adopt data {}", view.node_name(NodeId(2)));
+        assert_eq!(problem.contains(&adoption), is_named, "{problem}");
+    }
+}

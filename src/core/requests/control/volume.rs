@@ -167,7 +167,8 @@ pub fn finish_move_with(view: &View, name: &str, stamp: Option<&CopyStamp>, now:
     let stale = old.stale.iter().copied().filter(|node| *node != moving.to).chain([old.node]);
     let stale = stale.filter(|_| moving.restore.is_none()).collect();
     let current = stamp.map(CurrentCopy::of);
-    let mut new = Volume { node: moving.to, stale, moving: None, current, ..old.clone() };
+    let disk = view.disk(moving.to).and_then(|disk| disk.id);
+    let mut new = Volume { node: moving.to, stale, moving: None, current, disk, ..old.clone() };
     let mut disowned = Vec::new();
     if moving.restore.is_some() {
         disowned = copies::give_up(view, old, &mut new, GiveUpReason::Restore, |node, _| node != moving.to);
@@ -245,6 +246,7 @@ pub fn adopt(view: &View, name: &str, node: NodeId, stamp: &CopyStamp, now: Wall
     new.stale.clear();
     new.forks.retain(|_, fork| *fork != node);
     let before = old.map_or_else(|| new.clone(), |old| (**old).clone());
+    new.disk = view.disk(node).and_then(|disk| disk.id);
     let disowned = copies::give_up(view, &before, &mut new, GiveUpReason::Adoption, |at, _| at != node);
     let mut adoption = match old.or(view.released_volume(id)) {
         Some(old) => write(old, Change::Replace(new.into()), now),
