@@ -267,7 +267,10 @@ impl Worker {
     fn assign(&mut self, now: Mono, wall: WallTime, task: Arc<Task>, out: &mut Effects) {
         let id = task.id;
         if let Some(managed) = self.tasks.get_mut(&id) {
-            managed.dropped = false;
+            // Nothing is reported of a dropped task, and after a recovery the store may not know that it has ended.
+            if std::mem::take(&mut managed.dropped) && managed.status.state.is_terminal() {
+                out.statuses.push((id, managed.status.clone()));
+            }
             // The node has restarted it, not knowing that the leader had recorded its end.
             let is_over = task.spec.autonomous && task.status.state.is_terminal() && task.desired <= TaskState::Running;
             managed.task =

@@ -537,6 +537,14 @@ fn a_task_taken_away_before_its_start_and_wanted_again_ends() {
 }
 
 #[test]
+fn a_task_that_is_assigned_again_while_it_is_removed_reports_its_end() {
+    let mut bench = Bench::new();
+    bench.assign(&task(1, TaskState::Shutdown));
+    bench.give(Input::Assigned { complete: true, tasks: vec![], removed: vec![] });
+    assert_eq!(states(&bench.assign(&task(1, TaskState::Running))), [TaskState::Shutdown]);
+}
+
+#[test]
 fn a_task_found_running_that_is_to_stop_is_stopped_without_being_told_again() {
     let mut bench = Bench::new();
     let mut out = Effects::default();
