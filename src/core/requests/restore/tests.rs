@@ -162,6 +162,16 @@ fn a_volume_that_moved_after_the_backup_stays_where_it_was_last_written() {
     // Of another spec, so it is replaced: on the worker's data.
     assert_eq!(record(vec![writer(1)]), (WORKER, false, Vec::new(), 1));
 
+    // The task ran on the data that an adoption has since replaced.
+    let stamp = CopyStamp::new(7, CopyOrigin::Local);
+    let adopted = Volume { current: Some(CurrentCopy::adopting(&stamp, 7, 1)), ..Volume::new("data", LOST) };
+    let objects = Store::from_view(backup.clone()).objects().into_iter().filter(|it| !matches!(it, Object::Volume(_)));
+    let backup = Store::restore(BACKUP_INDEX, objects.chain([adopted.into()])).view();
+    let earlier = Task { volumes: [("data".to_owned(), CurrentCopy::of(&stamp))].into(), ..Task::clone(&writer(1)) };
+    let survivors = [Survivor { node: WORKER, hostname: String::new(), tasks: vec![earlier.into()] }];
+    let restored = restore(&backup, node(NEW, NodeRole::Manager), &survivors, Sensitive::new([2; 32]), NOW);
+    assert_eq!(restored.unwrap().store.view().volume_by_name("data").map(|volume| volume.node), Some(LOST));
+
     // The backup knows neither the service nor its volume.
     let tasks = vec![Arc::new(Task { service: ServiceId(77), ..Task::clone(&writer(1)) })];
     let survivors = [Survivor { node: WORKER, hostname: String::new(), tasks }];

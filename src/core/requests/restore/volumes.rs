@@ -43,6 +43,11 @@ fn follow(backup: &View, node: NodeId, reported: &Task, records: &mut Records) {
     // A replica that was added later had a copy of its own.
     let slot = backup.tasks_of_service(service.id).find(|task| task.is_wanted()).map_or(1, |task| task.slot);
     for claim in claims(backup, &task) {
+        // After an earlier recovery, a task from before an adoption can have a higher log index than the backup.
+        let adopted = backup.volume(claim.id).and_then(|record| Some(record.current.as_ref()?.adopted));
+        if reported.volumes.get(&claim.name).is_some_and(|used| Some(used.lineage) == adopted) {
+            continue;
+        }
         if claim.is_owner && (claim.per_slot || reported.slot == slot) && mounted.iter().any(|one| one.id == claim.id) {
             let new = || Volume { owner: service.spec.name.clone(), ..Volume::new(&claim.name, node) };
             let record = records
