@@ -60,6 +60,10 @@ fn decided_on(view: &View, change: &Change) -> Vec<ObjectRef> {
             let claims = view.task(*task).map(|task| volume::claims(view, task)).unwrap_or_default();
             claims.iter().map(|claim| ObjectRef::Volume(claim.id)).collect()
         }
+        // A node that is back keeps its volume.
+        Change::Replace(Object::Volume(volume)) if volume.is_released() => {
+            vec![ObjectRef::Volume(volume.id), ObjectRef::Node(volume.node)]
+        }
         Change::Create(Object::Volume(volume)) | Change::Replace(Object::Volume(volume)) => {
             vec![ObjectRef::Volume(volume.id)]
         }

@@ -157,3 +157,22 @@ fn a_replaceable_volume_that_its_node_has_lost_is_given_up_once_that_node_is_dow
     world.pass(7 * MINUTE);
     assert_eq!(serving(&world.view(), db).count(), 3);
 }
+
+#[test]
+fn the_release_of_a_replaceable_volume_is_void_if_its_node_returns_before_it_is_committed() {
+    let (mut world, db) = trio(4, per_slot(PLACEMENT_REPLACEABLE));
+    let home = node_of(&world, db, 1);
+    world.node_state(home, NodeState::Down);
+    world.silent.insert(NodeId(home));
+    world.pass(MINUTE);
+    let rng = &mut <rand::rngs::StdRng as rand::SeedableRng>::seed_from_u64(1);
+    let decided = crate::leader::step(&world.view(), world.now + 6 * MINUTE, &crate::leader::Scope::All, rng);
+    let releases = |view: crate::store::View| {
+        let mut store = crate::store::Store::from_view(view);
+        let _ = decided.txns.iter().try_for_each(|txn| store.apply(store.view().index() + 1, 1, txn).map(drop));
+        store.view().volume_by_name("db-1").is_none_or(|record| record.node != NodeId(home))
+    };
+    assert!(releases(world.view()));
+    world.node_state(home, NodeState::Ready);
+    assert!(!releases(world.view()));
+}
