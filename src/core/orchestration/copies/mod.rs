@@ -42,10 +42,14 @@ pub fn with_data<'a>(view: &'a View, name: &'a str) -> impl Iterator<Item = Loca
 
 /// The changes that bring the record up to date with the disks.
 pub fn follow(view: &View, record: &Volume) -> Vec<Change> {
-    if record.cutover().is_some() || record.moving.is_some() && record.current.is_some() {
-        return Vec::new();
-    }
     let own = report(view, record.node).and_then(|disk| disk.copies.get(&record.name));
+    if record.cutover().is_some() || record.moving.is_some() && record.current.is_some() {
+        // The record stays as the move found it, but must not call a copy empty that its node may lose next.
+        let has_data = own.is_some_and(|copy| copy.content == CopyContent::Data);
+        let written = record.current.clone().filter(|current| current.is_empty && has_data);
+        let with = |current| Volume { current: Some(CurrentCopy { is_empty: false, ..current }), ..record.clone() };
+        return written.map(|current| Change::Replace(with(current).into())).into_iter().collect();
+    }
     let (mut new, mut changes) = (record.clone(), Vec::new());
     match (&record.current, judge(view, record)) {
         (None, _) => {

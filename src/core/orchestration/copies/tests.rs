@@ -63,13 +63,18 @@ fn disk(node: NodeId, has: Has) -> Disk {
 
 /// Node 1 is the recorded one. A state of `None` is a removed node.
 fn store(nodes: [(Option<NodeState>, Has); 3]) -> Store {
+    store_at(nodes, |node| node.0 as u8)
+}
+
+/// `host` gives the last byte of a node's address.
+fn store_at(nodes: [(Option<NodeState>, Has); 3], host: fn(NodeId) -> u8) -> Store {
     let mut objects = cluster([]).objects();
     let mut record =
         Volume { current: Some(CurrentCopy::of(&recorded())), disk: Some(DiskId(1)), ..Volume::new(NAME, HOLDER) };
     for (id, (state, has)) in (1..).map(NodeId).zip(nodes) {
         let at = objects.iter().position(|it| it.object_ref() == ObjectRef::Node(id)).unwrap();
         let (Object::Node(node), Some(state)) = (objects.remove(at), state) else { continue };
-        let status = NodeStatus { state, addr: Some([10, 0, 0, id.0 as u8].into()), ..NodeStatus::default() };
+        let status = NodeStatus { state, addr: Some([10, 0, 0, host(id)].into()), ..NodeStatus::default() };
         let description = node.description.clone().map(feature::advertise);
         objects.extend([Node { status, description, ..(*node).clone() }.into(), disk(id, has).into()]);
         let given_up = GivenUpCopy { disk: DiskId(id.0), lineage: 7, reason: GiveUpReason::Released };
@@ -179,4 +184,34 @@ fn the_remedy_for_a_missing_volume_names_a_copy_that_a_move_has_left() {
         let adoption = format!("swarm volume adopt data {}", view.node_name(NodeId(2)));
         assert_eq!(problem.contains(&adoption), is_named, "{problem}");
     }
+}
+
+#[test]
+fn the_record_comes_to_rest_among_the_nodes_that_one_host_has_been() {
+    let states = [NodeState::Ready, NodeState::Down].map(Some);
+    let all: Vec<_> = states.into_iter().flat_map(|state| ALL.map(|has| (state, has))).collect();
+    for nodes in all.iter().flat_map(|first| all.iter().map(|second| [*first, *second, (states[1], Recorded)])) {
+        let mut store = store_at(nodes, |_| 1);
+        let rests = (0..4).any(|_| {
+            let view = store.view();
+            let changes = follow(&view, view.volume_by_name(NAME).unwrap());
+            changes.is_empty() || {
+                apply(&mut store, changes);
+                false
+            }
+        });
+        assert!(rests, "{nodes:?}");
+    }
+}
+
+#[test]
+fn a_write_during_a_move_is_recorded() {
+    let up = Some(NodeState::Ready);
+    let view = store([(up, Recorded), (up, Nothing), (up, Nothing)]).view();
+    let mut record = Volume::clone(view.volume_by_name(NAME).unwrap());
+    record.moving = Some(VolumeMove { to: NodeId(2), phase: MovePhase::Copy, started: WallTime(0), restore: None });
+    assert_eq!(follow(&view, &record), []);
+    let written = record.clone();
+    record.current.iter_mut().for_each(|current| current.is_empty = true);
+    assert_eq!(follow(&view, &record), [Change::Replace(written.into())]);
 }

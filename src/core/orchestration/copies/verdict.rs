@@ -133,7 +133,9 @@ fn has_yielded(view: &View, record: &Volume, (node, copy): Located<'_>, mismatch
     };
     match holder.status.state {
         NodeState::Down => {
-            mismatch.is_some() || holder.has_left() || is_newer(view, record, copy) || has_joined_again()
+            // Between two nodes that are down and have the same copy, the record would go back and forth.
+            let has_successor = || !view.is_node_lost(node) && (holder.has_left() || has_joined_again());
+            mismatch.is_some() || is_newer(view, record, copy) || has_successor()
         }
         _ => mismatch.is_some() && volume::is_idle(view, &record.name),
     }
