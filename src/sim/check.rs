@@ -198,6 +198,7 @@ impl Checks {
             }
             if entry.source != Source::User {
                 self.released_by_leader(before, events);
+                self.records_followed(events);
             }
             self.volumes.reported(after);
             self.restores_changed(before, events);

@@ -7,12 +7,16 @@ use crate::user::Action;
 use crate::volumes::mount;
 use rand::Rng;
 use rand::rngs::StdRng;
-use std::sync::Arc;
 use std::time::Duration;
+use swarm_core::WallTime;
+use swarm_core::control::{self, Refusal};
 use swarm_core::model::*;
-use swarm_core::store::{Event, Object, View};
+use swarm_core::store::{Event, Object, Txn, View};
 
 pub const GIVEN_UP_RIGHTLY: &str = "the leader gives up a volume only if it is unwritten, or lost and replaceable";
+
+/// The entries that can get between a decision of the leader and its commit.
+const OVERTAKING_ENTRIES_MAX: u64 = 2;
 
 /// With the weight of each.
 pub const ACTIONS: [(Action, u32); 7] = [
@@ -25,9 +29,12 @@ pub const ACTIONS: [(Action, u32); 7] = [
     (Action::PruneVolumes, 24),
 ];
 
+/// For [`Asks::shuttle`](crate::settings::Asks::shuttle). A late request of a move then meets later moves of its volume.
+pub const SHUTTLE_ACTIONS: [(Action, u32); 3] = [(Action::Create, 5), (Action::Scale, 20), (Action::Volume, 75)];
+
 /// With a backup target, `db` and `queue` are a stack that is backed up, and `db` has a second volume.
-pub fn service(rng: &mut StdRng, view: &View) -> ServiceSpec {
-    let name = ["db", "queue", "ring", "site"][rng.random_range(0..4)];
+pub fn service(rng: &mut StdRng, view: &View, is_shuttle: bool) -> ServiceSpec {
+    let name = if is_shuttle { "queue" } else { ["db", "queue", "ring", "site"][rng.random_range(0..4)] };
     let container = ContainerSpec { image: "runs:1".to_owned(), ..ContainerSpec::default() };
     let mut spec = ServiceSpec::new(name, ServiceMode::Replicated { replicas: 1 }, container);
     spec.task.restart.delay = Duration::from_millis(200);
@@ -70,9 +77,25 @@ pub fn scale(spec: &mut ServiceSpec) {
     }
 }
 
+/// Moves the volume to the other of two nodes, or cancels its move at the cutover.
+pub fn shuttle(rng: &mut StdRng, view: &View, now: WallTime) -> Option<Result<Txn, Refusal>> {
+    let volume = view.volumes().next()?;
+    if volume.cutover().is_some() {
+        return rng.random_bool(0.7).then(|| control::volume::cancel_move(view, &volume.name, "cancelled", now));
+    }
+    let to = view.nodes().find(|node| node.id != volume.node)?.id;
+    Some(control::volume::start_move(view, &volume.name, to, now))
+}
+
 /// Most tasks leave their project files as they are.
 pub fn writes(task: &Task) -> bool {
     task.spec.container.files.is_empty() || task.id.0.is_multiple_of(3)
+}
+
+/// Whether `ring` has a replica that another could copy from.
+pub fn is_ring_up(view: &View) -> bool {
+    let mut tasks = view.service_by_name("ring").into_iter().flat_map(|ring| view.tasks_of_service(ring.id));
+    tasks.any(|task| task.is_wanted() && task.is_up() && task.node.is_some_and(|node| !view.is_node_lost(node)))
 }
 
 impl Checks {
@@ -84,11 +107,12 @@ impl Checks {
                 continue;
             }
             let name = &old.name;
-            let is_source = |task: &Arc<Task>| {
-                task.is_wanted() && task.is_up() && task.node.is_some_and(|node| !before.is_node_lost(node))
-            };
             let is_right = match before.service_by_name(&old.owner).filter(|_| name.starts_with("ring")) {
-                Some(ring) => before.is_node_lost(old.node) && before.tasks_of_service(ring.id).any(is_source),
+                Some(_) => {
+                    let was_up = before.index().saturating_sub(self.volumes.ring_was_up_at) <= OVERTAKING_ENTRIES_MAX;
+                    let case = ("the last replica failed while a release was being committed", was_up);
+                    before.is_node_lost(old.node) && (is_ring_up(before) || self.exemptions.excuse([case]))
+                }
                 None => {
                     name.starts_with("site")
                         && !old.current.as_ref().is_some_and(|it| self.volumes.was_reported(name, it.lineage))

@@ -20,7 +20,7 @@ use std::sync::Arc;
 use swarm_core::consensus::bootstrap_at;
 use swarm_core::model::*;
 use swarm_core::restore::{Survivor, restore};
-use swarm_core::store::{Change, Store, Txn, View};
+use swarm_core::store::{Change, Event, Object, Store, Txn, View};
 use swarm_core::{NodeId, Sensitive, control, copies};
 
 pub const RECORD_FOLLOWS: &str = "a volume's record comes to stand for its newest data";
@@ -41,12 +41,14 @@ pub struct Recovery {
     pub rewound: BTreeSet<String>,
     /// Whether there was one of this module's faults.
     pub has_happened: bool,
+    /// How often the store has gone back.
+    pub count: u64,
 }
 
 impl Recovery {
     pub fn went_back(&mut self, lost: &View, view: &View) {
         self.checkpoints.clear();
-        self.has_happened = true;
+        (self.has_happened, self.count) = (true, self.count + 1);
         let is_changed =
             |old: &&Arc<Volume>| view.volume(old.id).is_none_or(|new| new.node != old.node) || old.moving.is_some();
         self.rewound.extend(lost.volumes().filter(is_changed).map(|volume| volume.name.clone()));
@@ -66,6 +68,27 @@ fn new_node(id: NodeId, host: HostId, role: NodeRole) -> Node {
 }
 
 impl Checks {
+    /// Follows an entry that no user has written. If a recovery interrupts a move before its seal, only the store knows
+    /// that the source is outdated. So no later recovery goes back to before it found that out.
+    pub fn records_followed(&mut self, events: &[Event]) {
+        for event in events {
+            let Event::Updated { old: Object::Volume(old), new: Object::Volume(new) } = event else { continue };
+            let Some(current) = new.current.as_ref().filter(|_| old.node != new.node && old.moving.is_none()) else {
+                continue;
+            };
+            let is_unsealed = |host: &HostId| {
+                let copy = self.disks.copies(*host).remove(&new.name).filter(|_| *host != self.hosts[&new.node]);
+                copy.is_some_and(|it| it.stamp.lineage == current.lineage && it.stamp.handover.is_none())
+            };
+            if self
+                .exemptions
+                .excuse([("a record has left a copy that is not sealed", self.hosts.values().any(is_unsealed))])
+            {
+                self.recovery.checkpoints.clear();
+            }
+        }
+    }
+
     pub fn take_checkpoint(&mut self) {
         let view = self.newest().clone();
         self.recovery.checkpoints.push(view);
@@ -257,7 +280,10 @@ impl World {
                 let is_recorded = |(_, copy): (_, &HeldCopy)| copy.stamp.lineage == current.lineage;
                 current.generation == 0 && !view.copies(&record.name).any(is_recorded)
             });
+            // With its source gone, a delivered copy looks like that of a cancelled move.
+            let is_offered = problem.as_ref().is_some_and(|it| it.contains("uses a copy from a move"));
             let cases = [
+                ("a user has to adopt a delivered copy", is_offered && holders.iter().all(is_delivered)),
                 ("the newest data is on a host that is down or no member", !holders.iter().all(is_member)),
                 ("a holder that is down may have written after a move", is_unknowable),
                 ("a volume was made again during its first start", is_right && is_made_again),

@@ -106,6 +106,8 @@ pub struct Asks {
     pub binding: bool,
     /// Scheduled backups, and restores of them. Only in runs about data.
     pub backups: bool,
+    /// A single volume that goes back and forth between two hosts, and is never pruned. Only in runs about data.
+    pub shuttle: bool,
 }
 
 /// Of a host's clock at most, in millionths: half of what leases allow one clock to go ahead of another.
@@ -140,6 +142,7 @@ impl Asks {
             recovery: some() && some(),
             binding: some() && some(),
             backups: false,
+            shuttle: false,
         };
         // Without records a volume does not outlive its service.
         let old_node = asks.old_node && !asks.volumes;
@@ -158,7 +161,7 @@ impl Settings {
 
     fn about_data(seed: u64) -> Self {
         let rng = &mut StdRng::seed_from_u64(seed ^ ASKS_STREAM);
-        Self {
+        let drawn = Self {
             managers: 3,
             workers: rng.random_range(1..=2),
             padding: 0,
@@ -175,7 +178,14 @@ impl Settings {
                 ..Asks::default()
             },
             ..Self::general(seed)
-        }
+        };
+        if rng.random_bool(0.15) { drawn.shuttle() } else { drawn }
+    }
+
+    /// See [`Asks::shuttle`]. Few other faults hold up its moves.
+    fn shuttle(self) -> Self {
+        let asks = Asks { volumes: true, shuttle: true, ..Asks::default() };
+        Self { asks, fault_every_us: 10 * self.fault_every_us, ..self }
     }
 
     fn general(seed: u64) -> Self {
@@ -260,7 +270,7 @@ impl Settings {
         let scripted = |scenario: &'static Scenario| Self { seed, mutation, ..Self::scripted(scenario) };
         let data = |recovery: bool, backups: bool| {
             let drawn = Self::about_data(seed);
-            Self { mutation, asks: Asks { recovery, backups, ..drawn.asks }, ..drawn }
+            Self { mutation, asks: Asks { recovery, backups, shuttle: false, ..drawn.asks }, ..drawn }
         };
         match mutation {
             Some(Mutation::SkipReservation | Mutation::DropListVersion | Mutation::ForgetWrites) => data(false, false),
@@ -269,7 +279,7 @@ impl Settings {
             Some(
                 Mutation::SkipSeal | Mutation::SkipCopyCheck | Mutation::HideCopies | Mutation::ReserveRecordedOnly,
             ) => data(true, false),
-            Some(Mutation::SkipReadAfterTickets) => scripted(&controllers::LATE_PASS),
+            Some(Mutation::SkipReadAfterTickets) => data(false, false).shuttle(),
             Some(Mutation::IgnoreHolders) => scripted(&controllers::LOST_HOLDER),
             Some(Mutation::ForgetOrder) => scripted(&controllers::OPEN_ORDER),
             Some(Mutation::TolerateErrors) => scripted(&controllers::ANALYSED_RELEASES),

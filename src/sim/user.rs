@@ -147,7 +147,11 @@ impl World {
         if is_about_data && self.settings.asks.recovery {
             self.check.take_checkpoint();
         }
-        let mut actions = if is_about_data { crate::data::ACTIONS.to_vec() } else { actions(self.settings.asks) };
+        let mut actions = match (is_about_data, self.settings.asks.shuttle) {
+            (true, true) => crate::data::SHUTTLE_ACTIONS.to_vec(),
+            (true, false) => crate::data::ACTIONS.to_vec(),
+            (false, _) => actions(self.settings.asks),
+        };
         actions.extend(self.settings.asks.backups.then_some((Action::Restore, 16)));
         let chosen = actions.choose_weighted(&mut self.rng, |(_, weight)| *weight);
         let action = chosen.map_or(Action::Create, |(action, _)| *action);
@@ -223,6 +227,7 @@ impl World {
             }
             // Most moves would keep backups from running.
             Action::Volume if asks.backups && rng.random_bool(0.8) => None,
+            Action::Volume if asks.shuttle => crate::data::shuttle(rng, view, now),
             Action::Restore => self.word_restore(host, view),
             Action::Create => {
                 let most = 3 + self.hosts.len() / 3;
@@ -230,7 +235,7 @@ impl World {
                     return None;
                 }
                 let mut spec = if is_about_data {
-                    crate::data::service(rng, view)
+                    crate::data::service(rng, view, asks.shuttle)
                 } else {
                     spec::service(rng, asks, view, self.hosts.len())
                 };

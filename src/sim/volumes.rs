@@ -4,6 +4,7 @@
 //! starts must find the newest one on its own host.
 
 use crate::check::{Checks, DATA_FOLLOWS, ONE_WRITER};
+use crate::data::is_ring_up;
 use crate::net::HostId;
 use crate::world::World;
 use rand::Rng;
@@ -74,7 +75,13 @@ pub fn brief(copy: &HeldCopy) -> String {
     let HeldCopy { stamp, disowned, .. } = copy;
     let (sealed, disowned) =
         (if stamp.handover.is_some() { "/sealed" } else { "" }, if *disowned { "/disowned" } else { "" });
-    format!("{:04x}/{}/{:?}{sealed}{disowned}", stamp.lineage & 0xffff, stamp.generation, stamp.origin)
+    format!(
+        "{:04x}/{}/{:?}/{:?}{sealed}{disowned}",
+        stamp.lineage & 0xffff,
+        stamp.generation,
+        stamp.origin,
+        copy.content
+    )
 }
 
 /// What is known of one volume.
@@ -89,6 +96,9 @@ struct Data {
     reported: BTreeSet<u64>,
     /// Tasks that were given a node, with its host.
     assigned: BTreeMap<TaskId, Option<HostId>>,
+    /// Whether its record has ever named a copy, and the tasks that were given a node before that.
+    was_named: bool,
+    early: BTreeSet<TaskId>,
     /// Containers that were started with it: their host and slot.
     started: BTreeMap<TaskId, (HostId, String, u64)>,
 }
@@ -110,6 +120,8 @@ pub struct Volumes {
     forgotten: BTreeSet<String>,
     /// Names of the services whose user has asked for start-first at any time.
     start_first: BTreeSet<String>,
+    /// The last log index at which [`is_ring_up`] held.
+    pub ring_was_up_at: u64,
 }
 
 impl Volumes {
@@ -136,6 +148,7 @@ impl Volumes {
                     let Some(name) = volume_of(task).filter(|_| !self.given_up.contains(&task.id)) else { continue };
                     let data = self.data.entry(name).or_default();
                     data.assigned.insert(task.id, task.node.and_then(|node| hosts.get(&node).copied()));
+                    data.early.extend((!data.was_named).then_some(task.id));
                     data.is_known |= matches!(task.status.state, TaskState::Starting | TaskState::Running);
                 }
                 (_, Object::Volume(volume))
@@ -181,14 +194,19 @@ impl Volumes {
 
     /// Notes the volumes whose recorded copy `view` shows as written to.
     pub fn reported(&mut self, view: &View) {
+        if is_ring_up(view) {
+            self.ring_was_up_at = view.index();
+        }
         for record in view.volumes() {
-            let copy = view.disk(record.node).and_then(|disk| disk.copies.get(&record.name));
+            // The store takes a copy that cannot be read for a written one.
+            let disk = view.disk(record.node).filter(|disk| !disk.unreadable.contains(&record.name));
+            let copy = disk.and_then(|disk| disk.copies.get(&record.name));
             let has_data = copy
                 .is_some_and(|copy| copy.content == CopyContent::Data && Some(copy.stamp.lineage) == lineage(record));
-            self.data
-                .get_mut(&record.name)
-                .into_iter()
-                .for_each(|data| data.reported.extend(lineage(record).filter(|_| has_data)));
+            if let Some(data) = self.data.get_mut(&record.name) {
+                data.reported.extend(lineage(record).filter(|_| has_data));
+                data.was_named |= record.current.is_some();
+            }
         }
     }
 
@@ -223,6 +241,20 @@ impl Checks {
         let is_watched = |name: &String| !self.volumes.given_up.contains(&task.id) && !self.volumes.is_forgotten(name);
         let Some(name) = volume_of(task).filter(is_watched) else { return };
         let mut data = self.volumes.data.remove(&name).unwrap_or_default();
+        // It was assigned before there was a copy to name, so its node cannot check the one that it finds now.
+        let is_unchecked = data.early.contains(&task.id) && !task.volumes.contains_key(&name);
+        let is_lost = data.newest != 0 && data.on_disk.get(&host) == Some(&0);
+        let cases = [
+            (
+                "a volume's first task was started again",
+                !task.volumes.contains_key(&name) && data.started.contains_key(&task.id),
+            ),
+            ("a volume was lost before its first tasks knew its copy", is_unchecked && is_lost),
+        ];
+        if self.exemptions.excuse(cases) {
+            self.volumes.forgotten.insert(name.clone());
+            data.newest = 0;
+        }
         let found = data.on_disk.get(&host).copied().unwrap_or(0);
         if data.newest != 0 && found != data.newest {
             let detail = format!("task {} on h{host} finds write {found} of {} in {name}", task.id, data.newest);

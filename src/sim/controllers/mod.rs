@@ -199,7 +199,13 @@ impl<E: Executor> Instance<E> {
             return self.time_out(world, op, to);
         }
         let mut after = world.net.segment(&mut world.rng, leader, to);
-        if world.injects(if world.settings.trouble == Trouble::Data { 3 * LATE_PERCENT } else { LATE_PERCENT }) {
+        let late_percent = match world.settings.trouble {
+            // Its volume must get through many moves.
+            _ if world.settings.asks.shuttle => 0,
+            Trouble::Data => 3 * LATE_PERCENT,
+            _ => LATE_PERCENT,
+        };
+        if world.injects(late_percent) {
             after += world.draw(LATE_US.0, LATE_US.1);
             if world.chance(50) {
                 Rc::clone(&self).time_out(world, op, to);

@@ -7,6 +7,7 @@ use crate::settings::{MS, SECOND};
 use crate::stream::{Frame, Side};
 use crate::world::{Wake, World};
 use std::collections::{BTreeMap, BTreeSet};
+use swarm_core::backup::restore::gate;
 use swarm_core::controller::{CallError, CallErrorKind};
 use swarm_core::model::{
     Copies, CopyContent, CopyMismatch, CopyOrigin, CopyStamp, HeldCopy, NodeState, Task, VolumeScan,
@@ -32,6 +33,8 @@ pub struct Disks {
     hosts: BTreeMap<HostId, Disk>,
     /// Volumes that were released, or had no service, at some time. Pruning may rightly remove them.
     abandoned: BTreeSet<String>,
+    /// The log index of each volume's last adoption.
+    adopted: BTreeMap<String, u64>,
 }
 
 #[derive(Debug, Default)]
@@ -56,6 +59,10 @@ struct Directory {
     /// The ID of a move.
     installed_by: Option<String>,
     was_reserved: bool,
+    /// The last list came before the store knew that the host has it.
+    is_unlisted: bool,
+    /// The last list is from before a user adopted this copy, or from before a recovery.
+    is_list_stale: bool,
     /// Each container that was ever given the volume.
     users: Vec<TaskId>,
     /// The pass that may write to the staged copy.
@@ -127,6 +134,7 @@ impl Disks {
         for volume in
             after.volumes().filter(|it| adopted(after, it.id).is_some_and(|new| adopted(before, it.id) != Some(new)))
         {
+            self.adopted.insert(volume.name.clone(), after.index());
             for disk in self.hosts.values_mut().filter(|disk| !disk.reservations.names.contains(&volume.name)) {
                 if let Some(directory) = disk.directories.get_mut(&volume.name) {
                     (directory.was_reserved, directory.installed_by) = (false, None);
@@ -145,11 +153,11 @@ impl Executor for Moves {
     type Controller = Mover;
 
     fn execute(&mut self, world: &mut World, _: Leader, request: Request) -> Progress<ResponseOf<Self>> {
-        let mutation = world.settings.mutation;
+        let (mutation, recoveries) = (world.settings.mutation, world.check.recovery.count);
         match request {
             Request::Expect { .. } if mutation == Some(Mutation::SkipReservation) => Progress::Done(Ok(Response::Done)),
-            Request::Expect { node, expected } => send("a reservation", node, |world, host| {
-                world.apply_list(host, expected);
+            Request::Expect { node, expected } => send("a reservation", node, move |world, host| {
+                world.apply_list(host, expected, recoveries);
                 Ok(Response::Done)
             }),
             Request::FetchImage { node, .. } => send("an image to fetch", node, |_, _| Ok(Response::Done)),
@@ -278,8 +286,9 @@ impl Executor for Lists {
                 view.volume_by_name(name).is_some_and(|record| record.node == list.node || record.moving.is_some())
             });
         }
+        let recoveries = world.check.recovery.count;
         send(LIST, list.node, move |world, host| {
-            world.apply_list(host, list.expected);
+            world.apply_list(host, list.expected, recoveries);
             Ok(list.inventory.then(|| world.inventory(host)))
         })
     }
@@ -306,7 +315,6 @@ impl World {
 
     fn set_stamp(&mut self, host: HostId, name: &str, stamp: CopyStamp) {
         let directory = self.check.disks.directory(host, name);
-        directory.is_unwritten &= directory.stamp.as_ref().is_some_and(|old| old.lineage == stamp.lineage);
         directory.stamp = Some(stamp);
         // The directory on the missing disk is gone for good.
         if std::mem::take(&mut directory.is_hidden) {
@@ -320,6 +328,7 @@ impl World {
     pub fn fill_volume(&mut self, host: HostId, name: &str) {
         let stamp = CopyStamp::new(self.number(), CopyOrigin::Local);
         self.set_stamp(host, name, stamp);
+        self.check.disks.directory(host, name).is_unwritten = false;
         self.check.volumes.adopt(name, host);
     }
 
@@ -389,15 +398,27 @@ impl World {
         }
     }
 
-    fn apply_list(&mut self, host: HostId, list: Expected) {
+    /// `recoveries`: how many there had been when the list was sent.
+    fn apply_list(&mut self, host: HostId, list: Expected, recoveries: u64) {
+        let is_from_lost_state = recoveries != self.check.recovery.count;
+        let index = list.version.map(|version| version.index);
+        let is_stale =
+            |name: &str| index.is_some_and(|index| self.check.disks.adopted.get(name).is_some_and(|at| index < *at));
+        let stale: BTreeSet<String> = self.check.disks.adopted.keys().filter(|name| is_stale(name)).cloned().collect();
+        let report = self.check.newest().disk(self.hosts[host].node).cloned();
         let disk = self.check.disks.hosts.entry(host).or_default();
         for (name, directory) in &mut disk.directories {
+            directory.is_unlisted =
+                directory.was_gone && report.as_ref().is_some_and(|it| !it.copies.contains_key(name));
+            directory.is_list_stale = is_from_lost_state || stale.contains(name);
             directory.was_reserved |= list.reserved.contains(name);
             if !disk.reservations.is_outdated(&list) && !list.incoming.contains(name) {
                 (directory.pass, directory.ready) = Default::default();
             }
         }
         disk.reservations.update(list, |name| disk.directories.get(name).is_none_or(|it| !it.is_hidden));
+        let line = format!("h{host} keeps {:?}", disk.reservations.names);
+        self.note(&line);
     }
 
     fn install(&mut self, host: HostId, name: &str, arrival: Arrival, ticket: &str) -> Result<(), CallErrorKind> {
@@ -416,7 +437,10 @@ impl World {
         self.check.disks.directory(host, name).is_unwritten = is_unwritten;
         self.check.disks.directory(host, name).was_gone = true;
         let replaced = self.check.volumes.replace(name, host, write);
-        if arrival.keep_as.is_some() && replaced > 0 && replaced == self.check.volumes.newest(name) {
+        // On another host than the recorded one, the restore counts only once it has finished.
+        let record = self.check.newest().volume_by_name(name);
+        let is_in_place = record.is_none_or(|record| self.check.hosts[&record.node] == host);
+        if arrival.keep_as.is_some() && is_in_place && replaced > 0 && replaced == self.check.volumes.newest(name) {
             // The user has asked for older data, and the newest is kept under another name.
             self.check.volumes.adopt(name, host);
             self.check.recovery.checkpoints.clear();
@@ -452,6 +476,13 @@ impl World {
                 // A new volume is protected only by its container until the first list arrives.
                 } else if (directory.was_reserved || directory.installed_by.is_some())
                     && !self.check.volumes.is_forgotten(&name)
+                    && !self.check.exemptions.excuse([
+                        (
+                            "a rejoined host's disk returned while a list was under way",
+                            directory.is_unlisted && record.node != node && !has_arrived,
+                        ),
+                        ("an adoption or a recovery has overtaken a list", directory.is_list_stale),
+                    ])
                 {
                     self.check.fail(LIVE_KEPT, format!("{name} on h{host}"));
                 }
@@ -463,6 +494,11 @@ impl World {
 /// The moves that should have ended. One that has lost a node is retried for longer than a run lasts.
 pub fn unsettled(view: &View) -> impl Iterator<Item = String> {
     let is_down = |id: NodeId| view.node(id).is_some_and(|node| node.status.state == NodeState::Down);
-    let moves = plan::moves(view).into_iter().filter(move |plan| !is_down(plan.from) && !is_down(plan.to));
+    let mut moves = plan::moves(view);
+    let stuck = moves.extract_if(.., |plan| is_down(plan.from) || is_down(plan.to)).flat_map(|plan| plan.names);
+    // The other volumes of their restores wait for them.
+    let waiting: BTreeSet<u64> = stuck.filter_map(|name| Some(gate(view, &name)?.id)).collect();
+    let is_waiting = move |name: &String| gate(view, name).is_some_and(|run| waiting.contains(&run.id));
+    let moves = moves.into_iter().filter(move |plan| !plan.names.iter().any(&is_waiting));
     moves.map(|plan| format!("{:?} are still being moved", plan.names))
 }
