@@ -25,7 +25,7 @@ services:
 volumes: {cache: {}}
 ";
 
-fn create_target(cluster: &Cluster) -> std::path::PathBuf {
+pub fn create_target(cluster: &Cluster) -> std::path::PathBuf {
     let target = cluster.dir.path().join("target");
     std::fs::create_dir(&target).expect("the directory is writable");
     cluster.load_restic();
@@ -99,8 +99,8 @@ services:
       - -ec
       - |
         cd /var/lib/postgresql/data; chown nobody . /wal
-        [ -d db ] || start-stop-daemon --start --chuid nobody --chdir . --pidfile /none --exec /usr/bin/initdb -- \
-          -D db -X /wal/log -U shop --no-locale --wal-segsize 1
+        [ -d db ] || start-stop-daemon --start --chuid nobody --pidfile /none --exec /usr/bin/initdb -- \
+          -D /var/lib/postgresql/data/db -X /wal/log -U shop --no-locale --wal-segsize 1
         exec sh /start
     volumes: ["data:/var/lib/postgresql/data", "wal:/wal"]
     healthcheck: {test: [CMD, pg_isready], interval: 1s, start_period: 1m}
@@ -111,7 +111,7 @@ volumes: {data: {}, wal: {}}
 
     #[test]
     #[ignore = "long"]
-    fn postgresql_starts_on_its_data_and_its_log_after_its_host_was_destroyed_at_each_step_of_a_backup() {
+    fn postgresql_starts_on_its_data_and_its_log_after_its_host_was_killed_at_each_step_of_a_backup() {
         prereq::require!("postgres", "restic");
         let cluster = Cluster::apart("torn", 6);
         cluster.form(2, 1);
@@ -142,9 +142,10 @@ volumes: {data: {}, wal: {}}
                 assert!(Instant::now() < deadline, "the backup did not reach {step:?}");
                 std::thread::sleep(Duration::from_micros(200));
             }
+            // The signal arrives sooner than the halt, which is a command.
+            cluster.signal_daemon(host, nix::sys::signal::Signal::SIGSTOP);
             cluster.halt(host);
             backup.wait().expect("our child");
-            cluster.destroy(host);
             cluster.join(host + 1, 1, "worker");
             wait_until("the host is down", SOON, || {
                 let nodes = cluster.nodes(1).unwrap_or_default();

@@ -1,6 +1,7 @@
 // Uses the dashboard in Chromium against a real cluster. Run it with: cargo nextest run --profile cluster dashboard::
 import { launch } from "../bench/browser";
 import { logInReadOnly, logOut, openLink, revoke } from "./access";
+import { backUpAndRestore } from "./backups";
 import { host, hosts, startUi } from "./cluster";
 import { killManager, managerOf, partition } from "./faults";
 import { Tab } from "./tab";
@@ -29,6 +30,7 @@ try {
   await step("shell", admin, async () => shell(admin, (await managerOf(admin)).name));
   await step("drain", admin, drain);
   await step("change a variable after its plan", admin, changeVariable);
+  await step("back up and restore a stack", admin, backUpAndRestore);
   await step("every section", admin, visitEverySection);
 
   const [viewer, manager] = [await Tab.open(browser, "dark"), await managerOf(admin)];

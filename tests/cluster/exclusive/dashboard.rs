@@ -9,7 +9,7 @@ use crate::harness::{Cluster, SWARM, http, tool};
 
 #[test]
 fn the_dashboard_operates_a_cluster_and_survives_its_faults() {
-    prereq::require!("node", "chromium");
+    prereq::require!("node", "chromium", "restic");
     let ui = Path::new(env!("CARGO_MANIFEST_DIR")).join("../ui");
     if !ui.join("dist/index.html").exists() || !ui.join("node_modules").exists() {
         return prereq::missing("the dashboard is not built (run make ui)");
@@ -19,6 +19,7 @@ fn the_dashboard_operates_a_cluster_and_survives_its_faults() {
     assert_eq!(page.status, 200, "{}", page.text());
     cluster.load_app(1);
     cluster.load_app(2);
+    crate::stack_restore::create_target(&cluster);
     let certificates = cluster.dir.path().join("admin").display().to_string();
     cluster.swarm(1, &["token", "create", "--cert", &certificates, "admin"]);
 
