@@ -1,5 +1,7 @@
 //! What developers, administrators and bad luck do to projects.
 
+use std::collections::BTreeSet;
+
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use rand::SeedableRng as _;
@@ -36,6 +38,7 @@ pub const EVENTS: &[(&str, Act)] = &[
     ("edit-secret", Act::Project(|site, project, _| edit(site, project, |it| it.release.secret += 1))),
     ("restore", Act::Project(restore)),
     ("restore-stack", Act::Project(restore_stack)),
+    ("restore-copy", Act::Project(restore_a_copy)),
     ("failing-release", Act::Project(deploy_a_failing_release)),
     ("rollback", Act::Project(roll_back)),
     ("scale", Act::Project(scale_up_and_down)),
@@ -190,6 +193,24 @@ fn restore_stack(site: &Site, project: &mut Project, _: u64) {
     }
 }
 
+/// A stack token's images may not be used in another stack.
+fn restore_a_copy(site: &Site, project: &mut Project, _: u64) {
+    let (copy, caller, before) = (format!("copy{}", &project.name[3..]), project.administrator(), project.tasks(site));
+    let line = format!("stack restore --as {copy} {}", project.name);
+    if !project.has("backups") || project.has("token") || succeeds(site, &caller, &line).is_none() {
+        return;
+    }
+    for (path, saved) in &project.saved {
+        let text = succeeds(site, &caller, &format!("service exec {copy}_db cat {path}")).unwrap_or_default();
+        if !saved.is_subset(&text.split_whitespace().filter_map(|row| row.parse().ok()).collect()) {
+            site.journal.fail(&project.name, Check::Rows, format!("{path} of the copy lacks rows of the backup"));
+        }
+    }
+    serves_after(site, project, &line);
+    succeeds(site, &caller, &format!("stack rm --detach=false {copy}"));
+    keeps_tasks(site, project, &before, "its copy");
+}
+
 fn prune(site: &mut Site, _: &mut [Project]) {
     succeeds(site, &Caller::default(), "image prune --cluster --force");
     for host in HOSTS {
@@ -207,8 +228,17 @@ fn upgrade(site: &mut Site, projects: &mut [Project]) {
         site.cluster.dev(&["start", &host.to_string()]);
         site.cluster.wait_all_ready(host);
     }
-    // The first deploy records fields that the release did not have.
+    deploy_after_upgrade(site, projects, before);
+}
+
+/// The first deploy records fields that the release did not have. `before` are the tasks that must outlive it.
+fn deploy_after_upgrade(site: &Site, projects: &mut [Project], before: Vec<BTreeSet<String>>) {
     each(projects, |project| succeeds(site, &project.developer, &project.deploy_line(&project.developer)));
+    for project in projects.iter_mut().filter(|project| project.has("project-backup")) {
+        project.commit(site);
+        deploy_as_administrator(site, project);
+        back_up(site, std::slice::from_mut(project));
+    }
     projects.iter().zip(before).for_each(|(project, before)| keeps_tasks(site, project, &before, "the upgrade"));
 }
 
@@ -274,6 +304,8 @@ fn lose_all_hosts(site: &mut Site, projects: &mut [Project]) {
     back_up(site, projects);
     HOSTS.into_iter().for_each(|host| site.destroy(host));
     each(projects, |project| lock(&project.client).rows = project.saved.clone());
+    let is_upgrade = !site.is_upgraded();
+    site.install();
     site.boot(1);
     site.live.insert(1);
     let (address, target) = (site.cluster.host(1).address, site.path(TARGET));
@@ -288,4 +320,8 @@ fn lose_all_hosts(site: &mut Site, projects: &mut [Project]) {
             site.journal.fail(&project.name, Check::Truth, "the restore does not say that it is down".into());
         }
     });
+    if is_upgrade {
+        let before = each(projects, |project| project.tasks(site));
+        deploy_after_upgrade(site, projects, before);
+    }
 }

@@ -130,6 +130,7 @@ impl Project {
 
     pub fn is_backed_up(&self, store: &Store) -> bool {
         self.has("backups") && store.is_declared
+            || self.checkout.offsite["x-backup"].is_object() && store.volume.is_some()
     }
 
     pub fn volume(&self, store: &Store) -> Option<String> {

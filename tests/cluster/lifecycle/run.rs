@@ -19,6 +19,8 @@ pub struct Plan {
     pub projects: Vec<Vec<&'static str>>,
     pub events: Vec<&'static str>,
     pub binary: PathBuf,
+    /// The hosts start with the last release, as they also do before [`UPGRADE`].
+    pub starts_with_release: bool,
     /// Without it, an event of a host strikes the data of all projects.
     pub random: Option<StdRng>,
     /// No event starts after it.
@@ -75,6 +77,7 @@ impl Plan {
             projects,
             events: events.split_whitespace().collect(),
             binary: SWARM.into(),
+            starts_with_release: false,
             random: None,
             deadline: None,
         }
@@ -86,7 +89,8 @@ impl Plan {
         };
         let events: Vec<_> = self.events.iter().map(find).collect();
         assert!(!self.events.iter().skip(1).any(|name| *name == UPGRADE), "{UPGRADE} can only be the first event");
-        let first = if self.events.contains(&UPGRADE) { crate::release::latest_binary() } else { self.binary.clone() };
+        let is_old = self.starts_with_release || self.events.contains(&UPGRADE);
+        let first = if is_old { crate::release::latest_binary() } else { self.binary.clone() };
         let (started, mut site) = (Instant::now(), Site::start(&first, &self.binary));
         println!("all commands and their output: {}", site.journal.path.display());
         let (mut results, mut projects, mut numbers) = (Results::default(), Vec::new(), 1..);

@@ -179,6 +179,10 @@ impl Site {
         self.must(host, "image load -i restic.tar");
     }
 
+    pub fn is_upgraded(&self) -> bool {
+        std::fs::read_link(self.path("swarm")).expect("it is a link") == self.binary
+    }
+
     /// Daemons that start from now on are the binary under test, and so is the command line.
     pub fn install(&self) {
         let link = self.path("swarm");

@@ -64,8 +64,12 @@ pub const TRAITS: &[Trait] = &[
     of("backups", Some("volume"), |it, _| {
         let policy = json!({ "x-backup": { "target": TARGET, "keep": { "daily": 14 } } });
         let declared = it.stores.iter().filter(|store| store.is_declared).filter_map(|store| store.volume);
-        let volumes: Value = declared.map(|key| (key, policy.clone())).collect();
-        it.file("offsite.yaml", &json!({ "volumes": volumes }).to_string());
+        it.offsite["volumes"] = declared.map(|key| (key, policy.clone())).collect();
+    }),
+    of("project-backup", Some("backups"), |it, site| {
+        if site.is_upgraded() {
+            it.offsite = json!({ "x-backup": { "target": TARGET, "keep": { "daily": 14 } } });
+        }
     }),
     of("file", None, |it, _| it.mount("db", "./init.sql:/init.sql", "init.sql")),
     of("read-only-file", None, |it, _| it.mount("web", "./web.conf:/web.conf:ro", "web.conf")),
@@ -160,7 +164,7 @@ pub struct Store {
     pub path: String,
     /// Without the project's name. A host directory has none.
     pub volume: Option<&'static str>,
-    /// Whether a compose file can name it, and so back it up.
+    /// Whether a compose file can name it, and so give it a backup of its own.
     pub is_declared: bool,
 }
 
@@ -172,6 +176,8 @@ pub struct Checkout {
     release: Release,
     image: String,
     pub compose: Value,
+    /// The file with its backups.
+    pub offsite: Value,
     pub files: BTreeMap<String, String>,
     /// Lines that each report must have, as key and value.
     pub facts: BTreeMap<String, String>,
@@ -191,6 +197,9 @@ impl Checkout {
         }
         TRAITS.iter().filter(|one| traits.contains(&one.name)).for_each(|one| (one.add)(&mut it, site));
         it.file("compose.yaml", &format!("{:#}", it.compose));
+        if !it.offsite.is_null() {
+            it.file("offsite.yaml", &it.offsite.to_string());
+        }
         it
     }
 

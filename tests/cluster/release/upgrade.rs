@@ -64,9 +64,17 @@ fn projects_of_the_last_release_keep_their_tasks_and_their_backups_restore() {
         "backups data-directory file source-tree secret password token",
         "image-volume migration read-only-file env-file",
     ];
-    let results = crate::lifecycle::Plan::fixed(&projects, "upgrade restore").run();
+    let results = crate::lifecycle::Plan::fixed(&projects, "upgrade restore restore-stack").run();
     results.assert_only_known_failures();
     assert!(results.known.is_empty(), "{:?}", results.known);
+}
+
+#[test]
+#[ignore = "needs the released binary: `make test-upgrade` runs it"]
+fn a_lost_cluster_of_the_last_release_is_restored_from_its_target() {
+    let project = "backups data-directory lockstep migration file source-tree secret password";
+    let plan = crate::lifecycle::Plan::fixed(&[project], "lost-cluster");
+    crate::lifecycle::Plan { starts_with_release: true, ..plan }.run().assert_only_known_failures();
 }
 
 fn with_swarm_upgrade(release: Release) {
