@@ -96,6 +96,8 @@ struct Data {
     reported: BTreeSet<u64>,
     /// Tasks that were given a node, with its host.
     assigned: BTreeMap<TaskId, Option<HostId>>,
+    /// Whether a node has ever reported a copy.
+    was_reported: bool,
     /// Whether its record has ever named a copy, and the tasks that were given a node before that.
     was_named: bool,
     early: BTreeSet<TaskId>,
@@ -205,6 +207,7 @@ impl Volumes {
                 .is_some_and(|copy| copy.content == CopyContent::Data && Some(copy.stamp.lineage) == lineage(record));
             if let Some(data) = self.data.get_mut(&record.name) {
                 data.reported.extend(lineage(record).filter(|_| has_data));
+                data.was_reported |= view.copies(&record.name).next().is_some();
                 data.was_named |= record.current.is_some();
             }
         }
@@ -243,7 +246,7 @@ impl Checks {
         let mut data = self.volumes.data.remove(&name).unwrap_or_default();
         // It was assigned before there was a copy to name, so its node cannot check the one that it finds now.
         let is_unchecked = data.early.contains(&task.id) && !task.volumes.contains_key(&name);
-        let is_lost = data.newest != 0 && data.on_disk.get(&host) == Some(&0);
+        let is_lost = data.was_reported && data.newest != 0 && data.on_disk.get(&host) == Some(&0);
         let cases = [
             (
                 "a volume's first task was started again",
