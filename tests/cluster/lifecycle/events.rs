@@ -321,6 +321,8 @@ fn lose_all_hosts(site: &mut Site, projects: &mut [Project]) {
         }
     });
     if is_upgrade {
+        // The lost nodes hold the feature level back until they are removed.
+        super::checker::recovers(site, projects);
         let before = each(projects, |project| project.tasks(site));
         deploy_after_upgrade(site, projects, before);
     }
