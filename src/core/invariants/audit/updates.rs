@@ -30,7 +30,7 @@ pub(super) fn within_parallelism(view: &View, found: &mut Vec<String>) {
             let is_own_step = task.preempted_by.is_empty()
 // A sidecar that starts with its pod counts for the main service.
 && task.network_of.is_none_or(|id| view.task(id).and_then(|main| main.up_since).is_some_and(|up| up < task.meta.created.wall));
-            brought_in(task) && task.is_wanted() && is_new && is_own_step
+            brought_in(task) && task.is_wanted() && is_new && is_own_step && !fills_gap(view, task)
         };
         let was_away = |task: &Task| {
             let node = task.node.filter(|_| task.slot == 0).map(|id| view.node(id));
@@ -53,6 +53,14 @@ pub(super) fn within_parallelism(view: &View, found: &mut Vec<String>) {
             found.push(format!("service {}: {} slots, {} allowed", service.spec.name, slots.len(), config.parallelism));
         }
     }
+}
+
+/// Whether this is a sidecar whose predecessor ended by itself. Its pod gets it at once, which stops nothing.
+fn fills_gap(view: &View, task: &Task) -> bool {
+    let earlier = view.tasks_of_service(task.service).filter(|it| it.slot == task.slot && it.id != task.id);
+    let last = earlier.filter(|it| it.network_of == task.network_of).max_by_key(|it| it.meta.created.index);
+    task.network_of.is_some()
+        && last.is_some_and(|it| matches!(it.status.state, TaskState::Complete | TaskState::Failed))
 }
 
 /// The update to what the service is now made it.
