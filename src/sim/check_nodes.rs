@@ -166,15 +166,16 @@ impl Checks {
             let reserved = task.spec.resources.reservations.generic.get(kind).copied().unwrap_or(0);
             let given = task.assigned_resources.get(kind).map(|units| units.names.as_slice()).unwrap_or_default();
             let own = given.iter().collect::<BTreeSet<_>>().len() as i64;
-            let others = self.on_nodes.runs.values().filter(|run| run.host == host && run.runs);
-            let taken = others.filter_map(|run| run.units.get(kind)).flat_map(|units| &units.names);
-            let shared = taken.into_iter().find(|name| given.contains(name));
+            let mut others = self.on_nodes.runs.iter().filter(|(_, run)| run.host == host && run.runs);
+            let shared = others.find_map(|(other, run)| {
+                Some((*other, run.units.get(kind)?.names.iter().find(|name| given.contains(name))?))
+            });
             let strange = given.iter().find(|name| !has.names.contains(name));
             if own != reserved || shared.is_some() || strange.is_some() {
                 let task = task.id;
                 let words =
                     format!("task {task} on h{host}: {given:?} of {kind}, {reserved} reserved, {shared:?} shared");
-                self.fail_for(&[task], UNITS, words);
+                self.fail_for(&[task, shared.map_or(task, |(other, _)| other)], UNITS, words);
             }
         }
     }

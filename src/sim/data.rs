@@ -11,12 +11,9 @@ use std::time::Duration;
 use swarm_core::WallTime;
 use swarm_core::control::{self, Refusal};
 use swarm_core::model::*;
-use swarm_core::store::{Event, Object, Txn, View};
+use swarm_core::store::{Change, Event, Object, Txn, View};
 
 pub const GIVEN_UP_RIGHTLY: &str = "the leader gives up a volume only if it is unwritten, or lost and replaceable";
-
-/// The entries that can get between a decision of the leader and its commit.
-const OVERTAKING_ENTRIES_MAX: u64 = 2;
 
 /// With the weight of each.
 pub const ACTIONS: [(Action, u32); 7] = [
@@ -92,13 +89,18 @@ pub fn writes(task: &Task) -> bool {
     task.spec.container.files.is_empty() || task.id.0.is_multiple_of(3)
 }
 
-/// Whether `ring` has a replica that another could copy from.
-pub fn is_ring_up(view: &View) -> bool {
-    let mut tasks = view.service_by_name("ring").into_iter().flat_map(|ring| view.tasks_of_service(ring.id));
-    tasks.any(|task| task.is_wanted() && task.is_up() && task.node.is_some_and(|node| !view.is_node_lost(node)))
-}
-
 impl Checks {
+    /// Follows a decision that the leader has made on `view`. The other replicas may fail at any time after it.
+    pub fn release_decided(&mut self, view: &View, change: &Change) {
+        let Change::Replace(Object::Volume(new)) = change else { return };
+        let old = view.volume(new.id).filter(|_| new.is_released() && new.name.starts_with("ring"));
+        let Some(ring) = old.and_then(|old| view.service_by_name(&old.owner)) else { return };
+        let mut up = view.tasks_of_service(ring.id).filter(|task| task.is_wanted() && task.is_up());
+        if !up.any(|task| task.node.is_some_and(|node| !view.is_node_lost(node))) {
+            self.fail(GIVEN_UP_RIGHTLY, format!("{} has no replica to copy from", new.name));
+        }
+    }
+
     /// Follows an entry that no user has written.
     pub fn released_by_leader(&mut self, before: &View, events: &[Event]) {
         for event in events {
@@ -108,11 +110,7 @@ impl Checks {
             }
             let name = &old.name;
             let is_right = match before.service_by_name(&old.owner).filter(|_| name.starts_with("ring")) {
-                Some(_) => {
-                    let was_up = before.index().saturating_sub(self.volumes.ring_was_up_at) <= OVERTAKING_ENTRIES_MAX;
-                    let case = ("the last replica failed while a release was being committed", was_up);
-                    before.is_node_lost(old.node) && (is_ring_up(before) || self.exemptions.excuse([case]))
-                }
+                Some(_) => before.is_node_lost(old.node),
                 None => {
                     name.starts_with("site")
                         && !old.current.as_ref().is_some_and(|it| self.volumes.was_reported(name, it.lineage))

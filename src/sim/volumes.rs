@@ -4,7 +4,6 @@
 //! starts must find the newest one on its own host.
 
 use crate::check::{Checks, DATA_FOLLOWS, ONE_WRITER};
-use crate::data::is_ring_up;
 use crate::net::HostId;
 use crate::world::World;
 use rand::Rng;
@@ -122,8 +121,6 @@ pub struct Volumes {
     forgotten: BTreeSet<String>,
     /// Names of the services whose user has asked for start-first at any time.
     start_first: BTreeSet<String>,
-    /// The last log index at which [`is_ring_up`] held.
-    pub ring_was_up_at: u64,
 }
 
 impl Volumes {
@@ -196,9 +193,6 @@ impl Volumes {
 
     /// Notes the volumes whose recorded copy `view` shows as written to.
     pub fn reported(&mut self, view: &View) {
-        if is_ring_up(view) {
-            self.ring_was_up_at = view.index();
-        }
         for record in view.volumes() {
             // The store takes a copy that cannot be read for a written one.
             let disk = view.disk(record.node).filter(|disk| !disk.unreadable.contains(&record.name));
