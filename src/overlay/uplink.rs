@@ -4,7 +4,7 @@ use crate::api::Net;
 use crate::error::{FabricError, Result};
 use crate::forwarding;
 use crate::names::{UPLINK, fnv};
-use crate::netlink::{FarEnd, Netlink, Route, everywhere};
+use crate::netlink::{FarEnd, Link, Netlink, Route, everywhere};
 use crate::netns::Netns;
 use crate::network::{Host, ROUTER6};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -80,6 +80,16 @@ pub(crate) async fn build(host: &Host<'_>, net: &Net, place: &Netns, netlink: &N
         forwarding::turn_on(host.place, host.netlink, host.names, family).await?;
     }
     Ok(end)
+}
+
+/// Whether the host has its address on `outer`, its end of the uplink, and routes the network's `end` to it.
+pub(crate) async fn is_routed(host: &Netlink, net: &Net, end: End, outer: &Link) -> Result<bool> {
+    for family in net.families() {
+        if host.link_of_neighbour(end.addr(family)).await?.is_none_or(|link| link.index != outer.index) {
+            return Ok(false);
+        }
+    }
+    Ok(host.address(outer).await?.is_some())
 }
 
 /// An address of the pool that nothing on the host uses; which one depends on the instance and the

@@ -299,7 +299,9 @@ impl Manager {
             network.routed.iter_mut().for_each(crate::routed::Routed::distrust_routes);
             network.is_followed &= !network.outbound.as_mut().is_some_and(|links| links.release(Instant::now()));
         }
+        let unrepaired = self.repair_uplinks().await;
         let mut errors = self.reconcile().await;
+        self.troubles.extend(unrepaired);
         self.stop_unused_data_path();
         // The version of iptables-legacy misses a change that keeps the table's size.
         self.health.version = None;

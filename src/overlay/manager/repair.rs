@@ -1,11 +1,11 @@
-//! Restores what others undo on the host (our tables, forwarding, our rules in their firewalls), and keeps the reason
-//! when that fails.
+//! Restores what others undo on the host (our uplinks and tables, forwarding, our rules in their firewalls), and keeps
+//! the reason when that fails.
 
 use super::Manager;
 use crate::error::{FabricError, Result, chain};
 use crate::firewall::probe::{self, Version};
 use crate::record::Record;
-use crate::{forwarding, preflight, rules};
+use crate::{forwarding, preflight, rules, uplink};
 use std::time::Duration;
 use swarm_core::model::Family;
 
@@ -112,6 +112,41 @@ impl Manager {
         if examines {
             self.open_firewalls();
         }
+    }
+
+    /// The kernel drops a link's routes when it goes down, as in a restart of the host's networking. Returns what could
+    /// not be restored.
+    pub(super) async fn repair_uplinks(&mut self) -> Vec<String> {
+        let mut troubles = Vec::new();
+        for overlay_id in Vec::from_iter(self.networks.keys().copied()) {
+            troubles.extend(self.repair_uplink(overlay_id).await.unwrap_or_else(|error| Some(chain(&error))));
+        }
+        troubles
+    }
+
+    async fn repair_uplink(&mut self, overlay_id: u32) -> Result<Option<String>> {
+        let Some((network, end)) = self.networks.get(&overlay_id).and_then(|it| Some((it, it.uplink?))) else {
+            return Ok(None);
+        };
+        let (link, net) = (self.names.uplink(overlay_id), &network.net);
+        let Some(outer) = self.host_netlink.find(&link).await? else {
+            tracing::warn!(link, network = net.name, "another program deleted an interface of ours; restoring it");
+            // Rules and sockets refer to the link. The next pass adopts the network as after a restart, which renews them.
+            self.networks.remove(&overlay_id);
+            return Ok(None);
+        };
+        if uplink::is_routed(&self.host_netlink, net, end, &outer).await? {
+            return Ok(None);
+        }
+        uplink::build(&self.host(), net, &network.place, &network.netlink).await?;
+        if !uplink::is_routed(&self.host_netlink, net, end, &outer).await? {
+            return Ok(Some(format!(
+                "a routing rule of the host diverts the traffic of network {} from {link}",
+                net.name
+            )));
+        }
+        tracing::warn!(link, network = net.name, "restored the address and routes of an interface of ours");
+        Ok(None)
     }
 
     async fn repair_forwarding(&mut self) {

@@ -103,6 +103,18 @@ async fn flushed_or_outdated_rules_and_disabled_forwarding_are_restored() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn uplinks_that_were_set_down_or_deleted_are_restored() {
+    let rig = Rig::new(&[]).await;
+    let listed = rig.run("ip -brief link");
+    let links = listed.lines().filter_map(|line| line.split('@').next()).filter(|name| name.starts_with("sw"));
+    for damage in ["link set down dev", "link del"] {
+        links.clone().for_each(|link| drop(rig.run(&format!("ip {damage} {link}"))));
+        assert_ne!(links.clone().count(), 0);
+        rig.wait_working(damage);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_change_of_other_rules_does_not_rewrite_ours() {
     let rig = Rig::new(&[]).await;
     let handles = || rig.run(&format!("nft --handle list table {}", rig.table()));
