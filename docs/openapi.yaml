@@ -1860,6 +1860,14 @@ definitions:
       Since: {type: string}
       Message: {type: string}
       Remedy: {type: string}
+      Commands:
+        type: array
+        description: The commands that the problem names, in its order. The text says when each applies.
+        items:
+          type: object
+          properties:
+            Args: {type: array, items: {type: string}, description: "The arguments of `swarm`"}
+            GivesUpData: {type: boolean}
       Recovering: {type: boolean, description: "The cause is gone, but not for long enough"}
       MutedUntil: {type: string}
   MuteRequest:

@@ -8,8 +8,9 @@ enumeration!(ProblemKind => pb::ProblemKind {
     Quorum, Manager, Maintenance, Node, Volume, Image, Backup, Service, Route, Stack, Certificate, Store, Notification
 });
 enumeration!(Severity => pb::Severity { Unknown, Warning, Critical });
+message!(RemedyCommand => pb::RemedyCommand { args, gives_up_data });
 message!(Problem => pb::Problem {
-    kind, name, code, severity, since, message, remedy, stack, group, is_observed, is_recovering
+    kind, name, code, severity, since, message, remedy, stack, group, is_observed, is_recovering, commands
 });
 message!(Incident => pb::Incident { number, opened, problems, is_announced; first });
 enumeration!(NoticeEvent => pb::NoticeEvent { Opened, Resolved, Deployed, Test });

@@ -9,6 +9,7 @@ use crate::output::table::{Output, Table, write_out};
 use crate::units::{binary_size, parse_time};
 use clap::{Args, Subcommand, ValueEnum};
 use serde_json::{Value, json};
+use swarm_core::model::RemedyCommand;
 use swarm_core::units::rough_duration;
 use time::OffsetDateTime;
 
@@ -141,13 +142,21 @@ fn render(status: &Value) -> Result<String> {
         out += &format!("and {} more; --format json lists all\n", problems.len() - shown.len());
     }
     let open = shown.iter().filter(|one| !flag(one, "/Recovering") && !text(one, "/Remedy").is_empty());
-    let mut remedies: Vec<String> = open.map(|one| format!("{}: {}", object(one), text(one, "/Remedy"))).collect();
+    let mut remedies: Vec<String> = open.map(remedy).collect();
     remedies.dedup();
     if !remedies.is_empty() {
         out += "\nWhat to do:\n";
         out.extend(remedies.iter().map(|remedy| format!("  {}\n", escape::line(remedy))));
     }
     Ok(out)
+}
+
+fn remedy(problem: &Value) -> String {
+    let commands: Vec<RemedyCommand> = serde_json::from_value(problem["Commands"].clone()).unwrap_or_default();
+    let risky = commands.iter().filter(|command| command.gives_up_data);
+    let names: Vec<String> = risky.map(|it| it.args[..it.args.len().min(2)].join(" ")).collect();
+    let caution = if names.is_empty() { String::new() } else { format!(" (can give up data: {})", names.join(", ")) };
+    format!("{}: {}{caution}", object(problem), text(problem, "/Remedy"))
 }
 
 fn object(problem: &Value) -> String {

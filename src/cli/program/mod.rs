@@ -5,6 +5,8 @@
 mod completion;
 pub mod help;
 mod man;
+#[cfg(test)]
+mod remedy_tests;
 mod tree;
 
 use crate::Context;

@@ -26,7 +26,7 @@ impl BoundLocal {
         let trouble = overlay.troubles.first().filter(|_| condition.is_none()).map(|trouble| Fault {
             code: "network".to_owned(),
             message: format!("a part of its network could not be set up: {trouble}"),
-            remedy: "run \"swarm doctor\" on that node".to_owned(),
+            remedy: "see the daemon's log there".to_owned(),
         });
         let unreadable = self.engine.volumes.scan_fault().map(|message| Fault {
             code: "volumes".to_owned(),

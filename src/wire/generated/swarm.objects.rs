@@ -2492,6 +2492,13 @@ pub struct VolumeRestore {
     pub is_downloaded: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RemedyCommand {
+    #[prost(string, repeated, tag = "1")]
+    pub args: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(bool, tag = "2")]
+    pub gives_up_data: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Problem {
     #[prost(enumeration = "ProblemKind", tag = "1")]
     pub kind: i32,
@@ -2515,6 +2522,9 @@ pub struct Problem {
     pub is_observed: bool,
     #[prost(bool, tag = "11")]
     pub is_recovering: bool,
+    /// Feature level 4.
+    #[prost(message, repeated, tag = "12")]
+    pub commands: ::prost::alloc::vec::Vec<RemedyCommand>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Incident {

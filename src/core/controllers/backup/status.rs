@@ -3,7 +3,9 @@
 use super::snapshot::Snapshot;
 use super::{Subject, subjects};
 use crate::WallTime;
-use crate::model::{Duty, Problem, ProblemKind, Repository, RepositoryContent, Retention, Shrink, Volume};
+use crate::model::{
+    Advice, Duty, Problem, ProblemKind, Repository, RepositoryContent, Retention, Shrink, Volume, advise,
+};
 use crate::store::View;
 use crate::units::rough_duration;
 use std::time::Duration;
@@ -39,12 +41,12 @@ pub fn alarms(view: &View, now: WallTime) -> Vec<Problem> {
         view.volume_by_name(&record.volume)?.current.as_ref().filter(|it| it.lineage == record.content.lineage)?;
         let (name, before, after) = (&record.volume, shrink.size_bytes, record.content.size_bytes);
         let message = format!("it shrank from {before} to {after} bytes between two backups");
-        let remedy = format!(
-            "if that was not meant, \"swarm volume restore --snapshot {:.8} {name}\" goes back to the earlier data, \
-             without what was written since; otherwise mute this problem",
-            shrink.snapshot
+        let remedy = advise!(
+            "if that was not meant, {} goes back to the earlier data, without what was written since; otherwise mute \
+             this problem",
+            Advice::volume_restore(&format!("{:.8}", shrink.snapshot), name)
         );
-        Some(Problem::new(ProblemKind::Volume, name, "shrunk", shrink.noticed, message, remedy))
+        Some(Problem::advised(ProblemKind::Volume, name, "shrunk", shrink.noticed, message, remedy))
     });
     shrunk.chain(view.volumes().filter_map(|volume| failed_restore(volume, now))).collect()
 }
@@ -59,9 +61,18 @@ pub fn failed_restore(volume: &Volume, now: WallTime) -> Option<Problem> {
 
 /// Each with the name of its volume, or of its target for the cluster's backup.
 pub fn problems(view: &View, now: WallTime) -> Vec<(String, String)> {
+    failures(view, now).into_iter().map(|problem| (problem.name, problem.message)).collect()
+}
+
+pub(crate) fn failures(view: &View, now: WallTime) -> Vec<Problem> {
     let problem = |subject: Subject<'_>| {
         let name = if subject.owner.is_some() { &subject.volume } else { &subject.target.name };
-        Some((name.clone(), subject.problem(view, now)?))
+        let (message, remedy) = (subject.problem(view, now)?, advise!("see {}", Advice::backup_ls()));
+        let mut problem = Problem::advised(ProblemKind::Backup, name, "backup", now, message, remedy);
+        if subject.target.paused && !view.is_drill() {
+            problem.commands.splice(..0, Advice::backup_resume(&subject.target.name).commands);
+        }
+        Some(problem)
     };
     subjects(view).into_values().filter_map(problem).collect()
 }
@@ -75,8 +86,8 @@ impl Subject<'_> {
             return self.owner.is_none().then(|| message.to_owned());
         }
         if self.target.paused {
-            let resume = format!("swarm backup target update --resume {target}");
-            return self.owner.is_none().then(|| format!("paused, so nothing is backed up; run \"{resume}\""));
+            let resume = Advice::backup_resume(target).text;
+            return self.owner.is_none().then(|| format!("paused, so nothing is backed up; run {resume}"));
         }
         if self.calendar(Duty::Backup).is_none() {
             return Some("this manager does not know its schedule's time zone, so it is not backed up".to_owned());

@@ -116,6 +116,10 @@ impl Monitor {
         measured.certificates.extend(self.observer.certificates());
         let mut found = health::find(view, true, &measured, now.leader);
         found.problems.extend(self.observer.problems(view, now.leader));
+        if feature::level(view) < 4 {
+            // An older manager would drop the field, and its store would then differ.
+            found.problems.iter_mut().for_each(|problem| problem.commands.clear());
+        }
         let old = view.monitor().map_or_else(MonitorRecord::default, |record| (**record).clone());
         let mut new = old.clone();
         self.tracker.advance(&mut new, view, &found, self.observer.is_warm(), now);

@@ -4,7 +4,7 @@ use super::traffic::Window;
 use super::{Observation, Traffic};
 use crate::controller::{CallError, CallErrorKind};
 use crate::health::{self, Certificate, Kind, OOM_SHOWN, Problem};
-use crate::model::{Node, NodeState, Severity};
+use crate::model::{Advice, Node, NodeState, Remedy, Severity, advise};
 use crate::store::View;
 use crate::trust::Validity;
 use crate::{NodeId, ServiceId, TaskId, WallTime};
@@ -70,7 +70,13 @@ impl Observer {
                 }
                 Err(error) if error.kind == CallErrorKind::Unavailable => {
                     let message = format!("its state is unknown, because it does not respond to the leader: {error}");
-                    let problem = of_node(node, "silent", now, message, "check 2377/udp with \"swarm doctor\" there");
+                    let problem = of_node(
+                        node,
+                        "silent",
+                        now,
+                        message,
+                        advise!("run {} there, which tests the ports between the nodes", Advice::doctor()),
+                    );
                     found.push(Problem { severity: Severity::Unknown, ..problem });
                 }
                 // It runs an earlier release.
@@ -158,10 +164,10 @@ impl Observer {
             isolated.remove(manager);
         }
         let message = "cut off from gossip, so other nodes send its tasks no traffic";
-        let remedy = "open 7946/udp between the nodes; \"swarm doctor\" there names the blocked direction";
+        let remedy = advise!("open 7946/udp between the nodes; {} there names the blocked direction", Advice::doctor());
         isolated
             .into_iter()
-            .map(|node| of_node(node, "gossip", now, message.to_owned(), remedy).critical_if(true))
+            .map(|node| of_node(node, "gossip", now, message.to_owned(), remedy.clone()).critical_if(true))
             .collect()
     }
 
@@ -184,8 +190,10 @@ impl Observer {
             if !left.is_empty() {
                 let more = if left.len() > NAMED_MAX { " and others" } else { "" };
                 let message = format!("no working tunnel to {}{more}", left[..left.len().min(NAMED_MAX)].join(", "));
-                let remedy =
-                    "open the overlay's port (4789/udp) between them; \"swarm doctor\" names the blocked direction";
+                let remedy = advise!(
+                    "open the overlay's port (4789/udp) between them; {} names the blocked direction",
+                    Advice::doctor()
+                );
                 found.push(of_node(node, "tunnel", now, message, remedy).critical_if(true));
                 named.insert(node.id);
             }
@@ -206,20 +214,20 @@ impl Observer {
             };
             let host = service.spec.endpoint.routes.first().map_or("", |route| &route.host);
             let message = format!("{percent}% of the requests to {host} {how}");
-            let remedy = format!("see \"swarm route logs --errors {name}\" and \"swarm service logs {name}\"");
-            let problem = health::problem_of(view, service, "errors", since, message, remedy);
+            let remedy = advise!("see {} and {}", Advice::route_errors(name), Advice::service_logs(name));
+            let problem = health::of_service(view, service, "errors", since, message, remedy);
             found.push(Problem { kind: Kind::Route, ..problem }.critical_if(percent >= 50));
         }
         let killed = self.oom_kills.iter().filter_map(|(task, at)| Some((view.task(*task)?.service, *at)));
         for (service, at) in killed.collect::<BTreeMap<_, _>>() {
             let Some(service) = view.service(service) else { continue };
             let message = "a task ran out of memory, and one of its processes was killed".to_owned();
-            found.push(health::problem_of(view, service, "oom", at, message, health::oom_remedy(service)));
+            found.push(health::of_service(view, service, "oom", at, message, health::oom_advice(service)));
         }
         found.into_iter().map(|problem| Problem { is_observed: true, ..problem }).collect()
     }
 }
 
-fn of_node(node: &Node, code: &str, since: WallTime, message: String, remedy: &str) -> Problem {
-    Problem::new(Kind::Node, &node.display_name(), code, since, message, remedy.to_owned())
+pub(super) fn of_node(node: &Node, code: &str, since: WallTime, message: String, remedy: impl Into<Remedy>) -> Problem {
+    Problem::advised(Kind::Node, &node.display_name(), code, since, message, remedy)
 }

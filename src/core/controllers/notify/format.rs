@@ -53,7 +53,7 @@ pub fn problem(problem: &Problem) -> Value {
     json!({
         "ID": problem.id(), "Kind": problem.kind.as_str(), "Name": problem.name, "Stack": problem.stack,
         "Severity": problem.severity.as_str(), "Since": problem.since.rfc3339(), "Message": problem.message,
-        "Remedy": problem.remedy, "Recovering": problem.is_recovering,
+        "Remedy": problem.remedy, "Commands": problem.commands, "Recovering": problem.is_recovering,
     })
 }
 

@@ -106,18 +106,23 @@ fn clones<'a>(view: &'a View, record: &'a Volume) -> impl Iterator<Item = Locate
 
 /// Why no task may start on the recorded copy, with the remedy. A node that is down or has yet to report is not named.
 pub fn problem(view: &View, record: &Volume) -> Option<String> {
+    explain(view, record).map(|it| it.text)
+}
+
+/// [`problem`], with the commands that it names.
+pub(crate) fn explain(view: &View, record: &Volume) -> Option<Remedy> {
     let Fault { mismatch, rival } = match judge(view, record) {
         Verdict::Use | Verdict::Wait(Doubt::Unreported(_)) => return None,
         Verdict::Wait(Doubt::Unreadable(node)) => {
             let (name, node) = (&record.name, view.node_name(node));
-            return Some(format!(
-                "volume {name} cannot be read on {node}; repair the file that its daemon's log names"
-            ));
+            return Some(
+                format!("volume {name} cannot be read on {node}; repair the file that its daemon's log names").into(),
+            );
         }
         Verdict::Follow(_, fault) | Verdict::Wait(Doubt::Conflict(fault)) | Verdict::Lost(fault) => fault,
     };
     let (name, holder) = (&record.name, view.node_name(record.node));
-    let adopt = |node: &str| format!("\"swarm volume adopt {name} {node}\"");
+    let adopt = |node: &str| Advice::volume_adopt(name, node);
     if let Some(node) = rival {
         let other = view.node_name(node);
         // A host that joined again has the name of its former node.
@@ -127,28 +132,29 @@ pub fn problem(view: &View, record: &Volume) -> Option<String> {
             None if view.is_node_lost(record.node) => format!("is unreachable, and {other} has the same data"),
             None => format!("is older than the copy on {other}"),
         };
-        return Some(format!("volume {name} on {holder} {fault}; run {} to use that copy", adopt(&argument)));
+        return Some(advise!("volume {name} on {holder} {fault}; run {} to use that copy", adopt(&argument)));
     }
-    let remedy = match mismatch? {
+    let mismatch = mismatch?;
+    let remedy = match mismatch {
         CopyMismatch::Missing => {
             // It may be all there is, and after a recovery it may even be the newest.
             let old = standings(view, record).filter(|(node, _, it)| *it == Standing::Old && !view.is_node_lost(*node));
             let old = old.max_by_key(|(_, copy, _)| copy.stamp.generation).map(|(node, ..)| {
                 let adopt = adopt(&view.node_name(node));
-                format!("; {adopt} uses a copy from a move, without the data that was written since")
+                advise!("; {} uses a copy from a move, without the data that was written since", adopt)
             });
-            format!("bring its disk back, or {}{}", loss_remedy(name), old.unwrap_or_default())
+            advise!("bring its disk back, or {}{}", loss_advice(name), old.unwrap_or_default())
         }
-        CopyMismatch::HandedOver { to } => format!(
+        CopyMismatch::HandedOver { to } => advise!(
             "bring {} back, which received the data, or run {} to use the old copy, without what was written since the move",
-            view.node_name(to),
+            view.node_name(to).into(),
             adopt(&holder)
         ),
         CopyMismatch::Unrelated | CopyMismatch::Older { .. } => {
-            format!("bring the recorded data back, or run {} to use this copy, without that data", adopt(&holder))
+            advise!("bring the recorded data back, or run {} to use this copy, without that data", adopt(&holder))
         }
     };
-    Some(format!("volume {name} on {holder} {}; {remedy}", mismatch?))
+    Some(advise!("volume {name} on {holder} {mismatch}; {}", remedy))
 }
 
 /// Whether the volume has nothing but project files, which any node can get again.
@@ -171,8 +177,14 @@ pub fn is_unwritten(view: &View, record: &Volume) -> bool {
 
 /// The ways to continue without a volume's copy, the one that keeps its data first.
 pub fn loss_remedy(name: &str) -> String {
-    format!(
-        "run \"swarm backup restore\" if it has a backup, or \"swarm volume release {name}\" to start without its data"
+    loss_advice(name).text
+}
+
+pub(crate) fn loss_advice(name: &str) -> Remedy {
+    advise!(
+        "run {} if it has a backup, or {} to start without its data",
+        Advice::backup_restore(),
+        Advice::volume_release(name)
     )
 }
 

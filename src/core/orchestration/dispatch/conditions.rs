@@ -10,7 +10,7 @@ use crate::store::View;
 /// labels and would drop a new field.
 pub const LABEL_PREFIX: &str = "swarm.condition.";
 
-const DISK_PRESSURE: &str = "DiskPressure";
+pub(crate) const DISK_PRESSURE: &str = "DiskPressure";
 const CLOCK_SKEW: &str = "ClockSkew";
 const NETWORK_RULES: &str = "NetworkRules";
 const HTTP_PROXY: &str = "HttpProxy";

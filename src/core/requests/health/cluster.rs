@@ -3,7 +3,7 @@
 use super::{Certificate, Findings, Kind, Measurements, Problem, Quorum};
 use crate::certificate::{self, expires_in};
 use crate::dispatch::conditions;
-use crate::model::{Availability, Node, NodeState, Severity};
+use crate::model::{Advice, Availability, Node, NodeState, Remedy, RouteTls, Severity, advise};
 use crate::store::View;
 use crate::store::quota::Usage;
 use crate::trust::{BACKDATE, Validity};
@@ -32,21 +32,26 @@ pub(super) fn quorum(view: &View, confirmed: bool, replicating: &BTreeSet<NodeId
 pub fn no_quorum(since: WallTime) -> Problem {
     let message = "no leader: nothing can be changed or rescheduled, and the state of nodes and services is unknown";
     let remedy =
-        "start the managers that are down, or run \"swarm init --force-new-cluster\" if they are lost for good";
-    Problem::new(Kind::Quorum, CLUSTER, "leader", since, message.to_owned(), remedy.to_owned()).critical_if(true)
+        advise!("start the managers that are down, or run {} if they are lost for good", Advice::force_new_cluster());
+    Problem::advised(Kind::Quorum, CLUSTER, "leader", since, message.to_owned(), remedy).critical_if(true)
 }
 
 pub(super) fn examine(view: &View, confirmed: bool, measured: &Measurements, now: WallTime, found: &mut Findings) {
     let new =
-        |kind, name: &str, code, message, remedy: &str| Problem::new(kind, name, code, now, message, remedy.to_owned());
+        |kind, name: &str, code, message, remedy: Remedy| Problem::advised(kind, name, code, now, message, remedy);
     let lost = measured.leader_lost.filter(|_| !confirmed).unwrap_or(now);
     found.problems.extend((!confirmed).then(|| no_quorum(lost)));
     for node in view.nodes() {
         let name = node.display_name();
         let lagging = (node.raft.is_some() && !measured.replicating.contains(&node.id)).then(|| {
             let message = "unreachable: its Raft log is not advancing".to_owned();
-            let problem =
-                new(Kind::Manager, &name, "raft", message, "if its host is up, see \"swarm info\" and the log there");
+            let problem = new(
+                Kind::Manager,
+                &name,
+                "raft",
+                message,
+                advise!("if its host is up, see {} and the log there", Advice::info()),
+            );
             Problem { since: lost, ..problem }
                 .critical_if(node.raft.is_some_and(|raft| raft.voter))
                 .caused_by(Some(&name))
@@ -58,20 +63,25 @@ pub(super) fn examine(view: &View, confirmed: bool, measured: &Measurements, now
         if node.spec.role == crate::model::NodeRole::Manager && crate::location::is_outbound_only(node) {
             let message = "other nodes cannot open a connection to this manager".to_owned();
             let remedy = "allow or forward the cluster's UDP ports to it, or demote it";
-            found.problems.push(new(Kind::Manager, &name, "unreachable-port", message, remedy));
+            found.problems.push(new(Kind::Manager, &name, "unreachable-port", message, remedy.into()));
         }
         for (kind, message) in node.description.iter().flat_map(conditions::of) {
-            let problem =
-                new(Kind::Node, &name, kind, format!("{kind}: {message}"), "run \"swarm doctor\" on that node");
+            let remedy = match kind {
+                conditions::DISK_PRESSURE => {
+                    advise!("free some space; {} on that node shows what uses it", Advice::system_df())
+                }
+                _ => advise!("run {} on that node", Advice::doctor()),
+            };
+            let problem = new(Kind::Node, &name, kind, format!("{kind}: {message}"), remedy);
             found.problems.push(problem.critical_if(conditions::stops_traffic(kind)));
         }
     }
     let mut report = |problem: Problem| found.problems.push(problem);
     if let Some(message) = crate::managers::problem(view, &measured.replicating).filter(|_| confirmed) {
-        report(new(Kind::Manager, CLUSTER, "elected", message, "see \"swarm node ls\""));
+        report(new(Kind::Manager, CLUSTER, "elected", message, advise!("see {}", Advice::node_ls())));
     }
     if let Some(message) = maintenance::problem(view) {
-        report(new(Kind::Maintenance, CLUSTER, "run", message, "see \"swarm node maintain --status\""));
+        report(new(Kind::Maintenance, CLUSTER, "run", message, advise!("see {}", Advice::maintenance_status())));
     }
     for certificate in &measured.certificates {
         let name = certificate.node.map_or_else(|| CLUSTER.to_owned(), |node| view.node_name(node));
@@ -80,26 +90,29 @@ pub(super) fn examine(view: &View, confirmed: bool, measured: &Measurements, now
         }
     }
     for (host, message) in certificate::problems(view, now) {
-        report(new(
-            Kind::Certificate,
-            &host,
-            "route",
-            message,
-            "see \"swarm route ls\"; \"swarm route renew\" tries again",
-        ));
+        let tls = view.routes().find(|(_, route)| route.host == host).map(|(_, route)| &route.tls);
+        let remedy = match tls {
+            Some(RouteTls::Secrets(_)) => {
+                advise!("put a valid certificate into its secret; see {}", Advice::route_ls())
+            }
+            _ => advise!("see {}; {} tries again", Advice::route_ls(), Advice::route_renew(&host)),
+        };
+        report(new(Kind::Certificate, &host, "route", message, remedy));
     }
     let routed: std::collections::BTreeMap<_, _> = view.routes().map(|(service, _)| (service.id, service)).collect();
     for service in routed.values() {
-        let of = |code, message, remedy: String| super::problem_of(view, service, code, now, message, remedy);
+        let of = |code, message, remedy: Remedy| super::of_service(view, service, code, now, message, remedy);
         if let Some(message) = crate::route_auth::problem(view, service) {
-            let remedy = "correct forward_auth, or deploy that service with a route".to_owned();
+            let remedy = "correct forward_auth, or deploy that service with a route".into();
             report(Problem { kind: Kind::Route, ..of("auth", message, remedy) }.critical_if(true));
         }
         let status = service.update_status.as_ref().filter(|_| service.canary_analysis().is_some());
         if let Some(status) = status.filter(|status| status.canary_note.starts_with(crate::canary::NO_VERDICT)) {
             let name = &service.spec.name;
-            let remedy = format!(
-                "wait for more requests, or run \"swarm service promote {name}\" or \"swarm service rollback {name}\""
+            let remedy = advise!(
+                "wait for more requests, or run {} or {}",
+                Advice::service_promote(name),
+                Advice::service_rollback(name)
             );
             report(of("canary", format!("the canary analysis has {}", status.canary_note), remedy));
         }
@@ -108,25 +121,30 @@ pub(super) fn examine(view: &View, confirmed: bool, measured: &Measurements, now
         |node: &std::sync::Arc<Node>| node.status.state != NodeState::Down && view.proxy_settings().runs_on(node);
     if !routed.is_empty() && confirmed && !view.nodes().any(has_proxy) {
         let message = "no route is served: no node that is up matches the constraints of --proxy-nodes".to_owned();
-        report(new(Kind::Route, CLUSTER, "nodes", message, "start or label a node, or change them").critical_if(true));
+        report(
+            new(Kind::Route, CLUSTER, "nodes", message, "start or label a node, or change them".into())
+                .critical_if(true),
+        );
     }
     if measured.store_bytes * 100 > measured.quota_bytes * STORE_PERCENT {
         let message = format!("{} of {} MiB used", measured.store_bytes >> 20, measured.quota_bytes >> 20);
-        report(new(Kind::Store, CLUSTER, "quota", message, "remove services, configs or secrets"));
+        report(new(Kind::Store, CLUSTER, "quota", message, "remove services, configs or secrets".into()));
     }
     let Some(cluster) = view.cluster() else { return };
     for quota in &cluster.quotas {
         if let Some(excess) = Usage::of_stack(view, &quota.stack).excess(quota, &Usage::default()) {
-            let (message, remedy) =
-                (format!("above its quota, with {excess}"), "ask for less, or run \"swarm stack quota set\"");
+            let (message, remedy) = (
+                format!("above its quota, with {excess}"),
+                advise!("ask for less, or raise the quota that {} shows", Advice::quota_ls()),
+            );
             report(Problem { stack: quota.stack.clone(), ..new(Kind::Stack, &quota.stack, "quota", message, remedy) });
         }
     }
     for delivery in cluster.alerting.channels.iter().filter_map(|channel| view.monitor()?.delivery(channel)) {
         if let Some(since) = delivery.failing_since.filter(|since| now.since(*since) >= DELIVERY_TIME) {
-            let remedy = format!("check the receiver, then run \"swarm notify test {}\"", delivery.channel);
+            let remedy = advise!("check the receiver, then run {}", Advice::notify_test(&delivery.channel));
             let message = format!("cannot deliver: {}", delivery.error);
-            report(Problem::new(Kind::Notification, &delivery.channel, "delivery", since, message, remedy));
+            report(Problem::advised(Kind::Notification, &delivery.channel, "delivery", since, message, remedy));
         }
     }
 }
@@ -144,7 +162,8 @@ fn state(view: &View, node: &Node) -> Option<Problem> {
         message => format!("{state}: {message}"),
     };
     let name = node.display_name();
-    let demote = if node.raft.is_some() { format!("\"swarm node demote {}\" and ", node.id) } else { String::new() };
+    let id = node.id.to_string();
+    let demote = if node.raft.is_some() { advise!("{} and ", Advice::node_demote(&id)) } else { Remedy::default() };
     let start = if node.has_left() { "" } else { "start its host and daemon; if it is gone for good, " };
     let has_volumes = view.volumes().any(|volume| volume.node == node.id);
     let subjects = if has_volumes { crate::backup::subjects(view) } else { Default::default() };
@@ -152,8 +171,8 @@ fn state(view: &View, node: &Node) -> Option<Problem> {
     let saved: BTreeSet<&str> = saved.map(|it| it.volume.as_str()).collect();
     let is_restorable = |it: &crate::model::Volume| it.node == node.id && saved.contains(it.name.as_str());
     let restore = match view.volumes().any(|it| is_restorable(it)) {
-        true => "\"swarm backup restore\" to bring its data back on other nodes, and then ",
-        false => "",
+        true => advise!("{} to bring its data back on other nodes, and then ", Advice::backup_restore()),
+        false => Remedy::default(),
     };
     let mut held = data_on(view, node.id, &saved);
     let loss = held.next().map(|first| {
@@ -163,8 +182,9 @@ fn state(view: &View, node: &Node) -> Option<Problem> {
         };
         format!("; {first}{others} is on it, and is lost unless it has a backup")
     });
-    let remedy = format!("{start}run {restore}{demote}\"swarm node rm {}\"{}", node.id, loss.unwrap_or_default());
-    Some(Problem { severity, ..Problem::new(Kind::Node, &name, "state", node.status.since, message, remedy) })
+    let loss = loss.unwrap_or_default();
+    let remedy = advise!("{start}run {}{}{}{loss}", restore, demote, Advice::node_rm(&id));
+    Some(Problem { severity, ..Problem::advised(Kind::Node, &name, "state", node.status.since, message, remedy) })
 }
 
 /// A description of each volume and host directory that would be lost with the node, apart from the `saved` volumes.
@@ -183,11 +203,11 @@ fn data_on(view: &View, node: NodeId, saved: &BTreeSet<&str>) -> impl Iterator<I
 }
 
 /// A node renews at about half of its certificate's lifetime, so with a quarter left, renewal is failing.
-fn expiry(certificate: &Certificate, now: WallTime) -> Option<(String, &'static str)> {
+fn expiry(certificate: &Certificate, now: WallTime) -> Option<(String, Remedy)> {
     let Validity { not_before, not_after } = certificate.validity;
     let (notice, what, remedy) = match certificate.node {
-        Some(_) => (not_after.since(not_before + BACKDATE) / 4, "its certificate", "see the daemon's log there"),
-        None => (CA_NOTICE, "the CA certificate", "run \"swarm ca --rotate\""),
+        Some(_) => (not_after.since(not_before + BACKDATE) / 4, "its certificate", "see the daemon's log there".into()),
+        None => (CA_NOTICE, "the CA certificate", advise!("run {}", Advice::ca_rotate())),
     };
     let left = not_after.since(now);
     (left < notice).then(|| (format!("{what} {}", expires_in(left)), remedy))

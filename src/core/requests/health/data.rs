@@ -2,17 +2,19 @@
 
 use super::{Kind, Problem, problem_of};
 use crate::control::image_volume_warnings;
-use crate::model::{TaskState, Volume};
+use crate::model::{Advice, Remedy, TaskState, Volume, advise};
 use crate::store::View;
 use crate::{WallTime, backup, copies, image};
 
 pub(super) fn problems(view: &View, now: WallTime) -> Vec<Problem> {
-    let new =
-        |kind, name: &str, code, message, remedy: &str| Problem::new(kind, name, code, now, message, remedy.to_owned());
+    let new = |kind, name: &str, code, message, list: Remedy| {
+        Problem::advised(kind, name, code, now, message, advise!("see {}", list))
+    };
     let volumes = view.volumes().filter(|volume| volume.moving.is_none() && copies::is_needed(view, volume));
     let volumes = volumes.filter(|volume| !copies::is_unwritten(view, volume)).filter_map(|volume| {
-        let problem =
-            new(Kind::Volume, &volume.name, "copy", of_volume(view, volume)?, "see \"swarm volume ls --cluster\"");
+        let Remedy { text, commands } = of_volume(view, volume)?;
+        let mut problem = new(Kind::Volume, &volume.name, "copy", text, Advice::volume_ls());
+        problem.commands.splice(..0, commands);
         Some(problem.critical_if(true))
     });
     let hidden =
@@ -23,9 +25,8 @@ pub(super) fn problems(view: &View, now: WallTime) -> Vec<Problem> {
             Some(problem_of(view, service, "hidden-data", now, message, remedy.to_owned()))
         });
     let images = image::copies::problems(view)
-        .map(|(name, message)| new(Kind::Image, &name, "copies", message, "see \"swarm image ls --cluster\""));
-    let backups = backup::status::problems(view, now).into_iter();
-    let backups = backups.map(|(name, message)| new(Kind::Backup, &name, "backup", message, "see \"swarm backup ls\""));
+        .map(|(name, message)| new(Kind::Image, &name, "copies", message, Advice::image_ls()));
+    let backups = backup::status::failures(view, now);
     volumes
         .chain(view.volumes().filter_map(|volume| separate_copy(view, volume, now)))
         .chain(images)
@@ -35,9 +36,9 @@ pub(super) fn problems(view: &View, now: WallTime) -> Vec<Problem> {
         .collect()
 }
 
-fn of_volume(view: &View, volume: &Volume) -> Option<String> {
-    let removed = || format!("its node was removed; join that host again, or {}", copies::loss_remedy(&volume.name));
-    copies::problem(view, volume).or_else(|| view.node(volume.node).is_none().then(removed))
+fn of_volume(view: &View, volume: &Volume) -> Option<Remedy> {
+    let removed = || advise!("its node was removed; join that host again, or {}", copies::loss_advice(&volume.name));
+    copies::explain(view, volume).or_else(|| view.node(volume.node).is_none().then(removed))
 }
 
 /// Such as the files of a replica that was scaled away, or what a host wrote before its volume was restored elsewhere.
@@ -48,9 +49,10 @@ fn separate_copy(view: &View, volume: &Volume, now: WallTime) -> Option<Problem>
     // Replicas that each have their own copy are reported with their service.
     crate::volume::claims(view, task).iter().find(|claim| claim.id == volume.id)?;
     let message = format!("{node} has a separate copy with data that its tasks on {holder} do not see");
-    let remedy = format!(
-        "save it with \"swarm volume export --node {node} -o FILE {name}\" if you need it; \"swarm volume rm --node \
-         {node} {name}\" then deletes its data"
+    let remedy = advise!(
+        "save it with {} if you need it; {} then deletes its data",
+        Advice::volume_export(&node, &format!("{name}.tar"), name),
+        Advice::volume_rm(&node, name)
     );
-    Some(Problem::new(Kind::Volume, name, "separate", now, message, remedy))
+    Some(Problem::advised(Kind::Volume, name, "separate", now, message, remedy))
 }

@@ -15,6 +15,7 @@ pub use crate::model::{Problem, ProblemKind as Kind};
 pub use cluster::no_quorum;
 pub use readiness::{Readiness, readiness};
 pub use services::{OOM_SHOWN, oom_remedy, permanent_failure, problem_of};
+pub(crate) use services::{of_service, oom_advice, see_tasks};
 pub use waiting::{WAITING_REASONS, waiting_tasks};
 
 use crate::dispatch::conditions::has_dead_ports;
@@ -88,6 +89,9 @@ pub fn find(view: &View, confirmed: bool, measured: &Measurements, now: WallTime
     found.problems.extend(data::problems(view, now));
     for service in view.services().filter(|service| !service.removing && service.spec.task.one_off.is_none()) {
         found.services_complete += usize::from(services::examine(view, service, now, &mut found));
+    }
+    for problem in &found.problems {
+        debug_assert!(problem.remedy.matches("\"swarm ").count() <= problem.commands.len(), "use Advice: {problem:?}");
     }
     found
 }

@@ -1,8 +1,8 @@
 //! Services of a Compose project that run, but on a node where they do not see what they would under Compose.
 
-use super::{Problem, problem_of};
+use super::{Problem, of_service, problem_of};
 use crate::group;
-use crate::model::{NodeRole, Service, Task, TaskState};
+use crate::model::{Advice, NodeRole, Service, Task, TaskState, advise};
 use crate::store::View;
 use std::sync::Arc;
 
@@ -58,11 +58,11 @@ pub(super) fn socket_on_worker(view: &View, service: &Service) -> Option<Problem
         let node = view.node(task.node?).filter(|node| node.spec.role == NodeRole::Worker)?.display_name();
         let unseen = group::project(view, service).find(|other| running(view, other).any(|it| it.node != task.node))?;
         let message = format!("it runs on the worker {node}, whose Docker socket does not show {}", unseen.spec.name);
-        let remedy = format!(
-            "move its volumes to a manager if it has any, and run \"swarm service update --force {}\"",
-            service.spec.name
+        let remedy = advise!(
+            "move its volumes to a manager if it has any, and run {}",
+            Advice::service_restart(&service.spec.name)
         );
-        Some(problem_of(view, service, "socket", task.meta.created.wall, message, remedy))
+        Some(of_service(view, service, "socket", task.meta.created.wall, message, remedy))
     })
 }
 

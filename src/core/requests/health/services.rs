@@ -31,43 +31,58 @@ pub fn problem_of(
     message: String,
     remedy: String,
 ) -> Problem {
+    of_service(view, service, code, since, message, remedy)
+}
+
+/// As [`problem_of`], with a remedy that may have commands.
+pub(crate) fn of_service(
+    view: &View,
+    service: &Service,
+    code: &str,
+    since: WallTime,
+    message: String,
+    remedy: impl Into<Remedy>,
+) -> Problem {
     let mut live = view.tasks_of_service(service.id).filter(|task| !task.status.state.is_terminal());
     let node = live.find_map(|task| down_node(view, task)).map(|node| node.display_name());
     let stack = stack_of(&service.spec.labels).unwrap_or_default().to_owned();
-    Problem { stack, ..Problem::new(Kind::Service, &service.spec.name, code, since, message, remedy) }
+    Problem { stack, ..Problem::advised(Kind::Service, &service.spec.name, code, since, message, remedy) }
         .caused_by(node.as_deref())
 }
 
 pub fn oom_remedy(service: &Service) -> String {
-    let name = &service.spec.name;
-    format!("raise its memory limit or make it use less; \"swarm service top {name}\" shows the usage")
+    oom_advice(service).text
 }
 
-fn see_tasks(service: &Service) -> String {
-    format!("see \"swarm service ps --no-trunc {0}\" and \"swarm service logs {0}\"", service.spec.name)
+pub(crate) fn oom_advice(service: &Service) -> Remedy {
+    advise!("raise its memory limit or make it use less; {} shows the usage", Advice::service_top(&service.spec.name))
+}
+
+pub(crate) fn see_tasks(service: &Service) -> Remedy {
+    advise!("see {} and {}", Advice::service_ps(&service.spec.name), Advice::service_logs(&service.spec.name))
 }
 
 /// Returns whether a service that is no job has all its replicas, and keeps them.
 pub(super) fn examine(view: &View, service: &Service, now: WallTime, found: &mut Findings) -> bool {
-    let new = |code, since, message| problem_of(view, service, code, since, message, see_tasks(service));
+    let new = |code, since, message| of_service(view, service, code, since, message, see_tasks(service));
     found.problems.extend(super::placement::unshared_volume(view, service));
     if let Some((run, stack)) = view.holder(service.id) {
         let problem = new("restore", run.started, service_reason(view, service).unwrap_or_default());
-        let remedy = format!(
-            "restore the stack again or remove it; \"swarm backup cancel {}\" starts it on the data that it has",
-            run.id
+        let remedy = advise!(
+            "restore the stack again or remove it; {} starts it on the data that it has",
+            Advice::backup_cancel(&run.id.to_string())
         );
         match stack.step.has_ended() {
-            true => found.problems.push(Problem { remedy, ..problem.critical_if(true) }),
+            true => found.problems.push(problem.with_remedy(remedy).critical_if(true)),
             false => found.progress.push(problem),
         }
         return false;
     }
     if let Some(since) = service.paused {
-        let remedy = format!("run \"swarm service unpause {}\"", service.spec.name);
+        let remedy = advise!("run {}", Advice::service_unpause(&service.spec.name));
         found
             .problems
-            .push(Problem { remedy, ..new("paused", since, service_reason(view, service).unwrap_or_default()) });
+            .push(new("paused", since, service_reason(view, service).unwrap_or_default()).with_remedy(remedy));
         return false;
     }
     if service.spec.schedule.is_some() {
@@ -120,13 +135,14 @@ pub(super) fn examine(view: &View, service: &Service, now: WallTime, found: &mut
             .extend(service_reason(view, service).map(|reason| new("tasks", service.spec_written.wall, reason)));
     }
     if let Some(message) = stopped_update(view, service) {
-        let remedy = format!("deploy a fix, or run \"swarm service rollback {}\"", service.spec.name);
-        found.problems.push(Problem { remedy, ..new("update", now, message) });
+        let remedy = advise!("deploy a fix, or run {}", Advice::service_rollback(&service.spec.name));
+        found.problems.push(new("update", now, message).with_remedy(remedy));
     } else if let Some(message) = held_back(view, service).filter(|_| !is_short) {
         found.problems.push(new("update", now, message));
     } else if let Some(message) = failed_job(view, service).filter(|_| !is_short) {
-        let remedy = "deploy a fix, or run \"swarm stack rollback\"".to_owned();
-        found.problems.push(Problem { remedy, ..new("update", now, message) });
+        let rollback = stack_of(&service.spec.labels)
+            .map_or_else(|| Advice::service_rollback(&service.spec.name), Advice::stack_rollback);
+        found.problems.push(new("update", now, message).with_remedy(advise!("deploy a fix, or run {}", rollback)));
     } else if let Some(problem) = slow_job(view, service, now) {
         found.problems.push(problem);
     } else if let Some((since, message)) = stalled_update(view, service, now).filter(|_| is_complete) {
@@ -143,9 +159,8 @@ pub(super) fn examine(view: &View, service: &Service, now: WallTime, found: &mut
     );
     found.problems.extend(super::placement::socket_on_worker(view, service));
     found.problems.extend(super::placement::single_sidecar(view, service));
-    found.problems.extend(lost_plugin(view, service).map(|message| Problem {
-        remedy: "start the plugin there; a task on a FUSE mount then needs a restart".to_owned(),
-        ..new("plugin", now, message)
+    found.problems.extend(lost_plugin(view, service).map(|message| {
+        new("plugin", now, message).with_remedy("start the plugin there; a task on a FUSE mount then needs a restart")
     }));
     is_complete
 }
@@ -168,8 +183,8 @@ fn slow_job(view: &View, service: &Service, now: WallTime) -> Option<Problem> {
     let since = since.filter(|since| now.since(*since) >= START_TIME && release::is_awaited(view, job))?;
     let name = &job.spec.name;
     let remedy =
-        format!("see \"swarm service logs {name}\"; if it hangs, \"swarm service cancel {name}\" stops it halfway");
-    Some(problem_of(
+        advise!("see {}; if it hangs, {} stops it halfway", Advice::service_logs(name), Advice::service_cancel(name));
+    Some(of_service(
         view,
         service,
         "update",
@@ -256,13 +271,13 @@ fn oom_kill(view: &View, service: &Service, now: WallTime) -> Option<Problem> {
     let is_killed = |task: &Task| has_failed(task) && task.status.container.as_ref().is_some_and(|it| it.oom_killed);
     let killed = view.tasks_of_service(service.id).filter(|task| is_killed(task) && is_current(view, service, task));
     let since = killed.filter_map(|task| task.ended).filter(|ended| now.since(*ended) < OOM_SHOWN).min()?;
-    Some(problem_of(
+    Some(of_service(
         view,
         service,
         "oom",
         since,
         "a task ran out of memory and was killed".to_owned(),
-        oom_remedy(service),
+        oom_advice(service),
     ))
 }
 

@@ -1,6 +1,6 @@
 //! Problems, and the leader's record of those that have lasted and of the notices about them. Feature level 3.
 
-use super::Meta;
+use super::{Meta, Remedy, RemedyCommand};
 use crate::WallTime;
 use serde::{Deserialize, Serialize};
 
@@ -77,6 +77,9 @@ pub struct Problem {
     /// The cause.
     pub message: String,
     pub remedy: String,
+    /// Those that the message and the remedy name. Feature level 4.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub commands: Vec<RemedyCommand>,
     /// The object's stack, if it has one.
     pub stack: String,
     /// Problems with one cause have the same group: `KIND/NAME` of the object that is at fault.
@@ -90,6 +93,19 @@ pub struct Problem {
 impl Problem {
     /// A warning in a group of its own.
     pub fn new(kind: ProblemKind, name: &str, code: &str, since: WallTime, message: String, remedy: String) -> Self {
+        Self::advised(kind, name, code, since, message, remedy)
+    }
+
+    /// As [`Self::new`], with a remedy that may have commands.
+    pub fn advised(
+        kind: ProblemKind,
+        name: &str,
+        code: &str,
+        since: WallTime,
+        message: String,
+        remedy: impl Into<Remedy>,
+    ) -> Self {
+        let Remedy { text: remedy, commands } = remedy.into();
         Self {
             kind,
             name: name.to_owned(),
@@ -98,11 +114,18 @@ impl Problem {
             since,
             message,
             remedy,
+            commands,
             stack: String::new(),
             group: format!("{}/{name}", kind.as_str()),
             is_observed: false,
             is_recovering: false,
         }
+    }
+
+    #[must_use]
+    pub fn with_remedy(self, remedy: impl Into<Remedy>) -> Self {
+        let Remedy { text: remedy, commands } = remedy.into();
+        Self { remedy, commands, ..self }
     }
 
     #[must_use]
