@@ -13,6 +13,9 @@ use std::time::Duration;
 /// How long after its due time a duty may still be running.
 const LATENESS_MIN: Duration = Duration::from_secs(3600);
 
+/// Failed backups in a row from which retries are unlikely to help, so that new data is at risk.
+const CRITICAL_FAILURES: u32 = 5;
+
 /// How long something that happened once is reported.
 const ALARM_TIME: Duration = Duration::from_secs(24 * 3600);
 /// A smaller loss is a shrink only if almost nothing is left.
@@ -72,7 +75,8 @@ pub(crate) fn failures(view: &View, now: WallTime) -> Vec<Problem> {
         if subject.target.paused && !view.is_drill() {
             problem.commands.splice(..0, Advice::backup_resume(&subject.target.name).commands);
         }
-        Some(problem)
+        let failures = subject.record(view).filter(|_| !subject.target.paused).map(|record| record.backup.failures);
+        Some(problem.critical_if(failures >= Some(CRITICAL_FAILURES)))
     };
     subjects(view).into_values().filter_map(problem).collect()
 }

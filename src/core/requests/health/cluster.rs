@@ -53,7 +53,7 @@ pub(super) fn examine(view: &View, confirmed: bool, measured: &Measurements, now
                 advise!("if its host is up, see {} and the log there", Advice::info()),
             );
             Problem { since: lost, ..problem }
-                .critical_if(node.raft.is_some_and(|raft| raft.voter))
+                .critical_if(!confirmed && node.raft.is_some_and(|raft| raft.voter))
                 .caused_by(Some(&name))
         });
         // A maintenance run has deadlines of its own, and pauses when one passes.
@@ -86,7 +86,10 @@ pub(super) fn examine(view: &View, confirmed: bool, measured: &Measurements, now
     for certificate in &measured.certificates {
         let name = certificate.node.map_or_else(|| CLUSTER.to_owned(), |node| view.node_name(node));
         if let Some((message, remedy)) = expiry(certificate, now) {
-            report(new(Kind::Certificate, &name, "expiry", message, remedy));
+            report(
+                new(Kind::Certificate, &name, "expiry", message, remedy)
+                    .critical_if(certificate.validity.not_after <= now),
+            );
         }
     }
     for (host, message) in certificate::problems(view, now) {
@@ -97,7 +100,9 @@ pub(super) fn examine(view: &View, confirmed: bool, measured: &Measurements, now
             }
             _ => advise!("see {}; {} tries again", Advice::route_ls(), Advice::route_renew(&host)),
         };
-        report(new(Kind::Certificate, &host, "route", message, remedy));
+        let status = tls.and_then(|tls| certificate::status(view, &host, tls, now));
+        let fails_handshakes = status.is_some_and(|status| status.state != certificate::State::Valid);
+        report(new(Kind::Certificate, &host, "route", message, remedy).critical_if(fails_handshakes));
     }
     let routed: std::collections::BTreeMap<_, _> = view.routes().map(|(service, _)| (service.id, service)).collect();
     for service in routed.values() {

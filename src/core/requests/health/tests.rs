@@ -85,3 +85,14 @@ fn certificates_and_the_store_are_reported_only_near_their_limits() {
     assert_eq!(problems(68, 89, 81), expected);
     assert!(problems(91, 900, 0)[0].contains("has expired"));
 }
+
+#[test]
+fn a_certificate_is_critical_once_it_has_expired_and_a_lagging_manager_is_not() {
+    let view = Store::restore(1, (1..=3).map(|id| manager(id, NodeState::Ready))).view();
+    let certificates = vec![Certificate { node: Some(NodeId(1)), validity: Validity::issued(NOW, DAY * 90) }];
+    let measured = Measurements { certificates, ..replicating(2) };
+    for (days, expected) in [(89, Severity::Warning), (91, Severity::Critical)] {
+        let problems = assess(&view, true, &measured, NOW + DAY * days).problems;
+        assert_eq!(Vec::from_iter(problems.iter().map(|it| it.severity)), [Severity::Warning, expected]);
+    }
+}
