@@ -56,8 +56,10 @@ pub(super) fn examine(view: &View, confirmed: bool, measured: &Measurements, now
                 .critical_if(!confirmed && node.raft.is_some_and(|raft| raft.voter))
                 .caused_by(Some(&name))
         });
-        // A maintenance run has deadlines of its own, and pauses when one passes.
-        let is_expected = maintenance::is_away(view, node.id);
+        // A maintenance run has deadlines of its own, and pauses when one passes. A daemon that was stopped
+        // leaves its containers running, and its node is down once the restart grace has passed.
+        let is_expected =
+            maintenance::is_away(view, node.id) || confirmed && node.status.state == NodeState::Disconnected;
         if is_expected { &mut found.progress } else { &mut found.problems }
             .extend(lagging.into_iter().chain(state(view, node)));
         if node.spec.role == crate::model::NodeRole::Manager && crate::location::is_outbound_only(node) {

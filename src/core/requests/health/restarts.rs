@@ -14,6 +14,9 @@ const QUIET_MIN: Duration = Duration::from_secs(45);
 /// With a longer restart delay, a command that exits with 0 is taken to run periodically on purpose.
 const PERIODIC_DELAY: Duration = Duration::from_secs(60);
 
+/// A command that exits with 0 after this long has done some work. Docker takes the same time for a successful start.
+const WORK_TIME: Duration = Duration::from_secs(10);
+
 /// The slots of a service that keep restarting.
 pub(super) struct RestartLoop<'a> {
     pub slots: u64,
@@ -25,10 +28,16 @@ pub(super) struct RestartLoop<'a> {
     pub since: WallTime,
 }
 
+/// It exited in order to be restarted, as a queue worker does after some number of jobs.
+pub(super) fn is_recycled(task: &Task) -> bool {
+    let has_worked = task.ended.zip(task.up_since).is_some_and(|(ended, up)| ended.since(up) >= WORK_TIME);
+    task.status.state == TaskState::Complete && (has_worked || task.spec.restart.delay >= PERIODIC_DELAY)
+}
+
 /// It ended by its own fault. The last case leaves out containers that were lost with their host.
 fn is_crash(task: &Task) -> bool {
     match task.status.state {
-        TaskState::Complete => task.job_iteration.is_none() && task.spec.restart.delay < PERIODIC_DELAY,
+        TaskState::Complete => task.job_iteration.is_none() && !is_recycled(task),
         TaskState::Rejected => true,
         TaskState::Failed => !task.status.err.contains("container was lost") && !task.status.err.contains("node lost"),
         _ => false,

@@ -244,6 +244,10 @@ pub(super) fn overdue(view: &View, service: &Service, up: u64, now: WallTime) ->
     let is_making_room =
         tasks().any(|task| !task.is_wanted() && task.occupies_node() && down_node(view, task).is_none());
     let last_failure = tasks().filter(|task| has_failed(task)).map(|task| task.ended_index).max();
+    // Nobody waits for a worker between two of its runs, unlike for a server.
+    let is_worker = service.spec.endpoint.ports.is_empty() && service.spec.endpoint.routes.is_empty();
+    let last_recycled =
+        tasks().filter(|task| is_worker && restarts::is_recycled(task)).map(|task| task.ended_index).max();
     let late = |task: &Task| {
         let created = task.meta.created;
         if let Some(node) = down_node(view, task) {
@@ -257,6 +261,9 @@ pub(super) fn overdue(view: &View, service: &Service, up: u64, now: WallTime) ->
         }
         let follows_failure = task.origin == TaskOrigin::Restart && last_failure.is_some() && task.restarts.total > 0;
         let fits_nowhere = task.status.state == TaskState::Pending && !task.status.err.is_empty() && !is_making_room;
+        if task.origin == TaskOrigin::Restart && last_recycled > last_failure && !fits_nowhere {
+            return Some(task.start_after.unwrap_or(created.wall)).filter(|due| now.since(*due) >= START_TIME);
+        }
         let allowed = if up == 0 && task.origin != TaskOrigin::Scale { REPLACE_TIME } else { START_TIME };
         (follows_failure || fits_nowhere || now.since(created.wall) >= allowed).then_some(created.wall)
     };

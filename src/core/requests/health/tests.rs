@@ -96,3 +96,11 @@ fn a_certificate_is_critical_once_it_has_expired_and_a_lagging_manager_is_not() 
         assert_eq!(Vec::from_iter(problems.iter().map(|it| it.severity)), [Severity::Warning, expected]);
     }
 }
+
+#[test]
+fn a_manager_within_its_restart_grace_is_no_problem() {
+    let nodes = [(1, NodeState::Ready), (2, NodeState::Ready), (3, NodeState::Disconnected)];
+    let health =
+        assess(&Store::restore(1, nodes.map(|(id, state)| manager(id, state))).view(), true, &replicating(2), NOW);
+    assert_eq!((lines(&health), health.progress.len()), (vec![], 2));
+}

@@ -106,3 +106,19 @@ fn a_quota_rejects_only_what_asks_for_more_than_it_allows() {
     }
     assert!(crate::store::quota::check(&world.view(), &replicated("other", "web:1", 100), ServiceId(99)).is_ok());
 }
+
+#[test]
+fn a_worker_that_exits_with_0_is_a_problem_only_if_it_does_so_at_once() {
+    for (works, delay, is_problem) in [(20, 1, false), (20, 40, false), (1, 90, false), (1, 1, true)] {
+        let mut world = World::new(1);
+        world.fate("worker:1", Fate::CompletesAfter(works * SECOND));
+        let mut spec = replicated("worker", "worker:1", 1);
+        spec.task.restart.delay = delay * SECOND;
+        world.create(spec);
+        let found = (0..100).find_map(|_| {
+            world.pass(3 * SECOND);
+            problems(&world).pop()
+        });
+        assert_eq!(found.is_some(), is_problem, "{works} s, {delay} s apart: {found:?}");
+    }
+}
