@@ -113,16 +113,6 @@ pub(super) fn examine(view: &View, confirmed: bool, measured: &Measurements, now
             let remedy = "correct forward_auth, or deploy that service with a route".into();
             report(Problem { kind: Kind::Route, ..of("auth", message, remedy) }.critical_if(true));
         }
-        let status = service.update_status.as_ref().filter(|_| service.canary_analysis().is_some());
-        if let Some(status) = status.filter(|status| status.canary_note.starts_with(crate::canary::NO_VERDICT)) {
-            let name = &service.spec.name;
-            let remedy = advise!(
-                "wait for more requests, or run {} or {}",
-                Advice::service_promote(name),
-                Advice::service_rollback(name)
-            );
-            report(of("canary", format!("the canary analysis has {}", status.canary_note), remedy));
-        }
     }
     let has_proxy =
         |node: &std::sync::Arc<Node>| node.status.state != NodeState::Down && view.proxy_settings().runs_on(node);

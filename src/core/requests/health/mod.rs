@@ -9,6 +9,7 @@ mod placement;
 mod readiness;
 mod restarts;
 mod services;
+mod stalls;
 mod waiting;
 
 pub use crate::model::{Problem, ProblemKind as Kind};
@@ -87,6 +88,7 @@ pub fn find(view: &View, confirmed: bool, measured: &Measurements, now: WallTime
     let mut found = Findings::default();
     cluster::examine(view, confirmed, measured, now, &mut found);
     found.problems.extend(data::problems(view, now));
+    stalls::examine(view, now, &mut found);
     for service in view.services().filter(|service| !service.removing && service.spec.task.one_off.is_none()) {
         found.services_complete += usize::from(services::examine(view, service, now, &mut found));
     }

@@ -147,6 +147,8 @@ pub(super) fn examine(view: &View, service: &Service, now: WallTime, found: &mut
         found.problems.push(problem);
     } else if let Some((since, message)) = stalled_update(view, service, now).filter(|_| is_complete) {
         found.problems.push(new("update", since, message));
+    } else if is_complete {
+        found.problems.extend(super::stalls::update(view, service, now));
     }
     let running = || view.tasks_of_service(service.id).filter(|task| task.is_wanted());
     if let Some((since, message)) = running().find_map(|task| Some((task.meta.created.wall, conflict_warning(task)?))) {

@@ -104,3 +104,27 @@ fn a_manager_within_its_restart_grace_is_no_problem() {
         assess(&Store::restore(1, nodes.map(|(id, state)| manager(id, state))).view(), true, &replicating(2), NOW);
     assert_eq!((lines(&health), health.progress.len()), (vec![], 2));
 }
+
+#[test]
+fn an_update_a_drain_and_a_restore_that_stand_still_become_problems() {
+    let Object::Node(node) = manager(1, NodeState::Ready) else { unreachable!("a node") };
+    let node = Node { spec: NodeSpec { availability: Availability::Drain, ..node.spec.clone() }, ..(*node).clone() };
+    let spec = ServiceSpec::new("web", ServiceMode::Replicated { replicas: 1 }, ContainerSpec::default());
+    let service =
+        Service { update_status: Some(UpdateStatus::begun(1, WallTime(0))), ..Service::new(ServiceId(1), spec) };
+    let status = TaskStatus { state: TaskState::Running, ..TaskStatus::default() };
+    let task = Task::new(TaskId(1), ServiceId(1), 1, Arc::default());
+    let task = Task { node: Some(NodeId(1)), status, up_since: Some(WallTime(60_000)), ..task };
+    let cluster = Cluster::new(crate::ClusterId(1), ClusterSpec::default(), ClusterCa::default());
+    let cluster = Cluster { restores: vec![Arc::default()], ..cluster };
+    let objects =
+        [node.into(), Object::Service(service.into()), Object::Task(task.into()), Object::Cluster(cluster.into())];
+    let view = Store::restore(1, objects).view();
+    let after = |minutes: i64| {
+        let health = assess(&view, true, &replicating(1), WallTime(minutes * 60_000));
+        Vec::from_iter(health.problems.into_iter().map(|problem| problem.code))
+    };
+    assert_eq!(after(9), [""; 0]);
+    assert_eq!(after(10), ["drain", "slow-restore"]);
+    assert_eq!(after(11), ["drain", "slow-restore", "update"]);
+}
