@@ -224,7 +224,7 @@ async fn connect(record: &mut Record, wanted: &Wanted<'_>, reuse: Reuse) -> Resu
             };
             attempts += 1;
             if attempts < CONNECT_ATTEMPTS && (attempts == 1 || !is_last_resort) {
-                route.trial.iter().for_each(|trial| trial.count(lease.task(), true, Duration::ZERO));
+                route.trial.iter().for_each(|trial| trial.count(lease.task(), true, false, Duration::ZERO));
                 continue;
             }
             if !route.wake {

@@ -229,6 +229,9 @@ pub struct Outcomes {
     pub requests: u64,
     pub errors: u64,
     pub slow: u64,
+    /// With a status of 4xx.
+    #[serde(default)]
+    pub rejected: u64,
 }
 
 /// The upper bounds of [`Latency::counts`].

@@ -134,7 +134,13 @@ impl Drop for Record {
             {
                 let is_broken = self.error.as_ref().is_some_and(|error| error.status().is_server_error());
                 let has_failed = status >= 500 || is_unanswered || is_broken || self.has_failed;
-                trial.count(lease.task(), has_failed, self.latency.unwrap_or_else(|| self.started.elapsed()));
+                let is_rejected = self.status.is_some_and(|status| status.is_client_error());
+                trial.count(
+                    lease.task(),
+                    has_failed,
+                    is_rejected,
+                    self.latency.unwrap_or_else(|| self.started.elapsed()),
+                );
             }
         }
         let Some(log) = client.worker.log.as_ref().filter(|_| self.is_logged) else { return };

@@ -95,8 +95,10 @@ impl Table {
             }),
             in_flight: counters.active.get(&route.service).copied().unwrap_or(0),
             canaries: counters.trials.get(&route.service).map(|trial| {
-                let [stable, canary] = [trial.stable, trial.canary]
-                    .map(|protocol::Outcomes { requests, errors, slow }| Outcomes { requests, errors, slow });
+                let [stable, canary] =
+                    [trial.stable, trial.canary].map(|protocol::Outcomes { requests, errors, slow, rejected }| {
+                        Outcomes { requests, errors, slow, rejected }
+                    });
                 Sample { version: trial.version, stable, canary }
             }),
         });

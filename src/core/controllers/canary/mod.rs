@@ -141,6 +141,10 @@ impl Step {
             Verdict::Open if now >= self.next_note => {
                 self.next_note = now + self.analysis.interval;
                 status.canary_note = format!("{NO_VERDICT}: {figures}");
+                let is_starved = self.sum.canary.requests < REQUESTS_MIN && self.sum.stable.requests > 0;
+                if is_starved && service.spec.endpoint.routes.iter().any(|route| route.options.sticky.is_some()) {
+                    status.canary_note += "; sticky sessions keep returning clients on the old version";
+                }
             }
             Verdict::Good | Verdict::Open => return None,
         }

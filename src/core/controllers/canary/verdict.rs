@@ -11,6 +11,8 @@ use serde::{Deserialize, Serialize};
 pub const REQUESTS_MIN: u64 = 50;
 /// `max_latency` limits the 95th percentile.
 const SLOW_SHARE_MAX: f64 = 0.05;
+/// Clients cause most 4xx, so these have no limit of their own. Their share may exceed the old version's by this much.
+const REJECTED_MARGIN: f64 = 0.1;
 /// Standard deviations of the confidence intervals. They are wide, because a step is looked at many times.
 const Z: f64 = 3.0;
 
@@ -21,6 +23,9 @@ pub struct Outcomes {
     pub errors: u64,
     /// Above `max_latency`.
     pub slow: u64,
+    /// With a status of 4xx.
+    #[serde(default)]
+    pub rejected: u64,
 }
 
 /// What one proxy has counted since it learnt of the canaries, or a sum of such counts.
@@ -38,6 +43,7 @@ impl Sample {
             requests: join(a.requests, b.requests),
             errors: join(a.errors, b.errors),
             slow: join(a.slow, b.slow),
+            rejected: join(a.rejected, b.rejected),
         };
         Self { stable: both(self.stable, other.stable), canary: both(self.canary, other.canary), ..self }
     }
@@ -84,9 +90,21 @@ pub(super) fn judge(analysis: &CanaryAnalysis, Sample { stable, canary, .. }: Sa
         )
     };
     let errors = measure("failed".to_owned(), |of| of.errors, analysis.max_error_rate.into());
-    let Some(latency) = analysis.max_latency else { return errors };
-    let slow = measure(format!("took over {}", format_duration(latency)), |of| of.slow, SLOW_SHARE_MAX);
-    (errors.0.max(slow.0), format!("{}, and {}", errors.1, slow.1))
+    let slow = analysis
+        .max_latency
+        .map(|it| measure(format!("took over {}", format_duration(it)), |of| of.slow, SLOW_SHARE_MAX));
+    let others = slow.into_iter().chain(compare_rejected(stable, canary));
+    others.fold(errors, |all, next| (all.0.max(next.0), format!("{}, and {}", all.1, next.1)))
+}
+
+/// `None` unless the canaries answer with 4xx more often than the old version.
+fn compare_rejected(stable: Outcomes, canary: Outcomes) -> Option<(Verdict, String)> {
+    let [new, old] = [canary, stable].map(|of| of.rejected as f64 / of.requests.max(1) as f64);
+    (new > old + REJECTED_MARGIN).then(|| {
+        let is_clear = wilson(new, canary.requests).0 > wilson(old, stable.requests).1 + REJECTED_MARGIN;
+        let figures = format!("{:.1}% got a 4xx (old version {:.1}%)", new * 100.0, old * 100.0);
+        (if is_clear { Verdict::Bad } else { Verdict::Open }, figures)
+    })
 }
 
 /// The Wilson score interval of a share that was observed in so many requests.
@@ -102,9 +120,21 @@ mod tests {
     use std::time::Duration;
 
     #[test]
+    fn the_share_of_4xx_is_compared_with_the_old_versions() {
+        let of =
+            |requests, percent: u64| Outcomes { requests, rejected: requests * percent / 100, ..Outcomes::default() };
+        for (new, old, expected) in
+            [(100, 2, Verdict::Bad), (20, 2, Verdict::Open), (8, 2, Verdict::Good), (60, 55, Verdict::Good)]
+        {
+            let sample = Sample { version: 1, stable: of(450, old), canary: of(50, new) };
+            assert_eq!(judge(&CanaryAnalysis::default(), sample).0, expected, "{new}% against {old}%");
+        }
+    }
+
+    #[test]
     fn only_clear_figures_give_a_verdict() {
         let analysis = CanaryAnalysis { max_latency: Some(Duration::from_millis(500)), ..CanaryAnalysis::default() };
-        let outcomes = |[requests, errors, slow]: [u64; 3]| Outcomes { requests, errors, slow };
+        let outcomes = |[requests, errors, slow]: [u64; 3]| Outcomes { requests, errors, slow, rejected: 0 };
         let judged = |new, old| judge(&analysis, Sample { version: 1, stable: outcomes(old), canary: outcomes(new) });
         for (canary, stable, expected) in [
             ([49, 49, 0], [900, 0, 0], Verdict::Open),

@@ -66,6 +66,6 @@ async fn canaries_and_other_tasks_are_counted_apart() {
     for _ in 0..4 {
         client.message().await;
     }
-    let expected = [0, 1].map(|errors| Outcomes { requests: 2, errors, slow: 0 });
+    let expected = [0, 1].map(|errors| Outcomes { requests: 2, errors, slow: 0, rejected: errors });
     until(async || proxy.counters().await.trials.get("id").is_some_and(|it| [it.stable, it.canary] == expected)).await;
 }
