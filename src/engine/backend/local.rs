@@ -26,6 +26,8 @@ pub struct BoundLocal {
     pub(super) backups: super::backups::BoundBackups,
     pub(super) info: Arc<HostInfo>,
     pub(super) sampler: Arc<Sampler>,
+    /// Held while kept logs are deleted.
+    pub(super) log_cleanup: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl BoundLocal {
@@ -33,7 +35,15 @@ impl BoundLocal {
     pub fn new(engine: LocalEngine, standalone: Standalone, info: HostInfo) -> Self {
         let volume_data = Arc::new(BoundVolumeData::new(engine.clone()));
         let backups = super::backups::BoundBackups::new(engine.clone(), Arc::clone(&volume_data.transfers));
-        Self { engine, standalone, volume_data, backups, info: Arc::new(info), sampler: Arc::default() }
+        Self {
+            engine,
+            standalone,
+            volume_data,
+            backups,
+            info: Arc::new(info),
+            sampler: Arc::default(),
+            log_cleanup: Arc::default(),
+        }
     }
 }
 

@@ -1,26 +1,33 @@
 //! Reads this host's part of an [`Observation`].
 
 use super::{BoundLocal, blocking};
+use std::sync::Arc;
 use std::time::Duration;
 use swarm_core::ServiceId;
 use swarm_core::fabric::PeerStatus;
 use swarm_core::monitor::{Fault, Observation, Traffic};
+use tokio::time::timeout;
 
 const SILENT_PEERS_MAX: usize = 64;
-/// The overlay's thread may be busy with the networks of containers that start.
-const OVERLAY_TIMEOUT: Duration = Duration::from_secs(2);
+/// The overlay's thread may be busy with the networks of containers that start, and the disk may hang.
+const PART_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl BoundLocal {
     pub(super) async fn observation(&self, forget: Vec<ServiceId>) -> Observation {
         let (net, kept_logs) = (&self.engine.net, self.engine.kept_logs.clone());
         let overlay = async {
-            let fabric = net.fabric().ok()?;
+            let Ok(fabric) = net.fabric() else { return Some(Default::default()) };
             Some((fabric.status().await.ok()?, fabric.fault().await.ok()?))
         };
-        let kept_logs = blocking(move || Ok(kept_logs.forget(|service| forget.contains(&service))));
+        // On a disk that hangs, each poll would otherwise leave another thread blocked.
+        let turn = Arc::clone(&self.log_cleanup).try_lock_owned();
+        let kept_logs =
+            blocking(move || Ok(turn.map(|_turn| kept_logs.forget(|service| forget.contains(&service))).ok()));
         let (overlay, routes, kept_logs) =
-            tokio::join!(tokio::time::timeout(OVERLAY_TIMEOUT, overlay), net.proxy().traffic(), kept_logs);
-        let (overlay, condition) = overlay.ok().flatten().unwrap_or_default();
+            tokio::join!(timeout(PART_TIMEOUT, overlay), net.proxy().traffic(), timeout(PART_TIMEOUT, kept_logs));
+        let overlay = overlay.ok().flatten();
+        let is_network_unknown = overlay.is_none();
+        let (overlay, condition) = overlay.unwrap_or_default();
         let silent = overlay.peers.iter().filter(|(_, peer)| peer.silence > PeerStatus::SILENCE_MAX);
         // A fault of the rules is reported as a node condition.
         let trouble = overlay.troubles.first().filter(|_| condition.is_none()).map(|trouble| Fault {
@@ -49,7 +56,8 @@ impl BoundLocal {
             silent_peers: silent.map(|(node, _)| *node).take(SILENT_PEERS_MAX).collect(),
             lacks_memory_controller: self.info.lacks_memory_controller,
             faults: trouble.into_iter().chain(unreadable).collect(),
-            kept_logs: kept_logs.unwrap_or_default(),
+            kept_logs: kept_logs.ok().and_then(Result::ok).flatten().unwrap_or_default(),
+            is_network_unknown,
             ..Observation::default()
         }
     }

@@ -33,8 +33,15 @@ pub(super) struct Tracker {
 }
 
 impl Tracker {
-    /// `is_warm`: the absence of an observed problem means that it is gone.
-    pub fn advance(&mut self, record: &mut MonitorRecord, view: &View, found: &Findings, is_warm: bool, now: Now) {
+    /// `has_ended` says whether the absence of an observed problem means that it is gone.
+    pub fn advance(
+        &mut self,
+        record: &mut MonitorRecord,
+        view: &View,
+        found: &Findings,
+        has_ended: impl Fn(&Problem) -> bool,
+        now: Now,
+    ) {
         // Of two with one ID, the first counts.
         let live: BTreeMap<String, &Problem> = found.problems.iter().rev().map(|it| (it.id(), it)).collect();
         let first_found = |id: &String| (id.clone(), self.found.get(id).copied().unwrap_or((now.mono, now.leader)));
@@ -55,7 +62,7 @@ impl Tracker {
                     }
                     return true;
                 }
-                if starting.contains(&id) || old.is_observed && !is_warm {
+                if starting.contains(&id) || old.is_observed && !self.missing.contains_key(&id) && !has_ended(old) {
                     return health::exists(view, old);
                 }
                 old.is_recovering = old.is_observed;

@@ -4,6 +4,7 @@
 //! A late request only reads, or deletes the kept logs of a service that this leader knew to be removed.
 
 mod deploys;
+mod hosts;
 mod incidents;
 mod observation;
 mod observer;
@@ -122,7 +123,7 @@ impl Monitor {
         }
         let old = view.monitor().map_or_else(MonitorRecord::default, |record| (**record).clone());
         let mut new = old.clone();
-        self.tracker.advance(&mut new, view, &found, self.observer.is_warm(), now);
+        self.tracker.advance(&mut new, view, &found, |problem| self.observer.has_ended(view, problem), now);
         deploys::announce(&mut new, view, now.leader);
         crate::notify::trim(&mut new, view, now.leader);
         if new != old {

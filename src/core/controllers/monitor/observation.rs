@@ -21,6 +21,8 @@ pub struct Observation {
     pub gossip_alive: usize,
     /// Peers of the overlay that do not respond to probes.
     pub silent_peers: Vec<NodeId>,
+    /// The node's network thread did not respond, so what this says of peers and name servers means nothing.
+    pub is_network_unknown: bool,
     pub lacks_memory_controller: bool,
     pub faults: Vec<Fault>,
     /// When its certificate becomes valid, and when it expires.

@@ -1,7 +1,7 @@
 //! Derives problems from successive [`Observation`]s of all nodes.
 
 use super::traffic::Window;
-use super::{Observation, Traffic};
+use super::{Observation, Traffic, hosts};
 use crate::controller::{CallError, CallErrorKind};
 use crate::health::{self, Certificate, Kind, OOM_SHOWN, Problem};
 use crate::model::{Advice, Node, NodeState, Remedy, Severity, advise};
@@ -27,6 +27,8 @@ const NAMED_MAX: usize = 5;
 pub(super) struct Observer {
     rounds: usize,
     nodes: BTreeMap<NodeId, Observation>,
+    /// To the last poll.
+    responded: BTreeSet<NodeId>,
     /// By ID, each with the number of further polls in which it must be seen.
     of_nodes: BTreeMap<String, (Problem, usize)>,
     routes: BTreeMap<ServiceId, Window>,
@@ -36,8 +38,17 @@ pub(super) struct Observer {
 }
 
 impl Observer {
-    pub fn is_warm(&self) -> bool {
-        self.rounds >= WARM_ROUNDS
+    /// Whether something shows that a recorded problem, which is not found any more, is over. Silence does not.
+    pub fn has_ended(&self, view: &View, problem: &Problem) -> bool {
+        let is_known =
+            |node: NodeId| self.responded.contains(&node) && self.latest(node).is_some_and(|it| !it.is_network_unknown);
+        let is_shown = match problem.kind {
+            // The node's own state replaces this one.
+            Kind::Node if problem.code == "silent" => true,
+            Kind::Node => view.nodes().any(|node| is_known(node.id) && node.display_name() == problem.name),
+            _ => true,
+        };
+        is_shown && self.rounds >= WARM_ROUNDS
     }
 
     pub fn latest(&self, node: NodeId) -> Option<&Observation> {
@@ -59,16 +70,21 @@ impl Observer {
         responses: BTreeMap<NodeId, Result<Observation, CallError>>,
     ) {
         self.rounds += 1;
+        self.responded = responses.iter().filter(|(_, response)| response.is_ok()).map(|(node, _)| *node).collect();
+        let mut checked = Vec::new();
         let (mut found, mut responding, mut traffic) = (Vec::new(), Vec::new(), BTreeMap::new());
         for (id, response) in responses {
             let Some(node) = view.node(id).filter(|node| node.status.state == NodeState::Ready) else { continue };
             match response {
                 Ok(seen) => {
+                    checked.extend(hosts::problems(node, &seen, now));
                     self.count(id, seen, now, &mut traffic);
                     found.extend(self.of_node(view, node, now));
                     responding.extend((now.since(node.status.since) >= SETTLE_TIME).then_some(&**node));
                 }
-                Err(error) if error.kind == CallErrorKind::Unavailable => {
+                // A release before 0.3.0 cannot be asked.
+                Err(error) if error.kind != CallErrorKind::Unavailable && crate::feature::supported_by(node) < 3 => {}
+                Err(error) => {
                     let message = format!("its state is unknown, because it does not respond to the leader: {error}");
                     let problem = of_node(
                         node,
@@ -79,12 +95,10 @@ impl Observer {
                     );
                     found.push(Problem { severity: Severity::Unknown, ..problem });
                 }
-                // It runs an earlier release.
-                Err(_) => {}
             }
         }
         found.extend(self.without_gossip(&responding, now));
-        let found = found.into_iter().map(|problem| (problem, ROUNDS_MIN));
+        let found = found.into_iter().map(|problem| (problem, ROUNDS_MIN)).chain(checked);
         let found =
             found.chain(self.without_tunnels(&responding, now).into_iter().map(|problem| (problem, TUNNEL_ROUNDS_MIN)));
         let counted = |(problem, rounds): (Problem, usize)| {

@@ -197,3 +197,18 @@ fn a_muted_problem_is_in_no_notice_and_does_not_keep_its_group_open() {
     world.run(20, |_, _| {});
     assert_eq!(world.notices(), ["opened service/web/tasks", "resolved service/web/tasks"]);
 }
+
+#[test]
+fn a_node_that_cannot_say_is_unknown_and_its_problems_stay_open() {
+    let mut world = World::new();
+    world.edit(2, |node| node.description = Some(feature::advertise(NodeDescription::default())));
+    world.run(40, |node, seen| seen.as_mut().unwrap().is_network_unknown = node == 2);
+    world.run(120, |node, seen| {
+        if node == 2 {
+            *seen = Err(CallError { node: NodeId(2), kind: CallErrorKind::Failed, message: "invalid response".into() });
+        }
+    });
+    assert_eq!(world.shown(), ["node/host2/network", "node/host2/silent"]);
+    world.run(25, |_, _| {});
+    assert_eq!(world.shown(), [""; 0]);
+}
