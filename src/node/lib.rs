@@ -35,3 +35,5 @@ pub use member::ask::{ask_leader, unexpected};
 
 #[cfg(test)]
 mod cluster_tests;
+
+pub use member::conditions::capacity;

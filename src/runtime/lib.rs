@@ -7,6 +7,7 @@ pub mod cdi;
 pub mod cgroup;
 pub mod clock;
 pub mod container;
+pub mod file_systems;
 pub mod image;
 mod pieces;
 pub mod renewed;

@@ -335,7 +335,10 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
     ("maintenance", &["consensus", "controller", "plan", "scheduler", "store", "volume"]),
     ("managers", &["consensus", "dispatch", "group", "location", "maintenance", "spec", "store", "units"]),
     ("membership", &["path"]),
-    ("monitor", &["canary", "controller", "dispatch", "feature", "health", "notify", "store", "trust"]),
+    (
+        "monitor",
+        &["canary", "controller", "dispatch", "feature", "health", "notify", "plan", "store", "trust", "units"],
+    ),
     ("notify", &["backoff", "controller", "health", "monitor", "store"]),
     ("path", &["location"]),
     (

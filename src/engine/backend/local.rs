@@ -26,6 +26,7 @@ pub struct BoundLocal {
     pub(super) backups: super::backups::BoundBackups,
     pub(super) info: Arc<HostInfo>,
     pub(super) sampler: Arc<Sampler>,
+    pub(super) checks: Arc<super::checks::Checks>,
     /// Held while kept logs are deleted.
     pub(super) log_cleanup: Arc<tokio::sync::Mutex<()>>,
 }
@@ -42,6 +43,7 @@ impl BoundLocal {
             backups,
             info: Arc::new(info),
             sampler: Arc::default(),
+            checks: Arc::default(),
             log_cleanup: Arc::default(),
         }
     }

@@ -1,6 +1,7 @@
 //! Implements the API's [`Local`](api::backend::Local) backend: the containers, images, volumes and networks of this host.
 
 mod backups;
+mod checks;
 pub(crate) mod containers;
 pub(crate) mod helper;
 mod host_access;

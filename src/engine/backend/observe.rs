@@ -58,6 +58,7 @@ impl BoundLocal {
             faults: trouble.into_iter().chain(unreadable).collect(),
             kept_logs: kept_logs.ok().and_then(Result::ok).flatten().unwrap_or_default(),
             is_network_unknown,
+            disks: self.checks.disks.results(),
             ..Observation::default()
         }
     }

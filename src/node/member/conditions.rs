@@ -83,8 +83,8 @@ async fn faults(fabric: &dyn Fabric, tasks: &Tasks) -> (Option<String>, Option<S
     (fabric.fault().await, fabric.proxy_fault(), tasks.failing())
 }
 
-/// Bytes and inodes.
-fn capacity(path: &Path) -> nix::Result<(Capacity, Capacity)> {
+/// The bytes and the inodes of the file system at `path`.
+pub fn capacity(path: &Path) -> nix::Result<(Capacity, Capacity)> {
     let stats = nix::sys::statvfs::statvfs(path)?;
     let bytes = |blocks: u64| blocks.saturating_mul(stats.fragment_size());
     Ok((

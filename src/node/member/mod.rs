@@ -3,7 +3,7 @@
 mod alone;
 pub(crate) mod ask;
 mod authorities;
-mod conditions;
+pub(crate) mod conditions;
 mod duplicate;
 mod entry;
 mod expired;

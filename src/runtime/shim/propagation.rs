@@ -81,7 +81,7 @@ pub(crate) fn mount_of(table: &str, path: &Path) -> Option<(PathBuf, bool)> {
 }
 
 /// Blanks and the like are written as three octal digits.
-fn unescaped(text: &str) -> String {
+pub(crate) fn unescaped(text: &str) -> String {
     [("\\040", " "), ("\\011", "\t"), ("\\012", "\n"), ("\\134", "\\")]
         .iter()
         .fold(text.to_owned(), |text, (code, character)| text.replace(code, character))

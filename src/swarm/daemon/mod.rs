@@ -230,13 +230,15 @@ async fn serve(
         None if addresses.iter().any(Address::may_be_tcp) => certificate::keep(&node, args.tls.names.clone()),
         None => watch::Sender::new(None).subscribe(),
     };
+    let local = BoundLocal::new(engine.clone(), standalone, info);
+    background.spawn("host-checks", local.clone(), BoundLocal::run_checks);
     let ports = api::Ports {
         cluster: Arc::new(
             BoundCluster::new(node.clone(), clock)
                 .with_binaries(installation.clone())
                 .on_host(args.data_dir.clone(), engine.net.clone()),
         ),
-        local: Arc::new(BoundLocal::new(engine.clone(), standalone, info)),
+        local: Arc::new(local),
     };
     let (restart, mut restarts) = tokio::sync::mpsc::channel(1);
     let upgrader =

@@ -4,6 +4,7 @@
 //! A late request only reads, or deletes the kept logs of a service that this leader knew to be removed.
 
 mod deploys;
+mod disks;
 mod hosts;
 mod incidents;
 mod observation;
@@ -12,6 +13,7 @@ mod observer;
 mod tests;
 mod traffic;
 
+pub use disks::{DiskCheck, Forecast, VolumeUsage};
 pub use observation::{Fault, Observation, Traffic};
 
 use crate::controller::{CallError, Controller, Effects, Input, Now, OpId};

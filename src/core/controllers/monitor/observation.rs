@@ -25,6 +25,7 @@ pub struct Observation {
     pub is_network_unknown: bool,
     pub lacks_memory_controller: bool,
     pub faults: Vec<Fault>,
+    pub disks: Vec<super::DiskCheck>,
     /// When its certificate becomes valid, and when it expires.
     pub certificate: Option<(WallTime, WallTime)>,
     /// The services for which it keeps logs of removed tasks.

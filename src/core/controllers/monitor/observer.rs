@@ -98,6 +98,8 @@ impl Observer {
             }
         }
         found.extend(self.without_gossip(&responding, now));
+        // Of two with one ID, the last counts.
+        checked.sort_by_key(|(problem, _)| problem.severity);
         let found = found.into_iter().map(|problem| (problem, ROUNDS_MIN)).chain(checked);
         let found =
             found.chain(self.without_tunnels(&responding, now).into_iter().map(|problem| (problem, TUNNEL_ROUNDS_MIN)));

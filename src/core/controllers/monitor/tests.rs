@@ -87,6 +87,17 @@ impl World {
         health.problems.iter().map(Problem::id).collect()
     }
 
+    /// The ID and the severity of each recorded problem.
+    fn recorded(&self) -> Vec<String> {
+        let line = |problem: &Problem| format!("{} {}", problem.id(), problem.severity.as_str());
+        self.view().monitor().iter().flat_map(|record| record.problems()).map(line).collect()
+    }
+
+    /// Lets host3 report this.
+    fn report(&mut self, seconds: u64, change: impl Fn(&mut Observation)) {
+        self.run(seconds, |node, seen| seen.iter_mut().filter(|_| node == 3).for_each(&change));
+    }
+
     fn change_leader(&mut self) {
         self.harness.driver = crate::controller::Driver::new(Monitor::default(), Some(1));
     }
@@ -211,4 +222,27 @@ fn a_node_that_cannot_say_is_unknown_and_its_problems_stay_open() {
     assert_eq!(world.shown(), ["node/host2/network", "node/host2/silent"]);
     world.run(25, |_, _| {});
     assert_eq!(world.shown(), [""; 0]);
+}
+
+#[test]
+fn a_disk_is_as_severe_as_its_harm_and_a_rise_is_announced() {
+    let pending = |seconds| DiskCheck { pending: seconds * SECOND, ..DiskCheck::default() };
+    let free = |mib: u64| DiskCheck {
+        bytes: crate::dispatch::conditions::Capacity { free: mib << 20, total: 1 << 30 },
+        ..pending(0)
+    };
+    let failed = DiskCheck { error: Some("read-only file system".into()), ..pending(0) };
+    for steps in [
+        [(pending(15), "node/host3/disk unknown"), (pending(30), "node/host3/disk critical")],
+        [(pending(15), "node/host3/disk unknown"), (failed, "node/host3/disk critical")],
+        [(free(50), "node/host3/disk-space warning"), (free(0), "node/host3/disk-space critical")],
+    ] {
+        let mut world = World::new();
+        world.report(20, |seen| seen.disks = vec![pending(14), free(200)]);
+        for (disk, expected) in steps {
+            world.report(10, |seen| seen.disks = vec![disk.clone()]);
+            assert_eq!(world.recorded(), [expected]);
+        }
+        assert_eq!(world.notices().len(), 2);
+    }
 }

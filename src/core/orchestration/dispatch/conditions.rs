@@ -63,10 +63,19 @@ pub fn set(description: &mut NodeDescription, conditions: &Labels) -> bool {
 }
 
 /// Free and total amount of something; a total of zero means that there is no limit.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Capacity {
     pub free: u64,
     pub total: u64,
+}
+
+/// What a file system is low on. `margin` may raise each limit.
+pub(crate) fn scarcity(bytes: Capacity, inodes: Capacity, margin: impl Fn(u64) -> u64) -> Option<&'static str> {
+    if bytes.free < margin((bytes.total / 10).min(DISK_BYTES_ENOUGH)) {
+        Some("space")
+    } else {
+        (inodes.free < margin(inodes.total / 20)).then_some("inodes")
+    }
 }
 
 /// One look at the host. What could not be measured is left at its default.
@@ -108,12 +117,7 @@ impl Conditions {
     fn judge(&self, reading: &Reading) -> Labels {
         let mut found = Labels::new();
         let margin = |limit: u64| if self.reported.contains_key(DISK_PRESSURE) { limit + limit / 5 } else { limit };
-        let low = if reading.bytes.free < margin((reading.bytes.total / 10).min(DISK_BYTES_ENOUGH)) {
-            Some("space")
-        } else {
-            (reading.inodes.free < margin(reading.inodes.total / 20)).then_some("inodes")
-        };
-        if let Some(what) = low {
+        if let Some(what) = scarcity(reading.bytes, reading.inodes, margin) {
             let message = format!("the data directory's file system is low on {what} (see \"swarm system df\" there)");
             found.insert(DISK_PRESSURE.to_owned(), message);
         }

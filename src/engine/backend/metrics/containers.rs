@@ -9,6 +9,7 @@ use runtime::Containers;
 use runtime::container::{Error, Status};
 use runtime::spec::Network;
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -23,10 +24,12 @@ const RUNS_PER_READER_MIN: usize = 16;
 pub struct Run {
     /// See [`Containers::runs`].
     key: String,
-    pid: i32,
+    pub pid: i32,
     network: Network,
+    /// The sources of its writable mounts.
+    pub written: Vec<PathBuf>,
     /// Without usage.
-    identity: ContainerSample,
+    pub identity: ContainerSample,
 }
 
 /// The runs of the last sample, by container ID.
@@ -34,6 +37,10 @@ pub struct Run {
 pub struct Runs(Mutex<BTreeMap<String, Arc<Run>>>);
 
 impl Runs {
+    pub fn last(&self) -> Vec<Arc<Run>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).values().cloned().collect()
+    }
+
     /// The current runs, and whether every shim has responded.
     pub async fn refresh(&self, containers: &Containers) -> Result<(Vec<Arc<Run>>, bool), Failure> {
         let runtime = containers.clone();
@@ -75,7 +82,9 @@ async fn describe(containers: Containers, id: String, key: String) -> Result<Opt
             started_ms,
             ..ContainerSample::default()
         };
-        Ok(Some(Run { key, pid, network: spec.network, identity }))
+        let written =
+            spec.mounts.iter().filter(|mount| !mount.read_only).filter_map(|mount| mount.kind.source()).collect();
+        Ok(Some(Run { key, pid, written, network: spec.network, identity }))
     })
     .await
 }

@@ -6,7 +6,7 @@ mod overlay;
 
 use super::{BoundLocal, blocking};
 use api::backend::{Failure, LogCounters, NodeCounters, NodeSample, Pressure};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -42,6 +42,11 @@ impl Sampler {
         let killed = containers.iter().filter(|it| it.oom_kills > 0).filter_map(|it| Some((it.task?, it.oom_kills)));
         *self.oom_kills.lock().unwrap_or_else(PoisonError::into_inner) = killed.collect();
         Ok(NodeSample { time_ns, host, containers, is_complete, routes: routes.ok().flatten() })
+    }
+
+    /// The host paths that the containers of the latest sample can write to.
+    pub fn written_paths(&self) -> BTreeSet<PathBuf> {
+        self.runs.last().iter().flat_map(|run| run.written.clone()).collect()
     }
 
     pub fn oom_kills(&self) -> BTreeMap<TaskId, u64> {

@@ -1,0 +1,23 @@
+//! The checks that a node runs on its own host. They run in the background, and an observation only reads their last
+//! results, so one that hangs delays nothing else.
+
+mod disks;
+
+use super::BoundLocal;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+#[derive(Default)]
+pub(super) struct Checks {
+    pub disks: disks::Disks,
+}
+
+impl BoundLocal {
+    /// Runs until it is dropped.
+    pub async fn run_checks(self) {
+        self.checks.disks.run(&self).await;
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
