@@ -64,4 +64,4 @@ pub use proxy::DRAINED_PORT;
 pub use reach::connect;
 pub use relay::holder;
 pub use shard::{SHARDS_MAX, has_aes, shards_default};
-pub use sockets::sockets;
+pub use sockets::{listening_ports, sockets};

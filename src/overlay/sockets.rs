@@ -88,10 +88,15 @@ fn dump(socket: &Socket, protocol: libc::c_int, states: &[u8]) -> io::Result<Vec
     Ok(entries)
 }
 
-fn list() -> io::Result<Sockets> {
+fn open() -> io::Result<Socket> {
     let mut socket = Socket::new(NETLINK_SOCK_DIAG)?;
     socket.bind_auto()?;
     socket.connect(&SocketAddr::new(0, 0))?;
+    Ok(socket)
+}
+
+fn list() -> io::Result<Sockets> {
+    let socket = open()?;
     let states = [&[LISTEN, SYN_RECV, ESTABLISHED, CLOSE_WAIT][..], &CLOSED_BY_TASK].concat();
     let tcp = dump(&socket, libc::IPPROTO_TCP, &states)?;
     let ports: BTreeSet<u16> = tcp.iter().filter(|entry| entry.listens).map(|entry| entry.port).collect();
@@ -112,6 +117,14 @@ fn list() -> io::Result<Sockets> {
 pub fn sockets(netns: &Path) -> Result<Sockets> {
     let listed = Netns::At(netns.to_owned()).enter(list)?;
     listed.map_err(|source| FabricError::Socket { what: "list the container's sockets".into(), source })
+}
+
+/// The TCP ports with a listener that is not bound to a loopback address. Unlike [`sockets`], it walks no connections.
+pub fn listening_ports(netns: &Path) -> Result<BTreeSet<u16>> {
+    let listed = Netns::At(netns.to_owned()).enter(|| dump(&open()?, libc::IPPROTO_TCP, &[LISTEN]))?;
+    let listed =
+        listed.map_err(|source| FabricError::Socket { what: "list the container's listeners".into(), source })?;
+    Ok(listed.into_iter().map(|entry| entry.port).collect())
 }
 
 #[cfg(test)]

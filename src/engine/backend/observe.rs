@@ -59,6 +59,8 @@ impl BoundLocal {
             kept_logs: kept_logs.ok().and_then(Result::ok).flatten().unwrap_or_default(),
             is_network_unknown,
             disks: self.checks.disks.results(),
+            silent_shims: self.checks.containers.silent_shims(),
+            listeners: self.checks.containers.listeners(),
             ..Observation::default()
         }
     }

@@ -404,6 +404,11 @@ impl Containers {
         }
     }
 
+    /// Asks the container's shim for a sign of life, without reading the disk.
+    pub async fn ping(&self, id: &str) -> Result<()> {
+        self.ask(id, &Request::State).await.map(drop)
+    }
+
     /// The specification it was made from.
     pub fn spec(&self, id: &str) -> Result<ContainerSpec> {
         check_id(id)?;

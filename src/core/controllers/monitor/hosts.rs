@@ -3,21 +3,38 @@
 use super::Observation;
 use super::observer::of_node;
 use crate::WallTime;
-use crate::health::Problem;
+use crate::health::{self, Problem};
 use crate::model::*;
+use crate::store::View;
 
-const DISK_ROUNDS: usize = 2;
+/// The node's own deadline has passed already.
+const ROUNDS: usize = 2;
 /// The network thread is busy for a while when many containers start.
 const NETWORK_ROUNDS: usize = 8;
 
 /// Each with the number of polls in a row in which it must be seen.
-pub(super) fn problems(node: &Node, seen: &Observation, now: WallTime) -> Vec<(Problem, usize)> {
-    let mut found =
-        Vec::from_iter(seen.disks.iter().flat_map(|disk| disk.problems(node, now)).map(|it| (it, DISK_ROUNDS)));
+pub(super) fn problems(view: &View, node: &Node, seen: &Observation, now: WallTime) -> Vec<(Problem, usize)> {
+    let mut found = Vec::from_iter(seen.disks.iter().flat_map(|disk| disk.problems(node, now)).map(|it| (it, ROUNDS)));
+    found.extend(seen.silent_shims.iter().map(|container| (shim(view, node, container, now), ROUNDS)));
     if seen.is_network_unknown {
         let message = "the state of its network is unknown, because that part of the daemon does not respond";
         let problem = of_node(node, "network", now, message.to_owned(), "see the daemon's log there, and restart it");
         found.push((Problem { severity: Severity::Unknown, ..problem }, NETWORK_ROUNDS));
     }
     found
+}
+
+fn shim(view: &View, node: &Node, container: &str, now: WallTime) -> Problem {
+    let message = |of: String| format!("the shim of {of} does not respond, so the container blocks when it logs");
+    let task = view.tasks_of_node(node.id).find(|task| task.id.container_id() == container);
+    let problem = match task.and_then(|task| Some((task, view.service(task.service)?))) {
+        Some((task, service)) => {
+            let message = message(format!("task {} on {}", task.name(), node.display_name()));
+            let remedy =
+                advise!("check that node's disk; {} replaces the task", Advice::service_restart(&service.spec.name));
+            health::of_service(view, service, "shim", now, message, remedy)
+        }
+        None => of_node(node, "shim", now, message(format!("container {container:.12}")), "restart that container"),
+    };
+    Problem { severity: Severity::Unknown, ..problem }
 }

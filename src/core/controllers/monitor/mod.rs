@@ -7,6 +7,7 @@ mod deploys;
 mod disks;
 mod hosts;
 mod incidents;
+mod listeners;
 mod observation;
 mod observer;
 #[cfg(test)]
@@ -14,6 +15,7 @@ mod tests;
 mod traffic;
 
 pub use disks::{DiskCheck, Forecast, VolumeUsage};
+pub use listeners::Listeners;
 pub use observation::{Fault, Observation, Traffic};
 
 use crate::controller::{CallError, Controller, Effects, Input, Now, OpId};

@@ -2,7 +2,7 @@
 
 use crate::{NodeId, ServiceId, TaskId, WallTime};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Readings and counters, without any judgement. A counter starts again at 0 with the process that keeps it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,6 +25,10 @@ pub struct Observation {
     pub is_network_unknown: bool,
     pub lacks_memory_controller: bool,
     pub faults: Vec<Fault>,
+    /// The IDs of the containers whose shim does not respond.
+    pub silent_shims: BTreeSet<String>,
+    /// A task is left out if its sockets could not be listed.
+    pub listeners: BTreeMap<TaskId, super::Listeners>,
     pub disks: Vec<super::DiskCheck>,
     /// When its certificate becomes valid, and when it expires.
     pub certificate: Option<(WallTime, WallTime)>,

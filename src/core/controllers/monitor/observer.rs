@@ -1,7 +1,7 @@
 //! Derives problems from successive [`Observation`]s of all nodes.
 
 use super::traffic::Window;
-use super::{Observation, Traffic, hosts};
+use super::{Observation, Traffic, hosts, listeners};
 use crate::controller::{CallError, CallErrorKind};
 use crate::health::{self, Certificate, Kind, OOM_SHOWN, Problem};
 use crate::model::{Advice, Node, NodeState, Remedy, Severity, advise};
@@ -48,7 +48,7 @@ impl Observer {
             Kind::Node => view.nodes().any(|node| is_known(node.id) && node.display_name() == problem.name),
             _ => true,
         };
-        is_shown && self.rounds >= WARM_ROUNDS
+        is_shown && !self.of_nodes.contains_key(&problem.id()) && self.rounds >= WARM_ROUNDS
     }
 
     pub fn latest(&self, node: NodeId) -> Option<&Observation> {
@@ -77,7 +77,7 @@ impl Observer {
             let Some(node) = view.node(id).filter(|node| node.status.state == NodeState::Ready) else { continue };
             match response {
                 Ok(seen) => {
-                    checked.extend(hosts::problems(node, &seen, now));
+                    checked.extend(hosts::problems(view, node, &seen, now));
                     self.count(id, seen, now, &mut traffic);
                     found.extend(self.of_node(view, node, now));
                     responding.extend((now.since(node.status.since) >= SETTLE_TIME).then_some(&**node));
@@ -98,6 +98,10 @@ impl Observer {
             }
         }
         found.extend(self.without_gossip(&responding, now));
+        // A node that does not respond keeps its last reading, so its silence resolves nothing.
+        let seen = self.nodes.values().flat_map(|seen| &seen.listeners).map(|(task, ports)| (*task, ports)).collect();
+        let deaf = view.services().filter_map(|service| listeners::problem(view, service, &seen, now));
+        checked.extend(deaf.map(|problem| (problem, listeners::ROUNDS)));
         // Of two with one ID, the last counts.
         checked.sort_by_key(|(problem, _)| problem.severity);
         let found = found.into_iter().map(|problem| (problem, ROUNDS_MIN)).chain(checked);

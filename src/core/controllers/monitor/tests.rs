@@ -19,7 +19,7 @@ struct World {
 impl World {
     fn new() -> Self {
         let mut spec = ServiceSpec::new("web", ServiceMode::Replicated { replicas: 1 }, ContainerSpec::default());
-        spec.endpoint.routes = vec![Route { host: "web.example.com".into(), ..Route::default() }];
+        spec.endpoint.routes = vec![Route { host: "web.example.com".into(), port: 80, ..Route::default() }];
         let status = TaskStatus { state: TaskState::Running, ..TaskStatus::default() };
         let task = Task::new(TaskId(1), WEB, 1, Arc::new(spec.task.clone()));
         let task = Task { node: Some(NodeId(3)), status, up_since: Some(WallTime(0)), ..task };
@@ -244,5 +244,26 @@ fn a_disk_is_as_severe_as_its_harm_and_a_rise_is_announced() {
             assert_eq!(world.recorded(), [expected]);
         }
         assert_eq!(world.notices().len(), 2);
+    }
+}
+
+#[test]
+fn a_silent_shim_is_named_by_its_service_or_its_node() {
+    let mut world = World::new();
+    world.report(10, |seen| seen.silent_shims = [TaskId(1).container_id(), "standalone".into()].into());
+    assert_eq!(world.recorded(), ["node/host3/shim unknown", "service/web/shim unknown"]);
+}
+
+#[test]
+fn a_port_is_dead_soon_after_its_listener_has_gone_and_late_if_it_never_had_one() {
+    for (earlier, harmless) in [(80, 12), (81, 270)] {
+        let ports = Listeners::default().followed_by([earlier].into()).followed_by([9000].into());
+        let mut world = World::new();
+        world.report(harmless, |seen| seen.listeners = [(TaskId(1), ports.clone())].into());
+        assert_eq!(world.recorded(), [""; 0]);
+        world.report(25, |seen| seen.listeners = [(TaskId(1), ports.clone())].into());
+        assert_eq!(world.recorded(), ["service/web/port critical"]);
+        world.report(25, |seen| seen.listeners = [(TaskId(1), ports.clone().followed_by([80].into()))].into());
+        assert_eq!(world.recorded(), [""; 0]);
     }
 }

@@ -1,6 +1,7 @@
 //! The checks that a node runs on its own host. They run in the background, and an observation only reads their last
 //! results, so one that hangs delays nothing else.
 
+mod containers;
 mod disks;
 
 use super::BoundLocal;
@@ -9,12 +10,18 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 #[derive(Default)]
 pub(super) struct Checks {
     pub disks: disks::Disks,
+    pub containers: containers::Containers,
 }
 
 impl BoundLocal {
     /// Runs until it is dropped.
     pub async fn run_checks(self) {
-        self.checks.disks.run(&self).await;
+        let Checks { disks, containers } = &*self.checks;
+        tokio::join!(
+            disks.run(&self),
+            containers.ping_shims(&self.engine.containers),
+            containers.list_listeners(&self)
+        );
     }
 }
 

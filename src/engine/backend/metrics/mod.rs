@@ -49,6 +49,11 @@ impl Sampler {
         self.runs.last().iter().flat_map(|run| run.written.clone()).collect()
     }
 
+    /// The first process of each task in the latest sample.
+    pub fn task_pids(&self) -> Vec<(TaskId, i32)> {
+        self.runs.last().iter().filter_map(|run| Some((run.identity.task?, run.pid))).collect()
+    }
+
     pub fn oom_kills(&self) -> BTreeMap<TaskId, u64> {
         self.oom_kills.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
