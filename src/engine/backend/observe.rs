@@ -61,6 +61,7 @@ impl BoundLocal {
             disks: self.checks.disks.results(),
             silent_shims: self.checks.containers.silent_shims(),
             listeners: self.checks.containers.listeners(),
+            name_servers: overlay.name_servers,
             ..Observation::default()
         }
     }

@@ -104,6 +104,8 @@ pub(crate) enum Request {
     Ping,
     /// The response is an `Option<Counters>`, which is `None` if a shard is too busy.
     Counters,
+    /// Answered with [`swarm_core::fabric::NameServers`].
+    NameServers,
     /// The response is a `Vec<IpAddr>`.
     Resolve {
         asker: Asker,

@@ -76,6 +76,7 @@ impl Server {
         let response = match request {
             Request::Ping => encode(&self.ping().map_err(failed)?)?,
             Request::Counters => encode(&self.shards().and_then(Shards::counters).ok())?,
+            Request::NameServers => encode(&self.resolver_thread.name_servers())?,
             Request::Resolve { asker, name } => encode(&self.resolve(&asker, &name))?,
             change => self.change(change, descriptors).map(|()| Vec::new()).map_err(failed)?,
         };
@@ -156,7 +157,7 @@ impl Server {
                     self.resolvers.insert(id, (resolver, options));
                 }
             }
-            Request::Ping | Request::Counters | Request::Resolve { .. } => {}
+            Request::Ping | Request::Counters | Request::NameServers | Request::Resolve { .. } => {}
         }
         Ok(())
     }

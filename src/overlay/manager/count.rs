@@ -40,6 +40,7 @@ impl Manager {
         let mut status = FabricStatus {
             applied_index: self.catalog.state().index,
             troubles: self.troubles.clone(),
+            name_servers: self.data_path.query(Request::NameServers).unwrap_or_default(),
             shards: self.data_path.shards(),
             peers: peers.collect(),
             networks: BTreeMap::new(),

@@ -5,6 +5,7 @@
 
 mod asker;
 mod forward;
+mod health;
 mod message;
 mod thread;
 
@@ -65,7 +66,8 @@ pub(crate) struct ResolverOptions {
 
 struct Shared {
     options: ResolverOptions,
-    upstreams: Upstreams,
+    upstreams: Arc<Upstreams>,
+    health: Arc<health::Health>,
     zones: watch::Receiver<Arc<Zones>>,
     waiting: Arc<Semaphore>,
 }
@@ -126,13 +128,14 @@ impl Resolver {
     /// Serves the `sockets` that [`open`] returned on `thread`.
     pub fn start(
         sockets: &[OwnedFd],
-        ResolverThread { runtime, .. }: &ResolverThread,
+        ResolverThread { runtime, health, .. }: &ResolverThread,
         options: ResolverOptions,
         zones: watch::Receiver<Arc<Zones>>,
     ) -> Result<Self> {
         let (udp, tcp) = copy(sockets).map_err(socket_error)?;
         let shared = Arc::new(Shared {
-            upstreams: Upstreams::new(&options, &options.container),
+            upstreams: Arc::new(Upstreams::new(&options, &options.container)),
+            health: Arc::clone(health),
             options,
             zones,
             waiting: Arc::new(Semaphore::new(WAITING_MAX)),
@@ -199,7 +202,12 @@ fn take(query: &[u8], from: SocketAddr, socket: &Arc<UdpSocket>, shared: &Arc<Sh
     };
     let (query, socket, shared) = (query.to_vec(), socket.clone(), shared.clone());
     tokio::spawn(async move {
-        let answer = match shared.upstreams.ask_udp(&query).await {
+        let answer = shared.upstreams.ask_udp(&query).await;
+        // A name without a dot is a service that is not up, which some servers fail instead of denying.
+        if !shared.upstreams.are_own() && !request.is_for_single_label_host() {
+            shared.health.count(&shared.upstreams, &query, answer.is_some());
+        }
+        let answer = match answer {
             Some(answer) => message::passed_on(answer),
             None => request.encode(&Reply::Failed, request.udp_bytes()),
         };

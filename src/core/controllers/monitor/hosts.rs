@@ -3,12 +3,15 @@
 use super::Observation;
 use super::observer::of_node;
 use crate::WallTime;
+use crate::fabric::NameServers;
 use crate::health::{self, Problem};
 use crate::model::*;
 use crate::store::View;
 
 /// The node's own deadline has passed already.
 const ROUNDS: usize = 2;
+/// Long enough for a second test of the name servers.
+const DNS_ROUNDS: usize = 4;
 /// The network thread is busy for a while when many containers start.
 const NETWORK_ROUNDS: usize = 8;
 
@@ -16,6 +19,11 @@ const NETWORK_ROUNDS: usize = 8;
 pub(super) fn problems(view: &View, node: &Node, seen: &Observation, now: WallTime) -> Vec<(Problem, usize)> {
     let mut found = Vec::from_iter(seen.disks.iter().flat_map(|disk| disk.problems(node, now)).map(|it| (it, ROUNDS)));
     found.extend(seen.silent_shims.iter().map(|container| (shim(view, node, container, now), ROUNDS)));
+    if seen.name_servers != NameServers::Working {
+        let message = "its name servers do not answer, so its containers cannot resolve outside names".to_owned();
+        let problem = of_node(node, "dns", now, message, "check the servers in /etc/resolv.conf there");
+        found.push((problem.critical_if(seen.name_servers == NameServers::Failing), DNS_ROUNDS));
+    }
     if seen.is_network_unknown {
         let message = "the state of its network is unknown, because that part of the daemon does not respond";
         let problem = of_node(node, "network", now, message.to_owned(), "see the daemon's log there, and restart it");

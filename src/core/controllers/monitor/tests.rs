@@ -152,7 +152,15 @@ fn a_new_leader_neither_repeats_nor_resolves_what_goes_on() {
 #[test]
 fn what_nodes_observe_names_the_node_at_fault() {
     type Change = fn(u128, &mut Observation);
-    let cases: [(Change, &str); 5] = [
+    let cases: [(Change, &str); 6] = [
+        (
+            |node, seen| {
+                if node == 2 {
+                    seen.name_servers = crate::fabric::NameServers::Failing
+                }
+            },
+            "node/host2/dns",
+        ),
         (|node, seen| seen.gossip_alive = usize::from(node != 2), "node/host2/gossip"),
         (|node, seen| seen.silent_peers = Vec::from_iter((node != 2).then_some(NodeId(2))), "node/host2/tunnel"),
         (|node, seen| seen.failing_log_drivers.extend((node == 2).then(|| "gelf".into())), "node/host2/logs"),

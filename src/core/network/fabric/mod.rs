@@ -24,7 +24,7 @@ pub(crate) use fanout::{Fanout, Subscriber, Topology};
 pub use follow::follow;
 pub use outages::Outages;
 pub use routing::{NodeProxy, Routing};
-pub use status::{Denial, Denials, Drops, FabricStatus, NetworkStatus, Offloads, PeerStatus};
+pub use status::{Denial, Denials, Drops, FabricStatus, NameServers, NetworkStatus, Offloads, PeerStatus};
 
 use crate::model::{
     Balance, EndpointMode, NetworkAllocation, NetworkSpec, Policy, PortConfig, Subnet, TaskAttachment, VirtualIp,

@@ -162,6 +162,18 @@ pub struct NetworkStatus {
     pub tx_packets: u64,
 }
 
+/// How the host's name servers answer the queries of its containers.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub enum NameServers {
+    /// They answer, or nothing has asked them.
+    #[default]
+    Working,
+    /// They have answered, and now fail test queries too.
+    Failing,
+    /// As `Failing`, but they never have. The host may be cut off on purpose.
+    NeverWorked,
+}
+
 /// The whole data path.
 #[derive(Clone, Debug, Default)]
 pub struct FabricStatus {
@@ -171,6 +183,7 @@ pub struct FabricStatus {
     pub networks: BTreeMap<NetworkId, NetworkStatus>,
     /// What of the network could not be built, in words.
     pub troubles: Vec<String>,
+    pub name_servers: NameServers,
     /// Threads of the data path.
     pub shards: usize,
     /// Those that are on; `tso` and `uso` are known once there is a network.
