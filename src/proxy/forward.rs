@@ -159,11 +159,13 @@ fn find_route(record: &mut Record, head: &mut Parts) -> Result<Found, Rejection>
     {
         return Ok(Found::Answer(authorization.clone()));
     }
+    let route = table.find(&record.host, head.uri.path());
+    record.matched = route.as_deref().ok().cloned();
     // The placeholder is presented for a name only so that the CA can get its challenge.
     if client.server_name.as_ref().is_some_and(|name| state.certificates.borrow().lacks(name)) {
         return Err(Rejection::NoCertificate);
     }
-    let route = table.find(&record.host, head.uri.path())?;
+    let route = route?;
     check_scheme(record, route)?;
     Ok(Found::Route(route.clone()))
 }

@@ -21,6 +21,7 @@ mod headers;
 mod limits;
 mod memory;
 mod options;
+mod outcomes;
 mod path;
 pub mod protocol;
 mod record;

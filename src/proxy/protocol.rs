@@ -215,6 +215,20 @@ pub struct Counters {
     pub open: BTreeMap<String, u64>,
     /// By the ID of each service with an [`Analysis`].
     pub trials: BTreeMap<String, TrialCounters>,
+    /// By service ID, and then by the route's host and path, as in `shop.example` and `shop.example/api`.
+    pub routes: BTreeMap<String, BTreeMap<String, RouteOutcomes>>,
+}
+
+/// Each finished request is in at most one of these.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RouteOutcomes {
+    pub served: u64,
+    /// With 4xx, 501 or 505.
+    pub rejected: u64,
+    /// With another 5xx from a task or from the proxy, or cut short.
+    pub failed: u64,
+    pub unanswered: u64,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]

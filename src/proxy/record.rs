@@ -14,6 +14,7 @@ use tokio::time::Instant;
 use crate::access_log::Entry;
 use crate::client::Client;
 use crate::client::origin::Origin;
+use crate::outcomes::{Outcome, Target};
 use crate::protocol::LATENCY_BOUNDS_MS;
 use crate::rejection::Rejection;
 use crate::state::Lease;
@@ -40,6 +41,8 @@ pub(crate) struct Record {
     pub forwarded: Option<Box<Origin>>,
     /// The route that counts the request.
     route: Option<Arc<Route>>,
+    /// The route that matched, even if the proxy then failed the request itself.
+    pub matched: Option<Arc<Route>>,
     /// The route whose options apply. A request that they refuse is not counted.
     pub configured: Option<Arc<Route>>,
     /// To be set by the response.
@@ -73,6 +76,7 @@ impl Record {
             forwarded: None,
             route: None,
             configured: None,
+            matched: None,
             cookies: Vec::new(),
             latency: None,
             has_failed: false,
@@ -109,6 +113,29 @@ impl Record {
         }
         self.route = Some(route);
     }
+
+    /// `None` if the request says nothing about the route's health.
+    fn outcome(&self, route: &Route) -> Option<Outcome> {
+        let target = Target::of(&self.method, &self.uri);
+        let Some(status) = self.status else {
+            // Without a lease, it was still waiting for its service to start or for a connection.
+            let is_late = self.started.elapsed() >= UNANSWERED_AFTER && (self.lease.is_some() || !route.wake);
+            return (is_late && route.tally.expects_prompt_response(target)).then_some(Outcome::Unanswered);
+        };
+        // A stream has no proper end, and each update cuts those of the old tasks.
+        let is_stream = self.lease.as_ref().is_some_and(Lease::is_stream);
+        let is_cut = !is_stream && self.error.as_ref().is_some_and(|error| error.status().is_server_error());
+        let outcome = if is_cut || self.has_failed { Outcome::Failed } else { Outcome::of(status) };
+        if self.lease.is_none() {
+            // A redirect or a login page in front of the service is no sign that the service works.
+            return Some(outcome)
+                .filter(|it| it.is_failure() && !matches!(self.error, Some(Rejection::Maintenance(_))));
+        }
+        if outcome == Outcome::Served {
+            route.tally.served(target, self.latency >= Some(UNANSWERED_AFTER));
+        }
+        Some(outcome)
+    }
 }
 
 impl Drop for Record {
@@ -121,6 +148,11 @@ impl Drop for Record {
             client.cancelled.update(|count| count.saturating_add(1));
         }
         let status = self.status.map_or(CLIENT_CLOSED, |status| status.as_u16());
+        if let Some(route) = self.route.as_ref().or(self.matched.as_ref())
+            && let Some(outcome) = self.outcome(route)
+        {
+            route.tally.count(outcome);
+        }
         if let Some(route) = &self.route {
             // A backend may send any status up to 999.
             route.service.responses[usize::from(status / 100).clamp(1, 5) - 1].fetch_add(1, Relaxed);

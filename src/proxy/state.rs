@@ -13,6 +13,7 @@ use tokio::sync::watch;
 use crate::Limits;
 use crate::options::rate::Rates;
 use crate::options::sticky;
+use crate::outcomes::Tally;
 use crate::protocol::{self, Analysis, Counters, LATENCY_BOUNDS_MS, Latency, Settings};
 use crate::table::Table;
 use crate::tls::Certificates;
@@ -69,6 +70,7 @@ impl State {
         self.table.send_replace(table);
         registry.tasks.retain(|_, (task, _)| Arc::strong_count(task) > 1);
         registry.services.retain(|_, service| Arc::strong_count(service) > 1);
+        registry.tallies.retain(|_, tally| Arc::strong_count(tally) > 1);
         registry.trials.retain(|_, trial| Arc::strong_count(trial) > 1);
     }
 
@@ -95,6 +97,9 @@ impl State {
                 *counters.open.entry(task.id.clone()).or_default() += open;
             }
         }
+        for ((service, route), tally) in &registry.tallies {
+            counters.routes.entry(service.clone()).or_default().insert(route.clone(), tally.counts());
+        }
         counters.trials = registry.trials.iter().map(|(id, trial)| (id.clone(), trial.counters())).collect();
         counters
     }
@@ -115,11 +120,18 @@ pub(crate) struct Registry {
     /// With the generation of the last table that had the task.
     tasks: BTreeMap<(String, SocketAddr, bool), (Arc<Task>, u64)>,
     trials: BTreeMap<String, Arc<Trial>>,
+    /// By service ID and route.
+    tallies: BTreeMap<(String, String), Arc<Tally>>,
 }
 
 impl Registry {
     pub fn service(&mut self, id: String) -> Arc<Service> {
         self.services.entry(id).or_default().clone()
+    }
+
+    pub fn tally(&mut self, route: &protocol::Route) -> Arc<Tally> {
+        let name = format!("{}{}", route.host, route.path.trim_end_matches('/'));
+        self.tallies.entry((route.service.clone(), name)).or_default().clone()
     }
 
     pub fn serial(&mut self) -> u64 {
@@ -247,6 +259,10 @@ impl Lease {
 
     pub fn task(&self) -> &Arc<Task> {
         &self.task
+    }
+
+    pub fn is_stream(&self) -> bool {
+        self.is_stream
     }
 
     /// The request has no foreseeable end, so the task's stop must not wait for it.

@@ -8,6 +8,7 @@ use hyper::header::HeaderValue;
 
 use crate::balance::{Backend, Balancer};
 use crate::options::Rules;
+use crate::outcomes::Tally;
 use crate::path::Prefix;
 use crate::protocol::{Configured, Settings};
 use crate::rejection::Rejection;
@@ -56,6 +57,7 @@ pub(crate) struct Route {
     pub unavailable: Option<String>,
     pub plain_until_certified: bool,
     pub balancer: Balancer,
+    pub tally: Arc<Tally>,
     pub trial: Option<Arc<Trial>>,
     pub rules: Option<Arc<Rules>>,
     /// The tasks of the forward auth service.
@@ -65,6 +67,7 @@ pub(crate) struct Route {
 impl Route {
     /// `siblings` are the host's routes in the previous table.
     fn new(route: protocol::Route, siblings: &[Arc<Route>], registry: &mut Registry) -> Self {
+        let tally = registry.tally(&route);
         let previous = siblings.iter().find(|sibling| sibling.prefix.is(&route.path));
         let (options, backends, auth_backends) = match route.options.map(|configured| *configured) {
             Some(Configured { options, backends, auth_backends }) => (Some(options), backends, auth_backends),
@@ -98,6 +101,7 @@ impl Route {
             wake: route.wake,
             unavailable: route.unavailable,
             plain_until_certified: route.plain_until_certified,
+            tally,
             rules,
         }
     }

@@ -4,6 +4,7 @@
 mod backends;
 mod framing;
 mod harness;
+mod health;
 mod http1;
 mod http2;
 mod lifecycle;

@@ -1,0 +1,23 @@
+//! What the proxy finds out about the health of routes and tasks.
+
+use proxy::protocol::{Route, RouteOutcomes};
+
+use crate::harness::*;
+
+#[tokio::test]
+async fn each_route_counts_its_own_outcomes_whichever_part_failed() {
+    let backend = Backend::new().await;
+    let uncertified = Route { host: "b.test".into(), path: "/api".into(), tls: true, ..route(&[backend.address]) };
+    let mut proxy = Proxy::start(limits(), vec![route(&[backend.address]), uncertified]).await;
+    proxy.set_certificates(Vec::new()).await;
+    for (status, length) in [(200, 2), (404, 2), (501, 2), (500, 2), (200, 99)] {
+        let mut client = proxy.send("GET / HTTP/1.1\r\nHost: a.test\r\nConnection: close\r\n\r\n").await;
+        let response = format!("HTTP/1.1 {status} X\r\nConnection: close\r\nContent-Length: {length}\r\n\r\nok");
+        backend.accept().await.answer(&response).await;
+        client.rest().await;
+    }
+    assert_eq!(proxy.connect().await.request("GET /api HTTP/1.1\r\nHost: b.test\r\n\r\n").await.status(), 503);
+    let of = |served, rejected, failed| RouteOutcomes { served, rejected, failed, unanswered: 0 };
+    let expected = [("a.test".to_owned(), of(1, 2, 2)), ("b.test/api".to_owned(), of(0, 0, 1))].into();
+    until(async || proxy.counters().await.routes["id"] == expected).await;
+}
