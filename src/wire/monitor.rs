@@ -10,7 +10,7 @@ enumeration!(ProblemKind => pb::ProblemKind {
 enumeration!(Severity => pb::Severity { Unknown, Warning, Critical });
 message!(RemedyCommand => pb::RemedyCommand { args, gives_up_data });
 message!(Problem => pb::Problem {
-    kind, name, code, severity, since, message, remedy, stack, group, is_observed, is_recovering, commands
+    kind, name, code, severity, since, message, remedy, stack, group, is_observed, is_recovering, commands, part
 });
 message!(Incident => pb::Incident { number, opened, problems, is_announced; first });
 enumeration!(NoticeEvent => pb::NoticeEvent { Opened, Resolved, Deployed, Test });

@@ -558,6 +558,7 @@ impl Host for FakeLocal {
                 let service_name = container.labels.get("com.docker.swarm.service.name")?.clone();
                 Some(RouteCounters {
                     canaries: None,
+                    routes: Default::default(),
                     service: container.service?,
                     service_name,
                     responses: [0, 1, 0, 0, 0],

@@ -44,10 +44,13 @@ impl BoundLocal {
         });
         let traffic = |route: api::backend::RouteCounters| {
             let requests = route.responses.iter().sum();
-            (route.service, Traffic { requests, errors: route.responses[4], unanswered: route.unanswered })
+            (route.service, Traffic { requests, errors: route.responses[4], unanswered: route.unanswered, rejected: 0 })
         };
+        let by_route =
+            routes.iter().flatten().filter(|it| it.routes.values().any(|it| it.requests > 0) || it.responses != [0; 5]);
         let logs = self.engine.shipping.counts();
         Observation {
+            by_route: by_route.map(|it| (it.service, it.routes.clone())).collect(),
             canaries: routes.iter().flatten().filter_map(|route| Some((route.service, route.canaries?))).collect(),
             routes: routes.map(|routes| routes.into_iter().map(traffic).filter(|(_, it)| it.requests > 0).collect()),
             oom_kills: self.sampler.oom_kills(),

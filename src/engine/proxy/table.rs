@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use swarm_core::canary::{Outcomes, Sample};
 use swarm_core::fabric::Catalog;
 use swarm_core::model::{RouteOptions, RouteProtocol, RouteTls, Sticky};
+use swarm_core::monitor::Traffic;
 use swarm_core::route::{Entry, entries};
 use swarm_core::{NodeId, ServiceId};
 
@@ -93,6 +94,13 @@ impl Table {
                     .collect(),
                 seconds: latency.micros as f64 / 1e6,
             }),
+            routes: counters
+                .routes
+                .get(&route.service)
+                .into_iter()
+                .flatten()
+                .map(|(name, it)| (name.clone(), traffic(*it)))
+                .collect(),
             in_flight: counters.active.get(&route.service).copied().unwrap_or(0),
             canaries: counters.trials.get(&route.service).map(|trial| {
                 let [stable, canary] =
@@ -117,6 +125,11 @@ impl Table {
             reachable: Some(self.reachable.values().flatten().cloned().collect()),
         }
     }
+}
+
+fn traffic(protocol::RouteOutcomes { served, rejected, failed, unanswered }: protocol::RouteOutcomes) -> Traffic {
+    let requests = [rejected, failed, unanswered].into_iter().fold(served, u64::saturating_add);
+    Traffic { requests, errors: failed, unanswered, rejected }
 }
 
 fn filled(text: String) -> Option<String> {

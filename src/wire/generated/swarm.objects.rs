@@ -2525,6 +2525,9 @@ pub struct Problem {
     /// Feature level 4.
     #[prost(message, repeated, tag = "12")]
     pub commands: ::prost::alloc::vec::Vec<RemedyCommand>,
+    /// Feature level 4.
+    #[prost(string, tag = "13")]
+    pub part: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Incident {

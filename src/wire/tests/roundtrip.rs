@@ -362,7 +362,13 @@ fn monitor(text: &str, number: u64) -> MonitorRecord {
     let (time, event) = (WallTime(7), NoticeEvent::Resolved);
     let first = Problem::new(ProblemKind::Route, text, "errors", time, text.into(), text.into()).critical_if(true);
     let first = first.with_remedy(Advice::node_rm(text));
-    let problems = vec![Problem { is_observed: true, is_recovering: true, stack: text.into(), ..first.clone() }];
+    let problems = vec![Problem {
+        is_observed: true,
+        is_recovering: true,
+        part: text.into(),
+        stack: text.into(),
+        ..first.clone()
+    }];
     let delivery =
         |sent| Delivery { channel: text.into(), created: time, sent, failing_since: Some(time), error: text.into() };
     MonitorRecord {

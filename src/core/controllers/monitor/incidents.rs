@@ -56,7 +56,7 @@ impl Tracker {
                     let has_new_figures = may_refresh && new.is_observed && new.message != old.message;
                     if has_new_figures
                         || old.is_recovering
-                        || (new.severity, new.is_observed) != (old.severity, old.is_observed)
+                        || (new.severity, new.is_observed, &new.part) != (old.severity, old.is_observed, &old.part)
                     {
                         (*old, self.refresh_at) = (new, now.mono + REFRESH_INTERVAL);
                     }

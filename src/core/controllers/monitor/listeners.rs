@@ -52,8 +52,7 @@ pub(super) fn problem(
 ) -> Option<Problem> {
     let (endpoint, container) = (&service.spec.endpoint, &service.spec.task.container);
     let published = endpoint.ports.iter().filter(|port| port.protocol == Protocol::Tcp).map(|port| port.target_port);
-    let routes =
-        endpoint.routes.iter().filter(|it| it.options.redirect.is_empty() && it.options.maintenance.is_empty());
+    let routes = endpoint.routes.iter().filter(|it| super::routes::is_forwarded(it));
     let ports: BTreeSet<u16> = published.chain(routes.map(|route| route.port)).collect();
     // Another runtime may have its own TCP stack, and a task that can change its firewall may forward the port.
     let may_forward = |name: &String| ["NET_ADMIN", "ALL"].iter().any(|it| name.to_ascii_uppercase().ends_with(it));

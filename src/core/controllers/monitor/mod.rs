@@ -10,6 +10,7 @@ mod incidents;
 mod listeners;
 mod observation;
 mod observer;
+mod routes;
 #[cfg(test)]
 mod tests;
 mod traffic;
@@ -122,8 +123,8 @@ impl Monitor {
         let mut found = health::find(view, true, &measured, now.leader);
         found.problems.extend(self.observer.problems(view, now.leader));
         if feature::level(view) < 4 {
-            // An older manager would drop the field, and its store would then differ.
-            found.problems.iter_mut().for_each(|problem| problem.commands.clear());
+            // An older manager would drop these fields, and its store would then differ.
+            found.problems.iter_mut().for_each(|problem| (problem.commands, problem.part) = Default::default());
         }
         let old = view.monitor().map_or_else(MonitorRecord::default, |record| (**record).clone());
         let mut new = old.clone();

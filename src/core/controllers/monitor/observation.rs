@@ -10,6 +10,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub struct Observation {
     /// The requests that this node's proxy has finished. `None` if it did not respond.
     pub routes: Option<BTreeMap<ServiceId, Traffic>>,
+    /// The same for each route of a service. A node of an earlier release has only the sums.
+    pub by_route: BTreeMap<ServiceId, BTreeMap<String, Traffic>>,
     /// Of the services whose canaries are being analysed.
     pub canaries: BTreeMap<ServiceId, crate::canary::Sample>,
     /// Processes that the kernel has killed in containers that still run.
@@ -41,10 +43,12 @@ pub struct Observation {
 #[serde(default)]
 pub struct Traffic {
     pub requests: u64,
-    /// With a status of 5xx.
+    /// With a status of 5xx, or cut short.
     pub errors: u64,
     /// The client waited for a response and gave up.
     pub unanswered: u64,
+    /// By the client's fault, so they are neither failures nor successes.
+    pub rejected: u64,
 }
 
 /// A lasting failure of a part of the daemon.

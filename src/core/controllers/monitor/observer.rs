@@ -1,13 +1,13 @@
 //! Derives problems from successive [`Observation`]s of all nodes.
 
-use super::traffic::Window;
-use super::{Observation, Traffic, hosts, listeners};
+use super::routes::Routes;
+use super::{Observation, hosts, listeners};
 use crate::controller::{CallError, CallErrorKind};
 use crate::health::{self, Certificate, Kind, OOM_SHOWN, Problem};
 use crate::model::{Advice, Node, NodeState, Remedy, Severity, advise};
 use crate::store::View;
 use crate::trust::Validity;
-use crate::{NodeId, ServiceId, TaskId, WallTime};
+use crate::{NodeId, TaskId, WallTime};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -31,7 +31,7 @@ pub(super) struct Observer {
     responded: BTreeSet<NodeId>,
     /// By ID, each with the number of further polls in which it must be seen.
     of_nodes: BTreeMap<String, (Problem, usize)>,
-    routes: BTreeMap<ServiceId, Window>,
+    pub routes: Routes,
     /// When a counter was last seen to rise.
     oom_kills: BTreeMap<TaskId, WallTime>,
     log_losses: BTreeMap<NodeId, WallTime>,
@@ -46,6 +46,7 @@ impl Observer {
             // The node's own state replaces this one.
             Kind::Node if problem.code == "silent" => true,
             Kind::Node => view.nodes().any(|node| is_known(node.id) && node.display_name() == problem.name),
+            Kind::Route => self.routes.has_ended(view, problem),
             _ => true,
         };
         is_shown && !self.of_nodes.contains_key(&problem.id()) && self.rounds >= WARM_ROUNDS
@@ -72,13 +73,13 @@ impl Observer {
         self.rounds += 1;
         self.responded = responses.iter().filter(|(_, response)| response.is_ok()).map(|(node, _)| *node).collect();
         let mut checked = Vec::new();
-        let (mut found, mut responding, mut traffic) = (Vec::new(), Vec::new(), BTreeMap::new());
+        let (mut found, mut responding) = (Vec::new(), Vec::new());
         for (id, response) in responses {
             let Some(node) = view.node(id).filter(|node| node.status.state == NodeState::Ready) else { continue };
             match response {
                 Ok(seen) => {
                     checked.extend(hosts::problems(view, node, &seen, now));
-                    self.count(id, seen, now, &mut traffic);
+                    self.count(view, id, seen, now);
                     found.extend(self.of_node(view, node, now));
                     responding.extend((now.since(node.status.since) >= SETTLE_TIME).then_some(&**node));
                 }
@@ -113,12 +114,7 @@ impl Observer {
             (problem.id(), (Problem { since, ..problem }, left.saturating_sub(1)))
         };
         self.of_nodes = found.map(counted).collect();
-        let routed: BTreeMap<ServiceId, u64> =
-            view.routes().map(|(service, _)| (service.id, service.spec_version)).collect();
-        self.routes.retain(|service, _| routed.contains_key(service));
-        for (service, version) in routed {
-            self.routes.entry(service).or_default().add(now, version, traffic.remove(&service).unwrap_or_default());
-        }
+        self.routes.end_round(view, now);
         self.nodes.retain(|node, _| view.node(*node).is_some_and(|node| node.status.state != NodeState::Down));
         self.log_losses.retain(|_, at| now.since(*at) < LOG_LOSS_SHOWN);
         self.oom_kills
@@ -126,24 +122,17 @@ impl Observer {
     }
 
     /// Compares the node's counters with their last values. The first ones are only a baseline.
-    fn count(
-        &mut self,
-        node: NodeId,
-        mut seen: Observation,
-        now: WallTime,
-        traffic: &mut BTreeMap<ServiceId, Traffic>,
-    ) {
+    fn count(&mut self, view: &View, node: NodeId, mut seen: Observation, now: WallTime) {
         if let Some(before) = self.nodes.remove(&node) {
-            if let Some((routes, earlier)) = seen.routes.as_ref().zip(before.routes.as_ref()) {
-                for (service, counted) in routes {
-                    let sum = traffic.entry(*service).or_default();
-                    *sum = sum.plus(counted.since(earlier.get(service).copied().unwrap_or_default()));
-                }
+            if before.routes.is_some() {
+                self.routes.count(view, &before, &seen);
             }
             let killed = seen.oom_kills.iter().filter(|(task, kills)| Some(*kills) > before.oom_kills.get(task));
             self.oom_kills.extend(killed.map(|(task, _)| (*task, now)));
             self.log_losses.extend((seen.log_lines_lost > before.log_lines_lost).then_some((node, now)));
-            seen.routes = seen.routes.or(before.routes);
+            if seen.routes.is_none() {
+                (seen.routes, seen.by_route) = (before.routes, before.by_route);
+            }
         }
         self.nodes.insert(node, seen);
     }
@@ -224,20 +213,7 @@ impl Observer {
     pub fn problems(&self, view: &View, now: WallTime) -> Vec<Problem> {
         let lasting = self.of_nodes.values().filter(|(_, left)| *left == 0);
         let mut found: Vec<Problem> = lasting.map(|(problem, _)| problem.clone()).collect();
-        for (service, window) in &self.routes {
-            let Some((service, (since, sum))) = view.service(*service).zip(window.failing(now)) else { continue };
-            let (name, percent) = (&service.spec.name, sum.failures().saturating_mul(100) / sum.requests.max(1));
-            let how = if sum.errors >= sum.unanswered {
-                "fail with 5xx"
-            } else {
-                "get no response before the client gives up"
-            };
-            let host = service.spec.endpoint.routes.first().map_or("", |route| &route.host);
-            let message = format!("{percent}% of the requests to {host} {how}");
-            let remedy = advise!("see {} and {}", Advice::route_errors(name), Advice::service_logs(name));
-            let problem = health::of_service(view, service, "errors", since, message, remedy);
-            found.push(Problem { kind: Kind::Route, ..problem }.critical_if(percent >= 50));
-        }
+        found.extend(self.routes.problems(view, now));
         let killed = self.oom_kills.iter().filter_map(|(task, at)| Some((view.task(*task)?.service, *at)));
         for (service, at) in killed.collect::<BTreeMap<_, _>>() {
             let Some(service) = view.service(service) else { continue };

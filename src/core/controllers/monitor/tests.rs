@@ -7,6 +7,7 @@ use crate::{TaskId, WallTime, control};
 use std::sync::Arc;
 
 const WEB: ServiceId = ServiceId(7);
+const SECOND_HOST: &str = "admin.example.com";
 const SECOND: Duration = Duration::from_secs(1);
 
 /// The nodes host1 to host3, a channel, and a routed service with one task on host3.
@@ -19,7 +20,8 @@ struct World {
 impl World {
     fn new() -> Self {
         let mut spec = ServiceSpec::new("web", ServiceMode::Replicated { replicas: 1 }, ContainerSpec::default());
-        spec.endpoint.routes = vec![Route { host: "web.example.com".into(), port: 80, ..Route::default() }];
+        spec.endpoint.routes =
+            vec![Route { host: "web.example.com".into(), port: 80, ..Route::default() }, Route::new(SECOND_HOST, 80)];
         let status = TaskStatus { state: TaskState::Running, ..TaskStatus::default() };
         let task = Task::new(TaskId(1), WEB, 1, Arc::new(spec.task.clone()));
         let task = Task { node: Some(NodeId(3)), status, up_since: Some(WallTime(0)), ..task };
@@ -69,7 +71,7 @@ impl World {
     /// Ten requests a second, of which `errors` fail.
     fn serve(&mut self, seconds: u64, errors: u64) {
         for _ in 0..seconds {
-            self.traffic = self.traffic.plus(Traffic { requests: 10, errors, unanswered: 0 });
+            self.traffic = self.traffic.plus(Traffic { requests: 10, errors, ..Traffic::default() });
             self.run(1, |_, _| {});
         }
     }
@@ -274,4 +276,27 @@ fn a_port_is_dead_soon_after_its_listener_has_gone_and_late_if_it_never_had_one(
         world.report(25, |seen| seen.listeners = [(TaskId(1), ports.clone().followed_by([80].into()))].into());
         assert_eq!(world.recorded(), [""; 0]);
     }
+}
+
+#[test]
+fn a_quiet_route_fails_beside_a_busy_one_and_only_its_own_success_resolves_that() {
+    let (mut world, mut busy, mut quiet) = (World::new(), Traffic::default(), Traffic::default());
+    let mut run = |world: &mut World, polls: u32, [requests, errors, rejected]: [u64; 3]| {
+        for _ in 0..polls {
+            busy.requests += 400;
+            quiet = quiet.plus(Traffic { requests, errors, rejected, unanswered: 0 });
+            let routes = BTreeMap::from([("web.example.com".to_owned(), busy), (SECOND_HOST.to_owned(), quiet)]);
+            world.report(4, |seen| seen.by_route = [(WEB, routes.clone())].into());
+        }
+        world.recorded()
+    };
+    assert_eq!(run(&mut world, 4, [1, 1, 0]), [""; 0], "a few odd requests");
+    assert_eq!(run(&mut world, 2, [1, 1, 0]), ["route/web/errors critical"]);
+    assert!(world.view().monitor().unwrap().incidents[0].first.message.contains(SECOND_HOST));
+    run(&mut world, 600, [0, 0, 0]);
+    world.change_leader();
+    assert_eq!(run(&mut world, 60, [1, 0, 1]), ["route/web/errors critical"], "silence, and then only 404");
+    run(&mut world, 1, [1, 0, 0]);
+    run(&mut world, 6, [0, 0, 0]);
+    assert_eq!(world.notices(), ["opened route/web/errors", "resolved route/web/errors"]);
 }

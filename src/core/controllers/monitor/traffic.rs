@@ -1,4 +1,4 @@
-//! Decides whether a service's routes are failing, from the requests of its last polls that had any.
+//! Decides whether a route is failing, from the requests of its last polls that had any.
 
 use super::Traffic;
 use crate::WallTime;
@@ -9,68 +9,77 @@ const SAMPLES: usize = 6;
 /// Of those, this many must have a high share of failures. A short gap in an update makes at most two.
 const BAD_SAMPLES: usize = 3;
 const FAILURE_PERCENT: u64 = 10;
+/// A few odd requests to a quiet site are no outage.
+const FAILURES_MIN: u64 = 5;
 const SAMPLE_AGE_MAX: Duration = Duration::from_secs(1800);
-/// Without requests, the verdict stands for this long, or for three of the usual gaps between them.
-const QUIET_MIN: Duration = Duration::from_secs(60);
+/// After a success, the route has recovered once its last failures are this old.
+const RECOVERY_TIME: Duration = Duration::from_secs(20);
 
 #[derive(Debug, Default)]
 pub(super) struct Window {
     samples: VecDeque<(WallTime, Traffic)>,
-    /// The service's spec version: the failures of another version say nothing once requests have stopped.
-    version: u64,
-    changed: WallTime,
+    /// Since when requests have been failing, and the sum of the latest samples. Only a success ends it.
+    pub failing: Option<(WallTime, Traffic)>,
+    /// The last sample with a high share of failures, and the last success after that.
+    pub failed: Option<WallTime>,
+    pub succeeded: Option<WallTime>,
 }
 
 fn is_bad(traffic: &Traffic) -> bool {
-    traffic.failures().saturating_mul(100) >= traffic.requests.saturating_mul(FAILURE_PERCENT).max(1)
+    traffic.percent_failed() >= FAILURE_PERCENT
 }
 
 impl Traffic {
-    pub(super) fn failures(&self) -> u64 {
+    fn failures(&self) -> u64 {
         self.errors.saturating_add(self.unanswered)
+    }
+
+    pub(super) fn percent_failed(&self) -> u64 {
+        self.failures().saturating_mul(100) / self.requests.max(1)
+    }
+
+    fn zip(self, other: Self, join: fn(u64, u64) -> u64) -> Self {
+        Self {
+            requests: join(self.requests, other.requests),
+            errors: join(self.errors, other.errors),
+            unanswered: join(self.unanswered, other.unanswered),
+            rejected: join(self.rejected, other.rejected),
+        }
     }
 
     /// What was counted since `earlier`, or since the counters started again.
     pub(super) fn since(self, earlier: Self) -> Self {
-        let Some(requests) = self.requests.checked_sub(earlier.requests) else { return self };
-        let (errors, unanswered) =
-            (self.errors.saturating_sub(earlier.errors), self.unanswered.saturating_sub(earlier.unanswered));
-        Self { requests, errors, unanswered }
+        if self.requests < earlier.requests { self } else { self.zip(earlier, u64::saturating_sub) }
     }
 
     pub(super) fn plus(self, other: Self) -> Self {
-        Self {
-            requests: self.requests.saturating_add(other.requests),
-            errors: self.errors.saturating_add(other.errors),
-            unanswered: self.unanswered.saturating_add(other.unanswered),
-        }
+        self.zip(other, u64::saturating_add)
     }
 }
 
 impl Window {
-    pub fn add(&mut self, now: WallTime, version: u64, traffic: Traffic) {
-        if std::mem::replace(&mut self.version, version) != version {
-            self.changed = now;
-        }
+    pub fn add(&mut self, now: WallTime, traffic: Traffic) {
         if traffic.requests > 0 {
             self.samples.push_back((now, traffic));
+            self.samples.drain(..self.samples.len().saturating_sub(SAMPLES));
+            self.samples.retain(|(at, _)| now.since(*at) < SAMPLE_AGE_MAX);
         }
-        self.samples.drain(..self.samples.len().saturating_sub(SAMPLES));
-        self.samples.retain(|(at, _)| now.since(*at) < SAMPLE_AGE_MAX);
+        if is_bad(&traffic) {
+            (self.failed, self.succeeded, self.failing) = (Some(now), None, self.judge().or(self.failing));
+        } else if traffic.requests > traffic.failures().saturating_add(traffic.rejected) {
+            self.succeeded = Some(now);
+        }
+        let has_recovered = self.succeeded.is_some() && self.failed.is_some_and(|at| now.since(at) >= RECOVERY_TIME);
+        if has_recovered && self.failing.take().is_some() {
+            self.samples.clear();
+        }
     }
 
-    /// Since when requests have been failing, and the sum of the samples from then on.
-    pub fn failing(&self, now: WallTime) -> Option<(WallTime, Traffic)> {
+    fn judge(&self) -> Option<(WallTime, Traffic)> {
         let first = self.samples.iter().position(|(_, traffic)| is_bad(traffic))?;
-        let recent = || self.samples.range(first..);
-        let (since, last) = (self.samples[first].0, self.samples.back()?.0);
-        let usual_gap = if last > self.changed {
-            last.since(since) / super::count(recent().len().max(2) - 1)
-        } else {
-            Duration::ZERO
-        };
-        let sum = recent().fold(Traffic::default(), |sum, (_, traffic)| sum.plus(*traffic));
-        let is_failing = recent().filter(|(_, traffic)| is_bad(traffic)).count() >= BAD_SAMPLES && is_bad(&sum);
-        (is_failing && now.since(last) < QUIET_MIN.max(usual_gap * 3)).then_some((since, sum))
+        let recent = || self.samples.range(first..).map(|(_, traffic)| *traffic);
+        let sum = recent().fold(Traffic::default(), Traffic::plus);
+        let has_lasted = recent().filter(is_bad).count() >= BAD_SAMPLES;
+        (has_lasted && is_bad(&sum) && sum.failures() >= FAILURES_MIN).then_some((self.samples[first].0, sum))
     }
 }

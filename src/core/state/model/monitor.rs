@@ -80,6 +80,9 @@ pub struct Problem {
     /// Those that the message and the remedy name. Feature level 4.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub commands: Vec<RemedyCommand>,
+    /// The route or the task of a service that has to succeed for the problem to end. Feature level 4.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub part: String,
     /// The object's stack, if it has one.
     pub stack: String,
     /// Problems with one cause have the same group: `KIND/NAME` of the object that is at fault.
@@ -115,6 +118,7 @@ impl Problem {
             message,
             remedy,
             commands,
+            part: String::new(),
             stack: String::new(),
             group: format!("{}/{name}", kind.as_str()),
             is_observed: false,

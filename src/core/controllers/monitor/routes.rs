@@ -1,0 +1,119 @@
+//! The health of each route, from the requests that all proxies have counted.
+
+use super::traffic::Window;
+use super::{Observation, Traffic};
+use crate::health::{self, Kind, Problem};
+use crate::model::{Advice, Route, Service, advise};
+use crate::store::View;
+use crate::{ServiceId, WallTime};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+const ERRORS: &str = "errors";
+const CRITICAL_PERCENT: u64 = 50;
+/// After this long without requests, the message says that it is about earlier ones.
+const QUIET_TIME: Duration = Duration::from_secs(60);
+
+/// A service, and one of its routes as it is displayed.
+pub(super) type Key = (ServiceId, String);
+
+#[derive(Debug, Default)]
+pub(super) struct Routes {
+    windows: BTreeMap<Key, Window>,
+    /// In the current poll.
+    counted: BTreeMap<Key, Traffic>,
+}
+
+/// Whether its requests go to tasks.
+pub(super) fn is_forwarded(route: &Route) -> bool {
+    route.options.redirect.is_empty() && route.options.maintenance.is_empty()
+}
+
+/// The sum that a node of an earlier release reports counts for the service's first route.
+fn counters(view: &View, seen: &Observation) -> BTreeMap<Key, Traffic> {
+    let sums = seen.routes.iter().flatten().filter(|(id, _)| seen.by_route.get(id).is_none_or(BTreeMap::is_empty));
+    let first = |id: ServiceId| view.service(id)?.spec.endpoint.routes.iter().find(|route| is_forwarded(route));
+    let sums = sums.filter_map(|(id, sum)| Some(((*id, first(*id)?.to_string()), *sum)));
+    let each = seen.by_route.iter().flat_map(|(id, routes)| routes.iter().map(|(name, it)| ((*id, name.clone()), *it)));
+    sums.chain(each).collect()
+}
+
+impl Routes {
+    /// Adds what one node's proxy has counted between two observations.
+    pub fn count(&mut self, view: &View, before: &Observation, seen: &Observation) {
+        let earlier = counters(view, before);
+        for (key, traffic) in counters(view, seen) {
+            let new = traffic.since(earlier.get(&key).copied().unwrap_or_default());
+            self.counted.entry(key).and_modify(|sum| *sum = sum.plus(new)).or_insert(new);
+        }
+    }
+
+    pub fn end_round(&mut self, view: &View, now: WallTime) {
+        let (mut old, counted) = (std::mem::take(&mut self.windows), std::mem::take(&mut self.counted));
+        for (service, route) in view.routes().filter(|(_, route)| is_forwarded(route)) {
+            let key = (service.id, route.to_string());
+            let mut window = old.remove(&key).unwrap_or_default();
+            window.add(now, counted.get(&key).copied().unwrap_or_default());
+            self.windows.insert(key, window);
+        }
+    }
+
+    fn of(&self, service: ServiceId) -> impl Iterator<Item = (&String, &Window)> {
+        let windows = self.windows.range((service, String::new())..).take_while(move |((id, _), _)| *id == service);
+        windows.map(|((_, route), window)| (route, window))
+    }
+
+    /// Whether the problem's route has served a request since, or is gone.
+    pub fn has_ended(&self, view: &View, problem: &Problem) -> bool {
+        let Some(service) = view.service_by_name(&problem.name) else { return true };
+        // Below feature level 4, the record does not say which route it was.
+        let mut windows =
+            self.of(service.id).filter(|(route, _)| problem.part.is_empty() || **route == problem.part).peekable();
+        windows.peek().is_none() || windows.any(|(_, window)| window.succeeded.is_some())
+    }
+
+    pub fn problems(&self, view: &View, now: WallTime) -> Vec<Problem> {
+        let routed = view.services().filter(|service| !service.spec.endpoint.routes.is_empty());
+        routed.flat_map(|service| self.errors(view, service, now)).collect()
+    }
+
+    /// One problem for all failing routes of the service.
+    fn errors(&self, view: &View, service: &Service, now: WallTime) -> Option<Problem> {
+        let failing = || self.of(service.id).filter_map(|(route, window)| Some((route, window, window.failing?)));
+        let (route, window, (since, sum)) =
+            failing().min_by_key(|(.., (_, sum))| sum.percent_failed() < CRITICAL_PERCENT)?;
+        let how = match sum.errors >= sum.unanswered {
+            true => "fail with 5xx or are cut short",
+            false => "get no response before the client gives up",
+        };
+        let mut message = format!("{}% of the requests to {route} {how}", sum.percent_failed());
+        if let others @ 1.. = failing().count() - 1 {
+            message += &format!("; {others} more of its routes failed too");
+        }
+        if window.failed.is_some_and(|at| now.since(at) >= QUIET_TIME) {
+            message += "; requests have stopped, and the next one that succeeds resolves this";
+        }
+        Some(
+            of_route(view, service, ERRORS, route.clone(), since, message)
+                .critical_if(sum.percent_failed() >= CRITICAL_PERCENT),
+        )
+    }
+}
+
+pub(super) fn of_route(
+    view: &View,
+    service: &Service,
+    code: &str,
+    part: String,
+    since: WallTime,
+    message: String,
+) -> Problem {
+    let name = &service.spec.name;
+    let remedy = advise!("see {} and {}", Advice::route_errors(name), Advice::service_logs(name));
+    Problem {
+        kind: Kind::Route,
+        part,
+        is_observed: true,
+        ..health::of_service(view, service, code, since, message, remedy)
+    }
+}
