@@ -9,7 +9,8 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
 use crate::options::sticky::Affinity;
-use crate::state::Task;
+use crate::outcomes::Outcome;
+use crate::state::{Task, milliseconds};
 
 pub(crate) struct Backend {
     pub task: Arc<Task>,
@@ -44,27 +45,45 @@ impl Balancer {
         Self { backends, ends, stride, turns: previous.map(|previous| previous.turns.clone()).unwrap_or_default() }
     }
 
-    /// The next backend. One that is avoided, or remote despite `prefer_local`, passes its turn to the better ones.
+    /// The next backend. One that is avoided, ejected, or remote despite `prefer_local`, passes its turn to better ones.
     pub fn next(&self, prefer_local: bool) -> Option<&Arc<Task>> {
         if self.backends.len() < 2 {
             return self.backends.first().map(|backend| &backend.task);
         }
-        let penalty = |backend: &Backend| (backend.task.is_avoided(), prefer_local && !backend.local);
+        let penalty = |backend: &Backend| {
+            (backend.task.is_avoided(), backend.task.history.is_ejected(), prefer_local && !backend.local)
+        };
         let regular = &self.backends[position(&self.ends, self.stride, &self.turns.regular)];
-        if penalty(regular) == (false, false) {
+        if let (false, is_ejected, false) = penalty(regular)
+            && (!is_ejected || regular.task.history.take_trial(milliseconds()))
+        {
             return Some(&regular.task);
         }
         self.substitute(self.backends.iter(), penalty)
     }
 
+    /// Notes how a request to `task` has ended.
+    pub fn count(&self, task: &Arc<Task>, outcome: Outcome) {
+        let tasks = self.backends.iter().map(|backend| &backend.task);
+        let siblings = tasks.filter(|other| !Arc::ptr_eq(other, task) && other.canary() == task.canary());
+        match outcome {
+            Outcome::Served => task.history.succeeded(milliseconds()),
+            Outcome::Failed | Outcome::Unanswered => {
+                task.history.failed(milliseconds(), siblings.map(|it| &it.history))
+            }
+            Outcome::Rejected => {}
+        }
+    }
+
     /// The backend of a client with a session. If its own is gone, it gets another on the same side of a canary.
+    /// An ejected task keeps its clients, or one client with a failing page could end the sessions of all others.
     pub fn sticky(&self, affinity: Affinity) -> Option<&Arc<Task>> {
         let usable = || self.backends.iter().filter(|backend| !backend.task.is_avoided());
         let side = |canary| usable().filter(move |backend| backend.task.canary() == canary);
         match affinity {
             Affinity::Cookie { task, canary } => match usable().find(|backend| backend.task.key == task) {
                 Some(own) => Some(&own.task),
-                None => self.substitute(side(canary), |_| (false, false)),
+                None => self.substitute(side(canary), |backend| backend.task.history.is_ejected()),
             },
             Affinity::Address(hash) => {
                 // The canaries have the lowest hashes, so a growing weight moves clients only towards them.
@@ -79,10 +98,10 @@ impl Balancer {
     }
 
     /// The next of those `backends` that have the least penalty.
-    fn substitute<'a>(
+    fn substitute<'a, P: Copy + Ord>(
         &self,
         backends: impl Iterator<Item = &'a Backend>,
-        penalty: impl Fn(&Backend) -> (bool, bool),
+        penalty: impl Fn(&Backend) -> P,
     ) -> Option<&'a Arc<Task>> {
         let mut best: Vec<_> = backends.map(|backend| (penalty(backend), backend)).collect();
         let least = best.iter().map(|(penalty, _)| *penalty).min()?;

@@ -22,6 +22,7 @@ mod limits;
 mod memory;
 mod options;
 mod outcomes;
+mod outlier;
 mod path;
 pub mod protocol;
 mod record;

@@ -215,6 +215,8 @@ pub struct Counters {
     pub open: BTreeMap<String, u64>,
     /// By the ID of each service with an [`Analysis`].
     pub trials: BTreeMap<String, TrialCounters>,
+    /// The IDs of the tasks that fail while their siblings succeed.
+    pub ejected: Vec<String>,
     /// By service ID, and then by the route's host and path, as in `shop.example` and `shop.example/api`.
     pub routes: BTreeMap<String, BTreeMap<String, RouteOutcomes>>,
 }

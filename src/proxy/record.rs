@@ -152,6 +152,10 @@ impl Drop for Record {
             && let Some(outcome) = self.outcome(route)
         {
             route.tally.count(outcome);
+            // An ejection would hide a canary's failures from its analysis.
+            if let Some(lease) = self.lease.as_ref().filter(|_| route.trial.is_none() || !outcome.is_failure()) {
+                route.balancer.count(lease.task(), outcome);
+            }
         }
         if let Some(route) = &self.route {
             // A backend may send any status up to 999.

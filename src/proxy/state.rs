@@ -14,6 +14,7 @@ use crate::Limits;
 use crate::options::rate::Rates;
 use crate::options::sticky;
 use crate::outcomes::Tally;
+use crate::outlier::History;
 use crate::protocol::{self, Analysis, Counters, LATENCY_BOUNDS_MS, Latency, Settings};
 use crate::table::Table;
 use crate::tls::Certificates;
@@ -93,6 +94,7 @@ impl State {
             counters.active.insert(id.clone(), service.active.load(Relaxed));
         }
         for (task, _) in registry.tasks.values() {
+            counters.ejected.extend(task.history.is_reported(milliseconds()).then(|| task.id.clone()));
             if let open @ 1.. = task.open.load(Relaxed) {
                 *counters.open.entry(task.id.clone()).or_default() += open;
             }
@@ -149,10 +151,23 @@ impl Registry {
     pub fn task(&mut self, backend: &protocol::Backend, tls: bool) -> Arc<Task> {
         let (id, address, serial) = (&backend.task, backend.address, self.serial());
         let (task, generation) = self.tasks.entry((id.clone(), address, tls)).or_insert_with(|| {
-            let (open, streams, canary, avoid_until, removed, lost, readers) = Default::default();
+            let (open, streams, canary, avoid_until, removed, lost, readers, history) = Default::default();
             let (id, key) = (id.clone(), sticky::hash(id.as_bytes()));
-            let task =
-                Task { serial, id, key, address, tls, open, streams, canary, avoid_until, removed, lost, readers };
+            let task = Task {
+                serial,
+                id,
+                key,
+                address,
+                tls,
+                open,
+                streams,
+                canary,
+                avoid_until,
+                removed,
+                lost,
+                readers,
+                history,
+            };
             (Arc::new(task), 0)
         });
         task.canary.store(backend.canary, Relaxed);
@@ -181,6 +196,7 @@ pub(crate) struct Task {
     pub key: u64,
     pub address: SocketAddr,
     pub tls: bool,
+    pub history: History,
     open: AtomicU64,
     /// Those of the open requests that have no foreseeable end.
     streams: AtomicU64,
@@ -239,10 +255,10 @@ impl Task {
     }
 }
 
-/// A monotonic clock that fits in an atomic.
-fn milliseconds() -> u64 {
+/// A monotonic clock that fits in an atomic, and is never 0.
+pub(crate) fn milliseconds() -> u64 {
     static START: LazyLock<Instant> = LazyLock::new(Instant::now);
-    START.elapsed().as_millis() as u64
+    START.elapsed().as_millis() as u64 + 1
 }
 
 /// Counts a request as open on a task.

@@ -191,6 +191,8 @@ pub struct RouteCounters {
     pub in_flight: u64,
     /// While its canaries are being analysed.
     pub canaries: Option<swarm_core::canary::Sample>,
+    /// Its tasks that fail while their siblings succeed.
+    pub ejected: Vec<swarm_core::TaskId>,
     /// By route. Empty with a proxy of an earlier release.
     pub routes: std::collections::BTreeMap<String, swarm_core::monitor::Traffic>,
 }

@@ -558,6 +558,7 @@ impl Host for FakeLocal {
                 let service_name = container.labels.get("com.docker.swarm.service.name")?.clone();
                 Some(RouteCounters {
                     canaries: None,
+                    ejected: Vec::new(),
                     routes: Default::default(),
                     service: container.service?,
                     service_name,

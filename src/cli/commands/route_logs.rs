@@ -101,7 +101,10 @@ fn line(entry: &Value, format: Format) -> String {
         Format::Json => entry.to_string(),
         Format::Text => {
             let (status, ms) = (int(entry, "/status"), entry["duration_ms"].as_f64().unwrap_or(0.0));
-            format!("{time} {node} {client} {status} {ms:.0}ms {method} {host}{path} {service} {error}")
+            let task =
+                Some(text(entry, "/task")).filter(|task| !task.is_empty() && (status >= 499 || !error.is_empty()));
+            let line = format!("{time} {node} {client} {status} {ms:.0}ms {method} {host}{path} {service} {error}");
+            task.map(|task| format!("{} (task {task})", line.trim_end())).unwrap_or(line)
         }
     };
     format!("{}\n", escape::line(line.trim_end()))

@@ -51,6 +51,7 @@ impl BoundLocal {
         let logs = self.engine.shipping.counts();
         Observation {
             by_route: by_route.map(|it| (it.service, it.routes.clone())).collect(),
+            ejected: routes.iter().flatten().flat_map(|it| it.ejected.clone()).collect(),
             canaries: routes.iter().flatten().filter_map(|route| Some((route.service, route.canaries?))).collect(),
             routes: routes.map(|routes| routes.into_iter().map(traffic).filter(|(_, it)| it.requests > 0).collect()),
             oom_kills: self.sampler.oom_kills(),

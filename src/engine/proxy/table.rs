@@ -80,6 +80,13 @@ impl Table {
     /// The proxy's counters for each service that has routes.
     pub fn traffic(&self, counters: &Counters) -> Vec<RouteCounters> {
         let firsts = self.routes.iter().filter_map(|(service, routes)| Some((*service, routes.first()?)));
+        let ejected = |service: ServiceId| {
+            let own = counters
+                .ejected
+                .iter()
+                .filter(|task| self.reachable.get(&service).is_some_and(|all| all.contains(task)));
+            own.filter_map(|task| task.parse().ok()).collect()
+        };
         let traffic = firsts.map(|(service, route)| RouteCounters {
             service,
             service_name: route.service_name.clone(),
@@ -101,6 +108,7 @@ impl Table {
                 .flatten()
                 .map(|(name, it)| (name.clone(), traffic(*it)))
                 .collect(),
+            ejected: ejected(service),
             in_flight: counters.active.get(&route.service).copied().unwrap_or(0),
             canaries: counters.trials.get(&route.service).map(|trial| {
                 let [stable, canary] =

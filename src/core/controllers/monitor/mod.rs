@@ -128,7 +128,7 @@ impl Monitor {
         }
         let old = view.monitor().map_or_else(MonitorRecord::default, |record| (**record).clone());
         let mut new = old.clone();
-        self.tracker.advance(&mut new, view, &found, |problem| self.observer.has_ended(view, problem), now);
+        self.tracker.advance(&mut new, view, &found, |problem| self.observer.has_ended(view, problem, now.leader), now);
         deploys::announce(&mut new, view, now.leader);
         crate::notify::trim(&mut new, view, now.leader);
         if new != old {

@@ -12,6 +12,8 @@ pub struct Observation {
     pub routes: Option<BTreeMap<ServiceId, Traffic>>,
     /// The same for each route of a service. A node of an earlier release has only the sums.
     pub by_route: BTreeMap<ServiceId, BTreeMap<String, Traffic>>,
+    /// The tasks to which its proxy sends only trial requests, because they fail while their siblings succeed.
+    pub ejected: Vec<TaskId>,
     /// Of the services whose canaries are being analysed.
     pub canaries: BTreeMap<ServiceId, crate::canary::Sample>,
     /// Processes that the kernel has killed in containers that still run.

@@ -18,6 +18,8 @@ const WARM_ROUNDS: usize = 5;
 const ROUNDS_MIN: usize = 3;
 /// The same for a tunnel, whose silence has already lasted when it is reported.
 const TUNNEL_ROUNDS_MIN: usize = 1;
+/// The same for an ejected task, which has then failed some trial requests too.
+const OUTLIER_ROUNDS: usize = 4;
 /// After a node has become ready, gossip and tunnels get this long to find it.
 const SETTLE_TIME: Duration = Duration::from_secs(10);
 const LOG_LOSS_SHOWN: Duration = Duration::from_secs(60);
@@ -39,14 +41,18 @@ pub(super) struct Observer {
 
 impl Observer {
     /// Whether something shows that a recorded problem, which is not found any more, is over. Silence does not.
-    pub fn has_ended(&self, view: &View, problem: &Problem) -> bool {
+    pub fn has_ended(&self, view: &View, problem: &Problem, now: WallTime) -> bool {
         let is_known =
             |node: NodeId| self.responded.contains(&node) && self.latest(node).is_some_and(|it| !it.is_network_unknown);
         let is_shown = match problem.kind {
             // The node's own state replaces this one.
             Kind::Node if problem.code == "silent" => true,
             Kind::Node => view.nodes().any(|node| is_known(node.id) && node.display_name() == problem.name),
-            Kind::Route => self.routes.has_ended(view, problem),
+            Kind::Service => view.service_by_name(&problem.name).is_none_or(|service| {
+                let mut nodes = crate::plan::serving(view, service.id).filter_map(|task| view.node(task.node?));
+                nodes.all(|node| node.status.state != NodeState::Ready || self.responded.contains(&node.id))
+            }),
+            Kind::Route => self.routes.has_ended(view, problem, now),
             _ => true,
         };
         is_shown && !self.of_nodes.contains_key(&problem.id()) && self.rounds >= WARM_ROUNDS
@@ -78,6 +84,8 @@ impl Observer {
             let Some(node) = view.node(id).filter(|node| node.status.state == NodeState::Ready) else { continue };
             match response {
                 Ok(seen) => {
+                    let outliers = seen.ejected.iter().filter_map(|task| super::routes::outlier(view, *task, now));
+                    checked.extend(outliers.map(|problem| (problem, OUTLIER_ROUNDS)));
                     checked.extend(hosts::problems(view, node, &seen, now));
                     self.count(view, id, seen, now);
                     found.extend(self.of_node(view, node, now));

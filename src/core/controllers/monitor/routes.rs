@@ -5,14 +5,18 @@ use super::{Observation, Traffic};
 use crate::health::{self, Kind, Problem};
 use crate::model::{Advice, Route, Service, advise};
 use crate::store::View;
-use crate::{ServiceId, WallTime};
+use crate::{ServiceId, TaskId, WallTime};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 const ERRORS: &str = "errors";
+const OUTLIER: &str = "task";
 const CRITICAL_PERCENT: u64 = 50;
 /// After this long without requests, the message says that it is about earlier ones.
 const QUIET_TIME: Duration = Duration::from_secs(60);
+
+/// Shorter than the time for which a proxy reports an ejection after the last request.
+const TRAFFIC_TIME: Duration = Duration::from_secs(10);
 
 /// A service, and one of its routes as it is displayed.
 pub(super) type Key = (ServiceId, String);
@@ -63,9 +67,16 @@ impl Routes {
         windows.map(|((_, route), window)| (route, window))
     }
 
-    /// Whether the problem's route has served a request since, or is gone.
-    pub fn has_ended(&self, view: &View, problem: &Problem) -> bool {
+    /// Whether the problem's route or task has served a request since, or is gone.
+    pub fn has_ended(&self, view: &View, problem: &Problem, now: WallTime) -> bool {
         let Some(service) = view.service_by_name(&problem.name) else { return true };
+        if problem.code == OUTLIER {
+            // While requests succeed, some go to that task, and a proxy would still report it if they failed.
+            let has_traffic =
+                self.of(service.id).any(|(_, it)| it.succeeded.is_some_and(|at| now.since(at) < TRAFFIC_TIME));
+            let task = problem.part.parse().ok().and_then(|task| view.task(task));
+            return has_traffic || self.of(service.id).next().is_none() || task.is_none_or(|task| !task.is_wanted());
+        }
         // Below feature level 4, the record does not say which route it was.
         let mut windows =
             self.of(service.id).filter(|(route, _)| problem.part.is_empty() || **route == problem.part).peekable();
@@ -98,6 +109,21 @@ impl Routes {
                 .critical_if(sum.percent_failed() >= CRITICAL_PERCENT),
         )
     }
+}
+
+/// Of a task that a proxy has ejected.
+pub(super) fn outlier(view: &View, task: TaskId, now: WallTime) -> Option<Problem> {
+    let task = view.task(task).filter(|task| task.is_wanted())?;
+    let (service, node) = (view.service(task.service)?, view.node_name(task.node?));
+    let message = format!("task {} on {node} fails requests that the others serve, so it gets fewer", task.name());
+    let remedy = advise!(
+        "see {}; {} replaces the tasks",
+        Advice::service_logs(&task.id.to_string()),
+        Advice::service_restart(&service.spec.name)
+    );
+    let problem = of_route(view, service, OUTLIER, task.id.to_string(), now, message).with_remedy(remedy);
+    // The route's errors are usually announced first. In their group, no message would name the task.
+    Some(Problem { group: problem.id(), ..problem })
 }
 
 pub(super) fn of_route(

@@ -300,3 +300,13 @@ fn a_quiet_route_fails_beside_a_busy_one_and_only_its_own_success_resolves_that(
     run(&mut world, 6, [0, 0, 0]);
     assert_eq!(world.notices(), ["opened route/web/errors", "resolved route/web/errors"]);
 }
+
+#[test]
+fn an_ejected_task_is_named_until_requests_succeed() {
+    let mut world = World::new();
+    world.report(20, |seen| seen.ejected = vec![TaskId(1)]);
+    world.run(300, |_, _| {});
+    assert_eq!(world.recorded(), ["route/web/task warning"]);
+    world.serve(25, 0);
+    assert_eq!(world.recorded(), [""; 0]);
+}

@@ -21,3 +21,23 @@ async fn each_route_counts_its_own_outcomes_whichever_part_failed() {
     let expected = [("a.test".to_owned(), of(1, 2, 2)), ("b.test/api".to_owned(), of(0, 0, 1))].into();
     until(async || proxy.counters().await.routes["id"] == expected).await;
 }
+
+#[tokio::test]
+async fn a_task_that_fails_beside_a_working_one_is_ejected_unless_it_is_the_last() {
+    let broken = Backend::new().await;
+    let addresses = [broken.address, Backend::new().await.serve("good")];
+    tokio::spawn(async move {
+        loop {
+            broken.accept().await.answer("HTTP/1.1 500 X\r\nConnection: close\r\nContent-Length: 0\r\n\r\n").await;
+        }
+    });
+    let mut proxy = Proxy::start(limits(), vec![route(&addresses)]).await;
+    let (mut client, mut failed) = (proxy.connect().await, 0);
+    for _ in 0..100 {
+        failed += u32::from(client.request(GET).await.status() == 500);
+    }
+    assert!((5..10).contains(&failed), "{failed}");
+    assert_eq!(proxy.counters().await.ejected, [addresses[0].to_string()]);
+    proxy.set_routes(vec![route(&addresses[..1])]).await;
+    assert_eq!(client.request(GET).await.status(), 500);
+}
