@@ -2345,6 +2345,7 @@ definitions:
       ResponseHeaders: {type: object, additionalProperties: {type: string}}
       Redirect: {type: string}
       StripPrefix: {type: boolean}
+      Check: {type: string, description: A path that nodes request to see whether the route works}
       Compress: {type: boolean}
       Maintenance: {type: string, description: The text of the maintenance page}
   RouteList:

@@ -101,6 +101,7 @@ fn options(context: &mut Context<'_>, item: &Node, at: &str) -> Option<RouteOpti
         request_headers: pairs(item.get("request_headers")),
         response_headers: pairs(item.get("response_headers")),
         redirect: text(item, "redirect"),
+        check: text(item, "check"),
         strip_prefix: flag(item, "strip_prefix"),
         compress: flag(item, "compress"),
         https: text(item, "protocol") == "https",

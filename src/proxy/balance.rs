@@ -62,6 +62,10 @@ impl Balancer {
         self.substitute(self.backends.iter(), penalty)
     }
 
+    pub fn task(&self, id: &str) -> Option<&Arc<Task>> {
+        self.backends.iter().map(|backend| &backend.task).find(|task| task.id == id)
+    }
+
     /// Notes how a request to `task` has ended.
     pub fn count(&self, task: &Arc<Task>, outcome: Outcome) {
         let tasks = self.backends.iter().map(|backend| &backend.task);

@@ -144,7 +144,7 @@ impl Source {
         }
     }
 
-    fn poll_frame(&mut self, cx: &mut Context<'_>, record: &mut Option<Record>) -> Next<Error> {
+    pub fn poll_frame(&mut self, cx: &mut Context<'_>, record: &mut Option<Record>) -> Next<Error> {
         let (frame, failure) = match self {
             Source::Fixed(bytes) => ((!bytes.is_empty()).then(|| Ok(Frame::data(std::mem::take(bytes)))), None),
             Source::Http1(exchange) => match ready!(exchange.poll_body(cx)).transpose() {

@@ -10,23 +10,24 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::time::MissedTickBehavior;
 
-use crate::protocol::{Command, Event};
+use crate::protocol::{Check, Command, Event};
 use crate::state::State;
 use crate::tls::Certificates;
+use crate::worker::Workers;
 
 const LINE_BYTES: usize = 64 << 20;
 const WAKE_INTERVAL: Duration = Duration::from_secs(1);
 
-pub(crate) async fn accept(listener: UnixListener, state: Arc<State>) {
+pub(crate) async fn accept(listener: UnixListener, state: Arc<State>, workers: Arc<Workers>) {
     loop {
         let Ok((stream, _)) = listener.accept().await else {
             tokio::time::sleep(crate::ACCEPT_PAUSE).await;
             continue;
         };
-        let state = state.clone();
+        let (state, workers) = (state.clone(), workers.clone());
         tokio::spawn(async move {
             state.daemons.fetch_add(1, Relaxed);
-            if let Err(error) = serve(stream, &state).await {
+            if let Err(error) = serve(stream, &state, &workers).await {
                 tracing::warn!(%error, "control connection failed");
             }
             state.daemons.fetch_sub(1, Relaxed);
@@ -34,7 +35,7 @@ pub(crate) async fn accept(listener: UnixListener, state: Arc<State>) {
     }
 }
 
-async fn serve(mut stream: UnixStream, state: &Arc<State>) -> io::Result<()> {
+async fn serve(mut stream: UnixStream, state: &Arc<State>, workers: &Workers) -> io::Result<()> {
     let (reader, mut writer) = stream.split();
     let mut reader = BufReader::new(reader).take(LINE_BYTES as u64);
     let mut line = Vec::new();
@@ -59,7 +60,10 @@ async fn serve(mut stream: UnixStream, state: &Arc<State>) -> io::Result<()> {
                 reader.set_limit(LINE_BYTES as u64);
                 // Large tables and RSA keys take a while, and this thread also accepts connections.
                 let (state, line) = (state.clone(), std::mem::take(&mut line));
-                tokio::task::spawn_blocking(move || execute(&state, &line)).await?
+                match tokio::task::spawn_blocking(move || execute(&state, &line)).await? {
+                    Next::Reply(events) => events,
+                    Next::Check(check) => vec![Event::Checked(workers.check(check).await)],
+                }
             }
             _ = waiting.changed() => wake(&mut woken),
             _ = repeat.tick() => {
@@ -75,8 +79,14 @@ async fn serve(mut stream: UnixStream, state: &Arc<State>) -> io::Result<()> {
     }
 }
 
-fn execute(state: &State, line: &[u8]) -> Vec<Event> {
-    match serde_json::from_slice(line) {
+enum Next {
+    Reply(Vec<Event>),
+    Check(Check),
+}
+
+fn execute(state: &State, line: &[u8]) -> Next {
+    Next::Reply(match serde_json::from_slice(line) {
+        Ok(Command::Check(check)) => return Next::Check(check),
         Ok(Command::Routes { sequence, routes, settings, reachable }) => {
             state.set_routes(routes, settings, reachable);
             vec![Event::Applied { sequence }]
@@ -98,5 +108,5 @@ fn execute(state: &State, line: &[u8]) -> Vec<Event> {
             let message = format!("ignored a command that is invalid at byte {}", error.column());
             vec![Event::Error { message }]
         }
-    }
+    })
 }

@@ -10,6 +10,7 @@ mod access_log;
 mod backend;
 mod balance;
 mod body;
+mod check;
 mod chunked;
 mod client;
 mod control;
@@ -116,7 +117,7 @@ async fn serve(
     accepting.spawn(memory::trim_after_peaks(move || limit - free.available_permits()));
     accepting.spawn(drain::send_notices(state.clone()));
     control.set_nonblocking(true)?;
-    accepting.spawn(control::accept(tokio::net::UnixListener::from_std(control)?, state.clone()));
+    accepting.spawn(control::accept(tokio::net::UnixListener::from_std(control)?, state.clone(), workers.clone()));
 
     let _ = state.draining.subscribe().wait_for(|draining| *draining).await;
     accepting.shutdown().await;

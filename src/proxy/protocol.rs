@@ -38,6 +38,8 @@ pub enum Command {
     },
     /// Asks for [`Event::Counters`].
     Counters,
+    /// Asks for [`Event::Checked`]. Other commands on the same connection wait for that.
+    Check(Check),
     /// Stop accepting connections, finish open requests and exit.
     Shutdown,
 }
@@ -51,8 +53,22 @@ pub enum Event {
     Wake { service: String },
     /// The answer to [`Command::Counters`].
     Counters(Counters),
+    /// `None` if this proxy does not have the route or the task.
+    Checked(Option<Result<(), String>>),
     /// A command or one of its certificates was not usable. What it would have replaced stays in effect.
     Error { message: String },
+}
+
+/// A GET request of the proxy's own to one task of a route.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Check {
+    /// Those of the [`Route`].
+    pub host: String,
+    pub path: String,
+    /// The path and query, as a client would send them.
+    pub target: String,
+    pub task: String,
+    pub timeout_ms: u64,
 }
 
 /// Requests for `host` whose path starts with the segments of `path`. The longest path wins.

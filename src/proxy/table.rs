@@ -131,6 +131,11 @@ impl Table {
         Self { hosts: Hosts(hosts), settings }
     }
 
+    /// The route that was configured with exactly this host and path.
+    pub fn get(&self, host: &str, path: &str) -> Option<&Arc<Route>> {
+        self.hosts.get(host)?.iter().find(|route| route.prefix.is(path))
+    }
+
     pub fn find(&self, host: &str, path: &str) -> Result<&Arc<Route>, Rejection> {
         let routes = self.hosts.find(host).ok_or(Rejection::NoRoute)?;
         match &routes[..] {

@@ -9,12 +9,13 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use socket2::{SockRef, TcpKeepalive};
-use tokio::sync::{OwnedSemaphorePermit, mpsc};
+use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 use tokio::task::spawn_local;
 
 use crate::backend::Pool;
+use crate::protocol::Check;
 use crate::state::State;
-use crate::{access_log, client, tls};
+use crate::{access_log, check, client, tls};
 
 const MAX_WORKERS: usize = 8;
 /// How often idle backend connections are checked, besides after each change of routes.
@@ -34,6 +35,11 @@ pub(crate) struct Worker {
     pub encoders: Rc<()>,
 }
 
+enum Job {
+    Serve(Accepted),
+    Check(Check, oneshot::Sender<Option<Result<(), String>>>),
+}
+
 struct Accepted {
     stream: TcpStream,
     address: IpAddr,
@@ -44,7 +50,7 @@ struct Accepted {
 
 /// The queue of each worker, and a token of which each of its connections holds a clone. The connection limit bounds
 /// the queues. Dropping this stops the workers.
-pub(crate) struct Workers(Vec<(mpsc::UnboundedSender<Accepted>, Arc<()>)>);
+pub(crate) struct Workers(Vec<(mpsc::UnboundedSender<Job>, Arc<()>)>);
 
 impl Workers {
     pub fn start(state: &Arc<State>, log: Option<access_log::Sender>) -> io::Result<(Self, Vec<JoinHandle<()>>)> {
@@ -69,12 +75,19 @@ impl Workers {
 
     pub fn assign(&self, stream: TcpStream, address: IpAddr, tls: bool, slot: OwnedSemaphorePermit) {
         if let Some((queue, token)) = self.0.iter().min_by_key(|(_, token)| Arc::strong_count(token)) {
-            let _ = queue.send(Accepted { stream, address, tls, guards: (slot, token.clone()) });
+            let _ = queue.send(Job::Serve(Accepted { stream, address, tls, guards: (slot, token.clone()) }));
         }
+    }
+
+    /// Runs the check on the worker that the next client would get.
+    pub async fn check(&self, check: Check) -> Option<Result<(), String>> {
+        let (reply, result) = oneshot::channel();
+        self.0.iter().min_by_key(|(_, token)| Arc::strong_count(token))?.0.send(Job::Check(check, reply)).ok()?;
+        result.await.ok()?
     }
 }
 
-async fn work(worker: Rc<Worker>, mut queue: mpsc::UnboundedReceiver<Accepted>) {
+async fn work(worker: Rc<Worker>, mut queue: mpsc::UnboundedReceiver<Job>) {
     let (pool, mut table) = (worker.pool.clone(), worker.state.table.subscribe());
     spawn_local(async move {
         loop {
@@ -88,12 +101,17 @@ async fn work(worker: Rc<Worker>, mut queue: mpsc::UnboundedReceiver<Accepted>) 
             log.flush_regularly().await;
         }
     });
-    while let Some(Accepted { stream, address, tls, guards }) = queue.recv().await {
+    while let Some(job) = queue.recv().await {
         let worker = worker.clone();
-        spawn_local(async move {
-            client::serve(worker, stream, address, tls).await;
-            drop(guards);
-        });
+        match job {
+            Job::Serve(Accepted { stream, address, tls, guards }) => spawn_local(async move {
+                client::serve(worker, stream, address, tls).await;
+                drop(guards);
+            }),
+            Job::Check(check, reply) => {
+                spawn_local(async move { drop(reply.send(check::run(&worker.state, check).await)) })
+            }
+        };
     }
 }
 

@@ -14,7 +14,7 @@ message!(ForwardAuth => pb::ForwardAuth { service, port, path });
 message!(RateLimit => pb::RateLimit { requests, period });
 message!(RouteOptions => pb::RouteOptions {
     timeout, max_body, sticky, basic_auth, forward_auth, forward_auth_headers, allow, rate_limit, request_headers,
-    response_headers, redirect, strip_prefix, compress, https, maintenance
+    response_headers, redirect, strip_prefix, compress, https, maintenance, check
 });
 message!(ProxySettings => pb::ProxySettings { trusted_proxies, health_path, http_port, https_port, nodes });
 message!(NodeProxy => crate::pb::dispatch::NodeProxy { is_excluded; settings });

@@ -65,6 +65,7 @@ fn read_options(object: &mut Object, view: &View) -> Result<RouteOptions, ApiErr
         strip_prefix: object.bool("StripPrefix")?,
         compress: object.bool("Compress")?,
         https: false,
+        check: object.string("Check")?,
         maintenance: object.string("Maintenance")?,
     })
 }
@@ -120,6 +121,7 @@ pub fn write_route(route: &Route) -> Fields {
         .filled("StripPrefix", options.strip_prefix)
         .filled("Compress", options.compress)
         .filled("Maintenance", options.maintenance.as_str())
+        .filled("Check", options.check.as_str())
 }
 
 /// `Swarm.Proxy` of the cluster's settings. An absent field keeps its value, and an empty one is reset.

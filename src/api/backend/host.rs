@@ -6,7 +6,7 @@ use futures_util::stream::BoxStream;
 use std::collections::BTreeMap;
 use swarm_core::ServiceId;
 use swarm_core::model::Channel;
-use swarm_core::monitor::Observation;
+use swarm_core::monitor::{CheckResult, Observation, RouteCheck};
 use swarm_core::notify::Message;
 
 /// What `/info`, `/version` and the like tell of this host and daemon.
@@ -84,6 +84,12 @@ pub trait Host: Send + Sync + 'static {
     fn observe(&self, forget: Vec<ServiceId>) -> BoxFuture<'_, Observation> {
         drop(forget);
         Box::pin(std::future::ready(Observation::default()))
+    }
+
+    /// Requests a route's check through this node's proxy.
+    fn check_route(&self, check: RouteCheck) -> Answer<'_, CheckResult> {
+        drop(check);
+        Box::pin(std::future::ready(Err(Failure::NotImplemented("checking routes"))))
     }
 
     /// The newest entries of this node's access log that match, newest first.

@@ -8,9 +8,11 @@ use crate::peer::client::{Peer, to_json};
 use crate::peer::fan_out::within;
 use axum::body::Body;
 use axum::http::Method;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
 use std::time::Duration;
 use swarm_core::health::{Certificate, Measurements};
-use swarm_core::monitor::{Fault, Observation, Request, Response};
+use swarm_core::monitor::{CheckResult, Fault, Observation, Request, Response, RouteCheck};
 use swarm_core::notify::{Message, Watchdog};
 use swarm_core::{NodeId, ServiceId};
 
@@ -21,6 +23,10 @@ const OBSERVE_TIMEOUT: Duration = Duration::from_secs(3);
 pub async fn poll(ports: Ports, request: Request) -> Response {
     match request {
         Request::Measure => Response::Measured(measure(&ports).await),
+        Request::Check { node, check } => {
+            let result = within(RouteCheck::TIMEOUT + OBSERVE_TIMEOUT, check_on(&ports, node, check)).await;
+            Response::Checked(result.unwrap_or_else(|failure| CheckResult::Unknown(failure.to_string())))
+        }
         Request::Observe { node, forget } => {
             Response::Observed(on(node, within(OBSERVE_TIMEOUT, observation_of(&ports, node, forget))).await)
         }
@@ -56,8 +62,20 @@ async fn observation_of(ports: &Ports, node: NodeId, forget: Vec<ServiceId>) -> 
     if ports.cluster.status().node == Some(node) {
         return Ok(observe(ports, forget).await);
     }
+    post(ports, node, "", to_json(&forget)?).await
+}
+
+async fn check_on(ports: &Ports, node: NodeId, check: RouteCheck) -> Result<CheckResult, Failure> {
+    if ports.cluster.status().node == Some(node) {
+        return ports.local.check_route(check).await;
+    }
+    post(ports, node, "/route-check", to_json(&check)?).await
+}
+
+/// To the node's private route `/observation`, followed by `path`.
+async fn post<T: DeserializeOwned>(ports: &Ports, node: NodeId, path: &str, body: Value) -> Result<T, Failure> {
     let peer = Peer::new(ports, node, Elsewhere::observation);
-    peer.json(peer.request(Method::POST, String::new(), Body::from(to_json(&forget)?.to_string())).await?).await
+    peer.json(peer.request(Method::POST, path.to_owned(), Body::from(body.to_string())).await?).await
 }
 
 /// Of this node.

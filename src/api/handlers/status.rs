@@ -94,3 +94,9 @@ pub async fn observation(mut call: Call) -> Outcome {
     let forget = from_json(call.value().await?)?;
     ok(to_json(&crate::executors::monitor::observe(&call.ports, forget).await)?)
 }
+
+/// `POST /observation/route-check`, for the leader.
+pub async fn check_route(mut call: Call) -> Outcome {
+    let check = from_json(call.value().await?)?;
+    ok(to_json(&call.ports.local.check_route(check).await?)?)
+}

@@ -88,6 +88,7 @@ pub static ROUTES: &[Route] = routes! { |call, server, name|
     POST   "swarm/status/mute"         Write(Cluster), Never     => status::mute(call);
     POST   "swarm/status/unmute"       Write(Cluster), Never     => status::unmute(call);
     POST   "observation"               Full,           Internal  => status::observation(call);
+    POST   "observation/route-check"   Full,           Internal  => status::check_route(call);
     GET    "routes/ca"                 Read(Stacks),   Never     => certificates::ca(call);
     POST   "routes/*/renew"            Write(Cluster), Never     => certificates::renew(call, name);
     POST   "swarm/doctor"              Full,           Never     => doctor::run(call);

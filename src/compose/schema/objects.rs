@@ -46,6 +46,7 @@ pub(super) static ROUTE: &[Key] = &[
     key("strip_prefix", Bool),
     key("compress", Bool),
     key("maintenance", Switch),
+    key("check", Text),
 ];
 
 pub(super) static CANARY_ANALYSIS: &[Key] = &[

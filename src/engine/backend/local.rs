@@ -13,7 +13,7 @@ use futures_util::stream::{self, BoxStream};
 use std::sync::Arc;
 use swarm_core::ServiceId;
 use swarm_core::model::Channel;
-use swarm_core::monitor::Observation;
+use swarm_core::monitor::{CheckResult, Observation, RouteCheck};
 use swarm_core::notify::Message;
 use tokio::sync::broadcast::error::RecvError;
 
@@ -93,6 +93,17 @@ impl Host for BoundLocal {
 
     fn observe(&self, forget: Vec<ServiceId>) -> BoxFuture<'_, Observation> {
         Box::pin(self.observation(forget))
+    }
+
+    fn check_route(&self, check: RouteCheck) -> Answer<'_, CheckResult> {
+        Box::pin(async {
+            self.engine
+                .net
+                .proxy()
+                .check(check)
+                .await
+                .map_err(|error| Failure::Unavailable(format!("the HTTP proxy does not respond: {error}")))
+        })
     }
 
     fn access_log(&self, query: AccessLogQuery) -> Answer<'_, Vec<serde_json::Value>> {

@@ -1,7 +1,7 @@
 //! The daemon's end of the proxy's control connection. The proxy faces the Internet, so nothing it sends is trusted.
 
 use futures_util::StreamExt;
-use proxy::protocol::{Command, Counters, Event};
+use proxy::protocol::{Check, Command, Counters, Event};
 use std::io;
 use std::time::Duration;
 use swarm_core::ServiceId;
@@ -56,6 +56,13 @@ impl Control {
     pub async fn counters(&mut self) -> io::Result<Counters> {
         match self.call(&Command::Counters).await? {
             Event::Counters(counters) => Ok(counters),
+            _ => Err(unexpected()),
+        }
+    }
+
+    pub async fn check(&mut self, check: Check) -> io::Result<Option<Result<(), String>>> {
+        match self.call(&Command::Check(check)).await? {
+            Event::Checked(result) => Ok(result),
             _ => Err(unexpected()),
         }
     }

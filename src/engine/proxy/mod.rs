@@ -24,6 +24,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 use supervisor::{Request, Supervisor};
 use swarm_core::fabric::{Doubt, Doubts, FabricState};
+use swarm_core::monitor::{CheckResult, RouteCheck};
 use swarm_core::{NodeId, ServiceId};
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
 use tokio::time::timeout;
@@ -67,6 +68,7 @@ pub struct Proxy {
     status: watch::Receiver<Status>,
     wakes: broadcast::Sender<ServiceId>,
     access_log: PathBuf,
+    dirs: ProxyDirs,
 }
 
 impl Proxy {
@@ -77,8 +79,8 @@ impl Proxy {
         let (report, status) = watch::channel(Status::default());
         let wakes = broadcast::Sender::new(WAKES_MAX);
         let access_log = dirs.root.join(sandbox::ACCESS_LOG);
-        tokio::spawn(Supervisor::new(dirs, report, wakes.clone()).run(inputs_seen, requests_seen));
-        Self { inputs, requests, status, wakes, access_log }
+        tokio::spawn(Supervisor::new(dirs.clone(), report, wakes.clone()).run(inputs_seen, requests_seen));
+        Self { inputs, requests, status, wakes, access_log, dirs }
     }
 
     /// Call once running containers have their published ports again, or the proxy could take one from them.
@@ -143,6 +145,20 @@ impl Proxy {
             counted.await.ok()
         });
         counted.await.ok().flatten()
+    }
+
+    /// On a control connection of its own, so that a slow check delays no update of the routes.
+    pub(crate) async fn check(
+        &self,
+        RouteCheck { host, path, target, task }: RouteCheck,
+    ) -> std::io::Result<CheckResult> {
+        let mut control = control::Control::new(process::connect(&self.dirs)?, self.wakes.clone());
+        let (task, timeout_ms) = (task.to_string(), RouteCheck::TIMEOUT.as_millis() as u64);
+        Ok(match control.check(proxy::protocol::Check { host, path, target, task, timeout_ms }).await? {
+            Some(Ok(())) => CheckResult::Passed,
+            Some(Err(reason)) => CheckResult::Failed(reason),
+            None => CheckResult::Unknown("the proxy does not send requests to the task".to_owned()),
+        })
     }
 
     /// The newest entries that match, newest first. It blocks on the disk.

@@ -82,7 +82,7 @@ pub(super) fn identity(netns: &Path, http_port: u16) -> io::Result<String> {
     Ok(format!("{}:{}:{} {} {http_port}", executable.dev(), executable.ino(), executable.mtime(), netns.ino()))
 }
 
-fn connect(dirs: &ProxyDirs) -> io::Result<tokio::net::UnixStream> {
+pub(super) fn connect(dirs: &ProxyDirs) -> io::Result<tokio::net::UnixStream> {
     let stream = socket::connect(&dirs.run, CONTROL)?;
     stream.set_nonblocking(true)?;
     tokio::net::UnixStream::from_std(stream)

@@ -114,16 +114,23 @@ impl Rules {
             }
             record.cookies = auth_service::accept(response, &headers.from_auth, &mut head.headers).await;
         }
-        if options.strip_prefix {
+        self.rewrite(route, head)?;
+        if let Some(timeout) = self.timeout() {
+            client.send_timeout.update(|current| current.max(timeout));
+        }
+        Ok(None)
+    }
+
+    /// Gives a request the path and the headers that the task is to see.
+    pub fn rewrite(&self, route: &Route, head: &mut Parts) -> Result<(), Rejection> {
+        let headers = self.headers.as_ref().ok_or(Rejection::InvalidOptions)?;
+        if self.options.strip_prefix {
             head.uri = self.target(route, &head.uri).parse().map_err(|_| Rejection::Malformed("invalid path"))?;
             head.headers.extend(route.path.clone().map(|path| (HeaderName::from_static("x-forwarded-prefix"), path)));
         }
         remove_lookalikes(&mut head.headers, headers.request.iter().map(|(name, _)| name));
         set(&mut head.headers, &headers.request);
-        if let Some(timeout) = self.timeout() {
-            client.send_timeout.update(|current| current.max(timeout));
-        }
-        Ok(None)
+        Ok(())
     }
 
     /// The path and query, without the route's own path if that is stripped.

@@ -1150,6 +1150,9 @@ pub struct RouteOptions {
     pub https: bool,
     #[prost(string, tag = "15")]
     pub maintenance: ::prost::alloc::string::String,
+    /// Feature level 4.
+    #[prost(string, tag = "16")]
+    pub check: ::prost::alloc::string::String,
 }
 /// A port of 0 is the default.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -19,7 +19,7 @@ enum Kind {
     Headers,
 }
 
-const OPTIONS: [(&str, &str, Kind); 14] = [
+const OPTIONS: [(&str, &str, Kind); 15] = [
     ("timeout", "Timeout", Kind::Duration),
     ("max-body", "MaxBody", Kind::Bytes),
     ("sticky", "Sticky", Kind::Sticky),
@@ -34,6 +34,7 @@ const OPTIONS: [(&str, &str, Kind); 14] = [
     ("strip-prefix", "StripPrefix", Kind::Switch),
     ("compress", "Compress", Kind::Switch),
     ("maintenance", "Maintenance", Kind::Message),
+    ("check", "Check", Kind::Text),
 ];
 
 /// Adds one field to `route`; `None` if `key` is no option. The value `off` gives null, which removes the option. An

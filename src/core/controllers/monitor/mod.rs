@@ -10,6 +10,7 @@ mod incidents;
 mod listeners;
 mod observation;
 mod observer;
+mod route_checks;
 mod routes;
 #[cfg(test)]
 mod tests;
@@ -18,6 +19,7 @@ mod traffic;
 pub use disks::{DiskCheck, Forecast, VolumeUsage};
 pub use listeners::Listeners;
 pub use observation::{Fault, Observation, Traffic};
+pub use route_checks::{CheckResult, RouteCheck};
 
 use crate::controller::{CallError, Controller, Effects, Input, Now, OpId};
 use crate::dispatch::overload_grace;
@@ -27,6 +29,7 @@ use crate::store::{Change, ObjectRef, Precondition, Txn, View};
 use crate::{Mono, NodeId, ServiceId, feature};
 use incidents::Tracker;
 use observer::Observer;
+use route_checks::RouteChecks;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -41,13 +44,21 @@ pub enum Request {
     /// Of the leader itself. Certificates of nodes are left out.
     Measure,
     /// The node also deletes the logs that it keeps for the services in `forget`.
-    Observe { node: NodeId, forget: Vec<ServiceId> },
+    Observe {
+        node: NodeId,
+        forget: Vec<ServiceId>,
+    },
+    Check {
+        node: NodeId,
+        check: RouteCheck,
+    },
 }
 
 #[derive(Debug)]
 pub enum Response {
     Measured(Measurements),
     Observed(Result<Observation, CallError>),
+    Checked(CheckResult),
 }
 
 #[derive(Debug, Default)]
@@ -58,6 +69,7 @@ pub struct Monitor {
     responses: BTreeMap<NodeId, Result<Observation, CallError>>,
     observer: Observer,
     tracker: Tracker,
+    checks: RouteChecks,
     /// `None` until the first input.
     poll_at: Option<Mono>,
     assess_at: Mono,
@@ -73,15 +85,18 @@ impl Controller for Monitor {
 
     fn input(&mut self, now: Now, view: &View, input: Input<Response>, effects: &mut Effects<Request>) {
         match input {
-            Input::Response(op, response) => {
-                match (self.asked.remove(&op).flatten(), response) {
-                    (_, Response::Measured(measured)) => self.measured = Some(measured),
-                    (node, Response::Observed(result)) => self.responses.extend(node.map(|node| (node, result))),
+            Input::Response(op, Response::Checked(result)) => {
+                if let Some((route, up_since)) = self.checks.finished(view, op, result, now.leader) {
+                    self.observer.routes.check_passed(view, &route, up_since, now.leader);
                 }
-                if self.asked.is_empty() {
-                    self.observer.add_round(view, now.leader, std::mem::take(&mut self.responses));
-                    effects.succeeded();
-                }
+            }
+            Input::Response(op, Response::Measured(measured)) => {
+                self.measured = Some(measured);
+                self.responded(op, now, view, effects);
+            }
+            Input::Response(op, Response::Observed(result)) => {
+                self.responses.extend(self.asked.get(&op).copied().flatten().map(|node| (node, result)));
+                self.responded(op, now, view, effects);
             }
             Input::Written(..) => self.is_writing = false,
             Input::Wake | Input::Read(..) => {}
@@ -97,6 +112,7 @@ impl Controller for Monitor {
         if !self.is_writing && effects.is_due(self.assess_at, now) {
             self.assess_at = now.mono + Self::INTERVAL + PAUSE_PER_TASK * count(view.task_count());
             effects.wake_at(self.assess_at);
+            self.checks.start(now, view, effects);
             self.assess(now, view, effects);
         }
     }
@@ -117,18 +133,30 @@ impl Monitor {
         self.poll_at = Some(now.mono + POLL_INTERVAL.max(POLL_TIME_PER_NODE * count(self.asked.len())));
     }
 
+    fn responded(&mut self, op: OpId, now: Now, view: &View, effects: &mut Effects<Request>) {
+        if self.asked.remove(&op).is_some() && self.asked.is_empty() {
+            self.observer.add_round(view, now.leader, std::mem::take(&mut self.responses));
+            effects.succeeded();
+        }
+    }
+
     fn assess(&mut self, now: Now, view: &View, effects: &mut Effects<Request>) {
         let Some(mut measured) = self.measured.clone() else { return };
         measured.certificates.extend(self.observer.certificates());
         let mut found = health::find(view, true, &measured, now.leader);
         found.problems.extend(self.observer.problems(view, now.leader));
+        found.problems.extend(self.checks.problems(view, now.leader));
         if feature::level(view) < 4 {
             // An older manager would drop these fields, and its store would then differ.
             found.problems.iter_mut().for_each(|problem| (problem.commands, problem.part) = Default::default());
         }
         let old = view.monitor().map_or_else(MonitorRecord::default, |record| (**record).clone());
         let mut new = old.clone();
-        self.tracker.advance(&mut new, view, &found, |problem| self.observer.has_ended(view, problem, now.leader), now);
+        let has_ended = |problem: &health::Problem| match problem.code.as_str() {
+            route_checks::CODE => self.checks.has_ended(view, problem),
+            _ => self.observer.has_ended(view, problem, now.leader),
+        };
+        self.tracker.advance(&mut new, view, &found, has_ended, now);
         deploys::announce(&mut new, view, now.leader);
         crate::notify::trim(&mut new, view, now.leader);
         if new != old {

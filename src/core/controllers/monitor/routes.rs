@@ -18,6 +18,9 @@ const QUIET_TIME: Duration = Duration::from_secs(60);
 /// Shorter than the time for which a proxy reports an ejection after the last request.
 const TRAFFIC_TIME: Duration = Duration::from_secs(10);
 
+/// Failures that are counted this soon after a task's start may still be those of its predecessor.
+const START_TIME: Duration = Duration::from_secs(8);
+
 /// A service, and one of its routes as it is displayed.
 pub(super) type Key = (ServiceId, String);
 
@@ -59,6 +62,18 @@ impl Routes {
             let mut window = old.remove(&key).unwrap_or_default();
             window.add(now, counted.get(&key).copied().unwrap_or_default());
             self.windows.insert(key, window);
+        }
+    }
+
+    /// A check says little about the pages that have failed, unless its task has started since, as after a fix.
+    pub fn check_passed(&mut self, view: &View, key: &Key, up_since: WallTime, now: WallTime) {
+        let name = view.service(key.0).map(|service| &service.spec.name);
+        let mut recorded = view.monitor().into_iter().flat_map(|record| record.problems());
+        let recorded = recorded.find(|it| it.code == ERRORS && Some(&it.name) == name).map(|it| it.since);
+        if let Some(window) =
+            self.windows.get_mut(key).filter(|it| it.failed.or(recorded).is_some_and(|at| at <= up_since + START_TIME))
+        {
+            window.succeeded.get_or_insert(now);
         }
     }
 

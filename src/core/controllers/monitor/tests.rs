@@ -15,18 +15,34 @@ struct World {
     harness: Harness<Monitor>,
     /// What the proxy of host1 has counted.
     traffic: Traffic,
+    /// The result of a route's check by task, and how many were requested.
+    check: fn(u128) -> CheckResult,
+    checks: u32,
 }
 
 impl World {
     fn new() -> Self {
-        let mut spec = ServiceSpec::new("web", ServiceMode::Replicated { replicas: 1 }, ContainerSpec::default());
+        Self::checked("", 1)
+    }
+
+    /// With this check on the first route, and so many tasks.
+    fn checked(path: &str, replicas: u64) -> Self {
+        let mut spec = ServiceSpec::new("web", ServiceMode::Replicated { replicas }, ContainerSpec::default());
         spec.endpoint.routes =
             vec![Route { host: "web.example.com".into(), port: 80, ..Route::default() }, Route::new(SECOND_HOST, 80)];
+        spec.endpoint.routes[0].options.check = path.into();
         let status = TaskStatus { state: TaskState::Running, ..TaskStatus::default() };
         let task = Task::new(TaskId(1), WEB, 1, Arc::new(spec.task.clone()));
         let task = Task { node: Some(NodeId(3)), status, up_since: Some(WallTime(0)), ..task };
-        let objects = [Object::Service(Service::new(WEB, spec).into()), Object::Task(task.into())];
-        let mut world = Self { harness: Harness::new(Monitor::default(), objects), traffic: Traffic::default() };
+        let tasks =
+            (1..=replicas).map(|slot| Object::Task(Task { id: TaskId(slot.into()), slot, ..task.clone() }.into()));
+        let objects = tasks.chain([Object::Service(Service::new(WEB, spec).into())]);
+        let mut world = Self {
+            harness: Harness::new(Monitor::default(), objects),
+            traffic: Traffic::default(),
+            check: |_| CheckResult::Passed,
+            checks: 0,
+        };
         (1..=3).for_each(|id| world.edit(id, |node| node.spec.name = Some(format!("host{id}"))));
         let channel = Channel::new("ops", ChannelKind::Webhook, "http://localhost/");
         world.harness.commit(&control::alerting::add_channel(&world.view(), channel, WallTime(0)).unwrap());
@@ -58,6 +74,10 @@ impl World {
             let traffic = self.traffic;
             self.harness.run(1, |request| match request {
                 Request::Measure => Response::Measured(Measurements::default()),
+                Request::Check { check, .. } => {
+                    self.checks += 1;
+                    Response::Checked((self.check)(check.task.0))
+                }
                 Request::Observe { node, .. } => {
                     let routes = Some((node.0 == 1).then_some((WEB, traffic)).into_iter().collect());
                     let mut seen = Ok(Observation { gossip_alive: 2, routes, ..Observation::default() });
@@ -309,4 +329,35 @@ fn an_ejected_task_is_named_until_requests_succeed() {
     assert_eq!(world.recorded(), ["route/web/task warning"]);
     world.serve(25, 0);
     assert_eq!(world.recorded(), [""; 0]);
+}
+
+#[test]
+fn a_check_finds_an_outage_without_visitors_and_only_its_success_resolves_that() {
+    let all: fn(u128) -> CheckResult = |_| CheckResult::Failed("404".into());
+    let one = |task| if task == 1 { CheckResult::Failed("404".into()) } else { CheckResult::Passed };
+    for (replicas, check, severity) in [(1, all, "critical"), (2, all, "critical"), (2, one, "warning")] {
+        let mut world = World::checked("/up", replicas);
+        world.run(565, |_, _| {});
+        assert_eq!(world.checks, 30, "three a minute, with any number of nodes and tasks");
+        world.check = check;
+        world.run(55, |_, _| {});
+        assert_eq!(world.recorded(), [format!("route/web/check {severity}")]);
+        world.change_leader();
+        world.check = |_| CheckResult::Unknown("no proxy".into());
+        world.run(120, |_, _| {});
+        assert_eq!(world.recorded(), ["route/web/check unknown"]);
+        world.check = |_| CheckResult::Passed;
+        world.run(40, |_, _| {});
+        assert_eq!(world.notices(), ["opened route/web/check", "resolved route/web/check"]);
+    }
+}
+
+#[test]
+fn a_passing_check_does_not_resolve_the_errors_of_other_pages() {
+    let mut world = World::checked("/up", 1);
+    world.serve(20, 10);
+    world.run(120, |_, _| {});
+    world.change_leader();
+    world.run(120, |_, _| {});
+    assert_eq!(world.notices(), ["opened route/web/errors"]);
 }

@@ -42,6 +42,9 @@ pub struct RouteOptions {
     /// The tasks speak TLS. It is no `RouteProtocol`, since an older node fails on a value that it does not know.
     pub https: bool,
     pub maintenance: String,
+    /// A path that nodes request to see whether the route works. Feature level 4.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub check: String,
 }
 
 impl RouteOptions {

@@ -46,7 +46,24 @@ pub(super) fn options(route: &Route) -> Result<(), Bad> {
     {
         headers(given.iter().map(|(name, value)| (name, value.as_str()))).map_err(|reason| (field, reason))?;
     }
+    check(route).map_err(|reason| ("Check", reason))?;
     redirect(route).map_err(|reason| ("Redirect", reason))
+}
+
+fn check(route: &Route) -> Result<(), String> {
+    let target = &route.options.check;
+    let (start, query) = target.split_once('?').unwrap_or((target, ""));
+    if target.is_empty() {
+        Ok(())
+    } else if !route.options.redirect.is_empty() {
+        Err("a route that redirects has no task to check; put the check on the route that it leads to".to_owned())
+    } else if !start.starts_with('/') || !is_under_path(start, &route.path) {
+        Err(format!("must be a path of route {route}, such as {}/health", route.path.trim_end_matches('/')))
+    } else if !is_url_text(query) {
+        Err("percent-encode the special characters of the query".to_owned())
+    } else {
+        path(&Route::at("", start, 0).path)
+    }
 }
 
 fn is_url_text(text: &str) -> bool {
@@ -211,4 +228,22 @@ pub(super) fn analysis(spec: &ServiceSpec) -> Result<(), Refusal> {
         return Ok(());
     };
     invalid(format!("Swarm.Canary.Analysis{reason}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_check_is_a_path_of_its_route() {
+        let is_valid = |target: &str| {
+            let given = RouteOptions { check: target.into(), ..RouteOptions::default() };
+            options(&Route { options: given, ..Route::at("a.test", "/api", 80) }).is_ok()
+        };
+        assert_eq!(["/api", "/api/up/", "/api/up?db=1"].map(is_valid), [true; 3]);
+        assert_eq!(
+            ["/up", "api", "?a", "http://a.test/api", "/api/../x", "/api/a b", "/api?a\r\n"].map(is_valid),
+            [false; 7]
+        );
+    }
 }

@@ -154,6 +154,9 @@ pub fn service(view: &View, spec: &ServiceSpec, id: ServiceId) -> Result<(), Ref
     if spec.task.container.host.writable_cgroups {
         feature::require_level(view, 4, "Swarm.Host.WritableCgroups")?;
     }
+    if spec.endpoint.routes.iter().any(|route| !route.options.check.is_empty()) {
+        feature::require_level(view, 4, "a route's check")?;
+    }
     if spec.deadline.is_some() {
         feature::require_level(view, 4, "Swarm.Deadline")?;
     }

@@ -1,6 +1,6 @@
 //! What the proxy finds out about the health of routes and tasks.
 
-use proxy::protocol::{Route, RouteOutcomes};
+use proxy::protocol::{Check, Command, Configured, Event, Options, Route, RouteOutcomes};
 
 use crate::harness::*;
 
@@ -40,4 +40,30 @@ async fn a_task_that_fails_beside_a_working_one_is_ejected_unless_it_is_the_last
     assert_eq!(proxy.counters().await.ejected, [addresses[0].to_string()]);
     proxy.set_routes(vec![route(&addresses[..1])]).await;
     assert_eq!(client.request(GET).await.status(), 500);
+}
+
+#[tokio::test]
+async fn a_check_is_rewritten_like_a_request_but_passes_the_login_and_wakes_nothing() {
+    let backend = Backend::new().await;
+    let options = Options { strip_prefix: true, basic_auth: Some("staff".into()), ..Options::default() };
+    let configured = Configured { options, backends: route(&[backend.address]).backends, ..Configured::default() };
+    let asleep = Route { path: "/api".into(), wake: true, ..route(&[]) };
+    let mut proxy = Proxy::start(limits(), vec![Route { options: Some(configured.into()), ..asleep.clone() }]).await;
+    let (host, task) = ("a.test".to_owned(), backend.address.to_string());
+    let check = Check { host, path: "/api".into(), target: "/api/up?db".into(), task, timeout_ms: 60_000 };
+    for (response, expected) in [
+        (OK, Ok(())),
+        ("HTTP/1.1 404 X\r\n\r\n", Err("the status is 404 Not Found")),
+        (&OK[..OK.len() - 1], Err("the service closed the connection before the end of its response")),
+    ] {
+        proxy.command(&Command::Check(check.clone())).await;
+        let request = backend.accept().await.answer(response).await;
+        assert!(request.head.starts_with("GET /up?db ") && request.header("Host") == Some("a.test"), "{request:?}");
+        assert_eq!(proxy.event().await, Event::Checked(Some(expected.map_err(str::to_owned))));
+    }
+    proxy.command(&Command::Check(Check { timeout_ms: 50, ..check.clone() })).await;
+    assert_eq!(proxy.event().await, Event::Checked(Some(Err("no complete response within 50ms".into()))));
+    proxy.set_routes(vec![asleep]).await;
+    proxy.command(&Command::Check(check)).await;
+    assert_eq!((proxy.event().await, proxy.counters().await.requests["id"]), (Event::Checked(None), 0));
 }

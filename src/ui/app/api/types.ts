@@ -200,6 +200,7 @@ export interface HttpRoute extends Row {
   ResponseHeaders?: Record<string, string>;
   Redirect?: string;
   StripPrefix?: true;
+  Check?: string;
   Compress?: true;
   Maintenance?: string;
   Backends: number;

@@ -19,6 +19,7 @@ export function routeOptions(route: Partial<HttpRoute>): Option[] {
     ["sticky", route.Sticky],
     ["strip prefix", route.StripPrefix],
     ["compress", route.Compress],
+    ["check", route.Check],
     ["request headers", names(route.RequestHeaders)],
     ["response headers", names(route.ResponseHeaders)],
   ];
