@@ -4,6 +4,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use lettre::message::Mailbox;
 use lettre::message::header::ContentType;
+use lettre::transport::smtp::extension::ClientId;
 use lettre::{AsyncSmtpTransport, AsyncTransport as _, Tokio1Executor};
 use reqwest::header::{CONTENT_TYPE, USER_AGENT};
 use reqwest::redirect::Policy;
@@ -24,7 +25,7 @@ const KEY_BYTES_MIN: usize = 24;
 pub fn check(channel: &Channel) -> Result<(), String> {
     let url = url(channel)?;
     match channel.kind {
-        ChannelKind::Email => mail(channel, String::new(), String::new()).and(transport(&url)).map(drop),
+        ChannelKind::Email => mail(channel, String::new(), String::new()).and(transport(&url, "")).map(drop),
         ChannelKind::Webhook => signing_key(channel).map(drop),
         _ => Ok(()),
     }
@@ -36,7 +37,7 @@ pub async fn send(message: &Message, sender: &str) -> Result<(), String> {
     let sending = async {
         match render(message, sender) {
             Rendered::Mail { subject, body } => {
-                let sent = transport(&url)?.send(mail(channel, subject, body)?).await;
+                let sent = transport(&url, sender)?.send(mail(channel, subject, body)?).await;
                 sent.map(drop).map_err(|error| error.to_string())
             }
             rendered => request(message, url.clone(), rendered).await,
@@ -109,14 +110,20 @@ async fn request(message: &Message, url: Url, rendered: Rendered) -> Result<(), 
 }
 
 /// With `smtp://`, a password needs STARTTLS.
-fn transport(url: &Url) -> Result<AsyncSmtpTransport<Tokio1Executor>, String> {
+fn transport(url: &Url, host: &str) -> Result<AsyncSmtpTransport<Tokio1Executor>, String> {
     let mut url = url.clone();
     if url.scheme() == "smtp" && url.password().is_some() {
         url.set_query(Some("tls=required"));
     }
     let builder = AsyncSmtpTransport::<Tokio1Executor>::from_url(url.as_str());
     let form = "use smtps://USER:PASSWORD@HOST[:PORT], or smtp://HOST[:PORT][?tls=required]";
-    Ok(builder.map_err(|error| format!("invalid SMTP address ({error}): {form}"))?.timeout(Some(TIMEOUT)).build())
+    let mut builder = builder.map_err(|error| format!("invalid SMTP address ({error}): {form}"))?;
+    // Servers reject the library's default greeting, which is a loopback address. A path in the URL is the user's own.
+    let is_name = !host.is_empty() && host.chars().all(|c| c.is_ascii_alphanumeric() || "-.".contains(c));
+    if is_name && url.path().trim_matches('/').is_empty() {
+        builder = builder.hello_name(ClientId::Domain(host.to_owned()));
+    }
+    Ok(builder.timeout(Some(TIMEOUT)).build())
 }
 
 fn mail(channel: &Channel, subject: String, body: String) -> Result<lettre::Message, String> {
@@ -140,6 +147,22 @@ mod tests {
         let key = signing_key(&Channel { secret, ..Channel::new("hook", ChannelKind::Webhook, "") }).expect("a key");
         let signed = signature(&key, "msg_p5jXN8AQM9LWM0D4loKWxJek", 1_614_265_330, r#"{"test": 2432232314}"#);
         assert_eq!(signed, "v1,g0hM9SsE+OTPJTGt/tmIKtSyZlE3uFJELVlNIOLJ1OE=");
+    }
+
+    #[tokio::test]
+    async fn mail_greets_with_the_hosts_name() {
+        use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
+        let server = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        for (path, expected) in [("", "EHLO host1"), ("/out.example.com", "EHLO out.example.com")] {
+            let url = format!("smtp://{}{path}", server.local_addr().unwrap()).parse().unwrap();
+            let greeting = async {
+                let (mut stream, _) = server.accept().await.unwrap();
+                stream.write_all(b"220 ready\r\n").await.unwrap();
+                BufReader::new(stream).lines().next_line().await.unwrap().unwrap()
+            };
+            let transport = transport(&url, "host1").unwrap();
+            assert_eq!(tokio::join!(greeting, transport.test_connection()).0, expected);
+        }
     }
 
     #[tokio::test]
