@@ -13,7 +13,7 @@ message!(Problem => pb::Problem {
     kind, name, code, severity, since, message, remedy, stack, group, is_observed, is_recovering, commands, part
 });
 message!(Incident => pb::Incident { number, opened, problems, is_announced; first });
-enumeration!(NoticeEvent => pb::NoticeEvent { Opened, Resolved, Deployed, Test });
+enumeration!(NoticeEvent => pb::NoticeEvent { Opened, Resolved, Deployed, Test, Failed });
 message!(Notice => pb::Notice { number, time, event, incident, title, problems, omitted });
 message!(Delivery => pb::Delivery { channel, created, sent, failing_since, error });
 message!(MonitorRecord => pb::MonitorRecord {

@@ -251,7 +251,7 @@ enumeration!(UpdateState => pb::UpdateState {
 });
 message!(UpdateStatus => pb::UpdateStatus {
     state, started, completed, message, spec_version, slots, failures, canary_since, promoted,
-    started_index, canary_step, canary_note
+    started_index, canary_step, canary_note, is_automatic
 });
 message!(JobStatus => pb::JobStatus { iteration, last_execution });
 message!(SpecRecord => pb::SpecRecord { spec_version, revision; spec, written });

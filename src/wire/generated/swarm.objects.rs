@@ -1315,6 +1315,9 @@ pub struct UpdateStatus {
     /// Feature level 3.
     #[prost(string, tag = "12")]
     pub canary_note: ::prost::alloc::string::String,
+    /// Feature level 4.
+    #[prost(bool, tag = "13")]
+    pub is_automatic: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct JobStatus {
@@ -4224,6 +4227,8 @@ pub enum NoticeEvent {
     Resolved = 2,
     Deployed = 3,
     Test = 4,
+    /// Feature level 4.
+    Failed = 5,
 }
 impl NoticeEvent {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -4237,6 +4242,7 @@ impl NoticeEvent {
             Self::Resolved => "NOTICE_EVENT_RESOLVED",
             Self::Deployed => "NOTICE_EVENT_DEPLOYED",
             Self::Test => "NOTICE_EVENT_TEST",
+            Self::Failed => "NOTICE_EVENT_FAILED",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -4247,6 +4253,7 @@ impl NoticeEvent {
             "NOTICE_EVENT_RESOLVED" => Some(Self::Resolved),
             "NOTICE_EVENT_DEPLOYED" => Some(Self::Deployed),
             "NOTICE_EVENT_TEST" => Some(Self::Test),
+            "NOTICE_EVENT_FAILED" => Some(Self::Failed),
             _ => None,
         }
     }

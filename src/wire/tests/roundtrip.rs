@@ -307,6 +307,7 @@ fn service(text: &str, number: u64) -> Service {
             canary_since: Some(WallTime(4)),
             promoted: true,
             canary_step: 2,
+            is_automatic: true,
             canary_note: text.into(),
             started_index: number,
         }),

@@ -1,52 +1,70 @@
-//! Queues notices of deploys, while a channel wants them.
+//! Queues notices of deploys and of failed updates, while a channel wants them.
 
-use crate::WallTime;
-use crate::model::{MonitorRecord, Notice, NoticeEvent, Service, UpdateState, stack_of};
+use crate::model::{MonitorRecord, Notice, NoticeEvent, Service, TaskStatus, UpdateState, stack_of};
 use crate::notify::queue;
 use crate::store::View;
+use crate::{WallTime, health};
 
 /// A paused update is a problem, and is announced as one.
 pub(super) fn announce(record: &mut MonitorRecord, view: &View, now: WallTime) {
-    let channels = view.cluster().into_iter().flat_map(|cluster| &cluster.alerting.channels);
-    let Some(wanted_since) = channels.filter(|channel| channel.deploys).map(|channel| channel.created).min() else {
-        return;
-    };
-    let (index, mut time) = (record.deployed_index, record.deployed_time.max(wanted_since));
-    let mut titles = Vec::new();
-    for stack in view.stacks().filter(|it| it.meta.updated.index > index && it.meta.updated.wall >= wanted_since) {
-        titles.extend(stack.revisions.first().map(|revision| {
+    let Some(channels) = view.cluster().map(|it| &it.alerting.channels).filter(|all| !all.is_empty()) else { return };
+    let (index, seen) = (record.deployed_index, record.deployed_time);
+    // Each has the time at which it happened, until it is queued.
+    let mut notices = Vec::new();
+    for stack in view.stacks().filter(|it| it.meta.updated.index > index) {
+        notices.extend(stack.revisions.first().map(|revision| {
             let by = if revision.author.is_empty() { String::new() } else { format!(" by {}", revision.author) };
-            format!("stack {}: revision {} was deployed{by}", stack.name, revision.number)
+            deployed(
+                stack.meta.updated.wall,
+                format!("stack {}: revision {} was deployed{by}", stack.name, revision.number),
+            )
         }));
     }
-    let seen = time;
+    let mut time = seen;
     for service in view.services().filter(|service| !service.removing) {
         let created = service.meta.created;
-        if created.index > index && created.wall >= wanted_since && stack_of(&service.spec.labels).is_none() {
-            titles.push(format!("service {} was created", service.spec.name));
+        if created.index > index && stack_of(&service.spec.labels).is_none() {
+            notices.push(deployed(created.wall, format!("service {} was created", service.spec.name)));
         }
-        if let Some((ended, title)) = ended_update(service).filter(|(ended, _)| *ended > seen) {
-            time = time.max(ended);
-            titles.push(title);
+        if let Some(notice) = ended_update(view, service, seen) {
+            time = time.max(notice.time);
+            notices.push(notice);
         }
     }
-    if !titles.is_empty() {
+    notices.retain(|notice| channels.iter().any(|channel| channel.created <= notice.time && channel.wants(notice)));
+    if !notices.is_empty() {
         (record.deployed_index, record.deployed_time) = (view.index(), time);
     }
-    for mut title in titles {
-        crate::model::TaskStatus::cut(&mut title);
-        let event = NoticeEvent::Deployed;
-        queue(record, Notice { number: 0, time: now, event, incident: 0, title, problems: Vec::new(), omitted: 0 });
-    }
+    notices.into_iter().for_each(|notice| queue(record, Notice { time: now, ..notice }));
 }
 
-fn ended_update(service: &Service) -> Option<(WallTime, String)> {
+fn deployed(time: WallTime, mut title: String) -> Notice {
+    TaskStatus::cut(&mut title);
+    Notice { number: 0, time, event: NoticeEvent::Deployed, incident: 0, title, problems: Vec::new(), omitted: 0 }
+}
+
+fn ended_update(view: &View, service: &Service, after: WallTime) -> Option<Notice> {
     let (status, name) = (service.update_status.as_ref()?, &service.spec.name);
+    let ended = status.completed.filter(|ended| *ended > after)?;
     let image = service.spec.task.container.image.split('@').next().unwrap_or_default();
-    let title = match status.state {
-        UpdateState::Completed => format!("service {name} was updated, and runs {image}"),
-        UpdateState::RollbackCompleted => format!("service {name} was rolled back to {image}: {}", status.message),
+    Some(match status.state {
+        UpdateState::Completed => deployed(ended, format!("service {name} was updated, and runs {image}")),
+        UpdateState::RollbackCompleted if status.is_automatic => {
+            let problem = health::of_service(
+                view,
+                service,
+                "rollback",
+                status.started,
+                status.message.clone(),
+                health::see_tasks(service),
+            );
+            let title = format!("the update of service {name} failed, and was rolled back to {image}");
+            let problems = vec![super::incidents::stored(&problem, status.started)];
+            Notice { event: NoticeEvent::Failed, problems, ..deployed(ended, title) }
+        }
+        UpdateState::RollbackCompleted => {
+            deployed(ended, format!("service {name} was rolled back to {image}: {}", status.message))
+        }
         _ => return None,
-    };
-    Some((status.completed?, title))
+    })
 }

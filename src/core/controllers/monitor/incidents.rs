@@ -156,7 +156,7 @@ fn urgency(problem: &Problem) -> impl Ord + use<> {
     (problem.severity, problem.matches(&problem.group), Reverse(problem.kind))
 }
 
-fn stored(problem: &Problem, since: WallTime) -> Problem {
+pub(super) fn stored(problem: &Problem, since: WallTime) -> Problem {
     let mut problem = Problem { since, ..problem.clone() };
     for text in [&mut problem.message, &mut problem.remedy] {
         text.truncate(text.floor_char_boundary(TEXT_BYTES_MAX));

@@ -361,3 +361,17 @@ fn a_passing_check_does_not_resolve_the_errors_of_other_pages() {
     world.run(120, |_, _| {});
     assert_eq!(world.notices(), ["opened route/web/errors"]);
 }
+
+#[test]
+fn an_automatic_rollback_is_a_failure_for_a_channel_without_deploys() {
+    for (is_automatic, expected) in [(true, &["failed service/web/rollback"][..]), (false, &[])] {
+        let mut world = World::new();
+        let (now, version) = (world.harness.now.leader, world.view().service(WEB).unwrap().spec_version);
+        let (state, completed) = (UpdateState::RollbackCompleted, Some(now));
+        let status = UpdateStatus { state, completed, is_automatic, ..UpdateStatus::begun(version, now) };
+        let changes = vec![Change::ServiceUpdateStatus { service: WEB, status }];
+        world.harness.commit(&Txn { changes, ..Txn::default() });
+        world.run(30, |_, _| {});
+        assert_eq!(world.notices(), expected);
+    }
+}

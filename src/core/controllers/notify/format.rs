@@ -119,7 +119,7 @@ fn details(notice: &Notice) -> String {
     if notice.omitted > 0 {
         text += &format!("and {} more; see \"swarm status\"\n", notice.omitted);
     }
-    if let Some(first) = notice.problems.first().filter(|_| notice.event == NoticeEvent::Opened) {
+    if let Some(first) = notice.problems.first().filter(|_| notice.event != NoticeEvent::Resolved) {
         text += &format!("Since {}. Remedy: {}\n", first.since.rfc3339(), line(&first.remedy));
     }
     text

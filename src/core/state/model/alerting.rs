@@ -100,6 +100,7 @@ impl Channel {
             _ if self.kind == ChannelKind::Heartbeat => false,
             NoticeEvent::Test => true,
             NoticeEvent::Deployed => self.deploys,
+            NoticeEvent::Failed => self.deploys || !self.critical_only,
             NoticeEvent::Opened | NoticeEvent::Resolved => {
                 !self.critical_only || notice.problems.iter().any(|problem| problem.severity == Severity::Critical)
             }

@@ -176,6 +176,8 @@ pub enum NoticeEvent {
     Resolved,
     Deployed,
     Test,
+    /// An update failed and was rolled back. Feature level 4.
+    Failed,
 }
 
 impl NoticeEvent {
@@ -186,6 +188,7 @@ impl NoticeEvent {
             Self::Resolved => "resolved",
             Self::Deployed => "deployed",
             Self::Test => "test",
+            Self::Failed => "failed",
         }
     }
 }

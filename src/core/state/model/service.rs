@@ -369,6 +369,9 @@ pub struct UpdateStatus {
     pub canary_step: u32,
     #[serde(default)]
     pub canary_note: String,
+    /// It is the rollback of an update that failed, and no user asked for it. Feature level 4.
+    #[serde(default)]
+    pub is_automatic: bool,
 }
 
 impl UpdateStatus {
@@ -387,6 +390,7 @@ impl UpdateStatus {
             promoted: false,
             canary_step: 0,
             canary_note: String::new(),
+            is_automatic: false,
         }
     }
 

@@ -419,7 +419,8 @@ fn roll_back(view: &View, service: &mut Service, stamp: Stamp, history_limit: u3
     std::mem::swap(&mut service.spec_version, &mut service.previous_spec_version);
     service.spec_written = stamp;
     let status = UpdateStatus::rolling_back(service.spec_version, stamp.wall, &message);
-    service.update_status = Some(UpdateStatus { started_index: stamp.index, ..status });
+    service.update_status =
+        Some(UpdateStatus { started_index: stamp.index, is_automatic: feature::level(view) >= 4, ..status });
 }
 
 /// An update to the contents that the service should have.
