@@ -78,6 +78,23 @@ paths:
       responses:
         "200": {description: The channels, schema: {type: array, items: {$ref: "#/definitions/Channel"}}}
         default: {$ref: "#/responses/error"}
+  /notification-settings:
+    get:
+      operationId: NotificationSettings
+      summary: Returns the cluster's name and the link that messages have.
+      x-access: cluster read
+      responses:
+        "200": {description: The settings, schema: {$ref: "#/definitions/NotificationSettings"}}
+        default: {$ref: "#/responses/error"}
+    post:
+      operationId: NotificationSettingsUpdate
+      summary: Changes them. An absent field keeps its value.
+      x-access: full
+      parameters:
+        - {name: body, in: body, required: true, schema: {$ref: "#/definitions/NotificationSettings"}}
+      responses:
+        "204": {description: Changed}
+        default: {$ref: "#/responses/error"}
   /notifications/{id}/create:
     post:
       operationId: NotificationCreate
@@ -1870,6 +1887,11 @@ definitions:
             GivesUpData: {type: boolean}
       Recovering: {type: boolean, description: "The cause is gone, but not for long enough"}
       MutedUntil: {type: string}
+  NotificationSettings:
+    type: object
+    properties:
+      ClusterName: {type: string}
+      Link: {type: string}
   MuteRequest:
     type: object
     required: [Target]

@@ -8,6 +8,7 @@ pub mod encoding;
 mod error;
 pub mod json;
 pub mod lookup;
+pub mod notifications;
 pub mod records;
 
 pub use error::ApiError;

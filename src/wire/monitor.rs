@@ -23,5 +23,5 @@ message!(MonitorRecord => pb::MonitorRecord {
 enumeration!(ChannelKind => pb::ChannelKind { Webhook, Slack, Discord, Ntfy, Alertmanager, Email, Heartbeat });
 message!(Channel => pb::Channel { name, kind, address, secret, from, to, critical_only, deploys, interval, created });
 message!(Mute => pb::Mute { target, until });
-message!(Alerting => pb::Alerting { channels, mutes });
+message!(Alerting => pb::Alerting { channels, mutes, cluster_name, link });
 message!(StackQuota => pb::StackQuota { stack, tasks, nano_cpus, memory_bytes });

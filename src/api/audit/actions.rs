@@ -48,6 +48,7 @@ const NAMED: &[(&str, &str, &str, Class)] = &[
     ("POST", "swarm/backup/fetch", "swarm.fetch-backup", Class::Access),
     ("POST", "swarm/status/mute", "problem.mute", Class::Cluster),
     ("POST", "swarm/status/unmute", "problem.unmute", Class::Cluster),
+    ("POST", "notification-settings", "notification.settings", Class::Cluster),
     ("POST", "swarm/join-tokens", "join-token.create", Class::Cluster),
     ("GET", "swarm/unlockkey", "swarm.unlock-key", Class::Cluster),
     ("POST", "networks/ping", "network.ping", Class::Access),

@@ -3,15 +3,18 @@
 use super::services::decide_and_submit;
 use crate::backend::Failure;
 use crate::json::{Fields, rfc3339_ms};
+use crate::peer::client::{from_json, to_json};
 use crate::server::error::ApiError;
 use crate::server::request::{Call, Outcome, created, empty, ok};
+use api_types::notifications::Settings;
 use axum::http::StatusCode;
 use base64::Engine as _;
 use std::time::Duration;
 use swarm_core::Sensitive;
 use swarm_core::control::alerting;
-use swarm_core::model::{Channel, ChannelKind};
+use swarm_core::model::{Channel, ChannelKind, Cluster};
 use swarm_core::notify::Message;
+use swarm_core::store::View;
 
 pub async fn list(call: Call) -> Outcome {
     let view = call.view().await?;
@@ -73,8 +76,26 @@ pub async fn remove(call: Call, name: &str) -> Outcome {
 pub async fn test(call: Call, name: &str) -> Outcome {
     let view = call.view().await?;
     let channel = alerting::find_channel(&view, name)?.clone();
-    let cluster = view.cluster().map_or(swarm_core::ClusterId(0), |cluster| cluster.id);
-    let sent = call.ports.local.notify(Message::test(channel, cluster, call.ports.cluster.now())).await;
+    let cluster = cluster_of(&view)?;
+    let test = Message::test(channel, cluster.id, call.ports.cluster.now());
+    let sent = call.ports.local.notify(Message::new(&test.channel, cluster, test.time, test.notices)).await;
     sent.map_err(|error| Failure::Internal(format!("cannot deliver to notification channel {name}: {error}")))?;
+    empty(StatusCode::NO_CONTENT)
+}
+
+fn cluster_of(view: &View) -> Result<&Cluster, ApiError> {
+    Ok(view.cluster().ok_or_else(|| ApiError::not_found("cluster not found"))?)
+}
+
+pub async fn settings(call: Call) -> Outcome {
+    let view = call.view().await?;
+    let alerting = &cluster_of(&view)?.alerting;
+    ok(to_json(&Settings { cluster_name: Some(alerting.cluster_name.clone()), link: Some(alerting.link.clone()) })?)
+}
+
+pub async fn update_settings(mut call: Call) -> Outcome {
+    let Settings { cluster_name, link } = from_json(call.value().await?)?;
+    let (name, link) = (cluster_name.as_deref(), link.as_deref());
+    decide_and_submit(&call, |view, now| Ok(alerting::set_signature(view, name, link, now)?)).await?;
     empty(StatusCode::NO_CONTENT)
 }

@@ -113,6 +113,8 @@ pub static ROUTES: &[Route] = routes! { |call, server, name|
     POST   "notifications/*/create"    Full,           Never     => notifications::create(call, name);
     POST   "notifications/*/test"      Full,           Never     => notifications::test(call, name);
     DELETE "notifications/*"           Full,           Never     => notifications::remove(call, name);
+    GET    "notification-settings"     Read(Cluster),  Never     => notifications::settings(call);
+    POST   "notification-settings"     Full,           Never     => notifications::update_settings(call);
 
     GET    "quotas"                    Read(Stacks),   Never     => quotas::list(call);
     POST   "quotas/*/set"              Full,           Never     => quotas::set(call, name);

@@ -1,18 +1,23 @@
 //! `swarm notify`: the channels that are told of problems and deploys.
 
 use super::backup::hint_upgrade;
+use super::backup::scheduled::decode;
 use super::common::each;
 use crate::Context;
 use crate::client::segment;
 use crate::error::{CliError, Result};
 use crate::json::{flag, int, set_some, text, texts};
+use crate::output::escape;
 use crate::output::table::{Output, Table, write_out};
 use crate::units::{go_duration, parse_duration_ns};
+use api_types::notifications::Settings;
 use clap::builder::PossibleValuesParser;
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use swarm_core::model::ChannelKind;
+
+const SETTINGS: &str = "/notification-settings";
 
 const CHANNELS: Table = Table {
     headers: &[
@@ -38,6 +43,15 @@ pub enum NotifyCommand {
     /// Remove channels
     #[command(visible_alias = "remove")]
     Rm(NamesArgs),
+    /// Show or set the cluster's name and a link, which every message has
+    Settings {
+        /// Name of the cluster in messages; empty to use its ID
+        #[arg(long, value_name = "NAME")]
+        cluster_name: Option<String>,
+        /// URL at the end of each message, such as the dashboard's; empty to remove it
+        #[arg(long, value_name = "URL")]
+        link: Option<String>,
+    },
     /// Send a test message now, and report what the receiver responds
     Test(NamesArgs),
 }
@@ -95,7 +109,7 @@ pub async fn run(context: &Context, command: NotifyCommand) -> Result<()> {
     let names = match &command {
         NotifyCommand::Add(args) => std::slice::from_ref(&args.name),
         NotifyCommand::Rm(args) | NotifyCommand::Test(args) => &args.names,
-        NotifyCommand::Ls(_) => &[],
+        NotifyCommand::Ls(_) | NotifyCommand::Settings { .. } => &[],
     };
     // Names go to the audit log, and an address is a secret.
     if names.iter().any(|name| name.contains([':', '/'])) {
@@ -125,6 +139,19 @@ pub async fn run(context: &Context, command: NotifyCommand) -> Result<()> {
                 &channels.iter().map(row).collect::<Vec<_>>(),
                 &Output { quiet: args.quiet, format: args.format.as_deref() },
             )
+        }
+        NotifyCommand::Settings { cluster_name, link } => {
+            if cluster_name.is_some() || link.is_some() {
+                client
+                    .post(SETTINGS, &[], Some(&json!(Settings { cluster_name, link })))
+                    .await
+                    .map_err(hint_upgrade)?;
+            }
+            let Settings { cluster_name, link } = decode(client.get(SETTINGS).await.map_err(hint_upgrade)?)?;
+            let [name, link] =
+                [cluster_name, link].map(|it| it.filter(|it| !it.is_empty()).unwrap_or_else(|| "(not set)".into()));
+            write_out(&format!("Cluster name: {}\nLink:         {}\n", escape::line(&name), escape::line(&link)));
+            Ok(())
         }
         NotifyCommand::Rm(args) => {
             each(&args.names, async |name| client.delete(&path(&name, ""), &[]).await.map(drop)).await

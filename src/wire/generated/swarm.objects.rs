@@ -2633,6 +2633,10 @@ pub struct Alerting {
     pub channels: ::prost::alloc::vec::Vec<Channel>,
     #[prost(message, repeated, tag = "2")]
     pub mutes: ::prost::alloc::vec::Vec<Mute>,
+    #[prost(string, tag = "3")]
+    pub cluster_name: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub link: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StackQuota {

@@ -385,7 +385,12 @@ fn alerted(text: &str, number: u64) -> Cluster {
     let channels = ChannelKind::ALL.map(|kind| Channel { to: vec![text.into()], ..Channel::new(text, kind, text) });
     let mutes = vec![Mute { target: text.into(), until: WallTime(9) }];
     Cluster {
-        alerting: Arc::new(Alerting { channels: channels.into(), mutes }),
+        alerting: Arc::new(Alerting {
+            channels: channels.into(),
+            mutes,
+            cluster_name: text.into(),
+            link: "link".into(),
+        }),
         quotas: vec![StackQuota { stack: text.into(), tasks: number, nano_cpus: 2, memory_bytes: 3 }],
         epochs: vec![WallTime(7)],
         drill: Some(WallTime(8)),

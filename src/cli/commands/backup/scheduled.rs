@@ -83,7 +83,7 @@ pub async fn ls(client: &Client, args: &FormatArgs) -> Result<()> {
     Ok(())
 }
 
-pub(super) fn decode<T: DeserializeOwned>(response: Value) -> Result<T> {
+pub(crate) fn decode<T: DeserializeOwned>(response: Value) -> Result<T> {
     serde_json::from_value(response)
         .map_err(|error| CliError::usage(format!("the daemon's response is invalid: {error}")))
 }

@@ -23,18 +23,26 @@ pub enum Rendered {
 
 /// `sender` is the host name of the manager that sends it.
 pub fn render(message: &Message, sender: &str) -> Rendered {
-    let text = || text(message, sender);
+    let link = if message.link.is_empty() { String::new() } else { format!("\n{}", message.link) };
+    let signature =
+        format!("\nSent by {}, cluster {}", line(sender), name(message).unwrap_or(&message.cluster.to_string()));
+    // A long message loses notices, and not its origin.
+    let text =
+        |limit: usize| cut(notices(message), limit.saturating_sub(signature.len() + link.len())) + &signature + &link;
     match message.channel.kind {
         ChannelKind::Heartbeat => Rendered::Get,
         ChannelKind::Webhook => Rendered::Json(webhook(message, sender)),
         ChannelKind::Alertmanager => Rendered::Json(alerts(message)),
         ChannelKind::Slack => {
-            let text = cut(text(), TEXT_BYTES_MAX).replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
+            let text = text(TEXT_BYTES_MAX).replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
             Rendered::Json(json!({ "text": text, "mrkdwn": false, "unfurl_links": false, "unfurl_media": false }))
         }
         ChannelKind::Discord => {
             let escape = |c: char| "\\*_~`|<>[]()#-@:".contains(c).then_some('\\').into_iter().chain([c]);
-            let content = cut(text().chars().flat_map(escape).collect(), DISCORD_BYTES_MAX);
+            let end = signature.chars().flat_map(escape).collect::<String>() + &link;
+            let content =
+                cut(notices(message).chars().flat_map(escape).collect(), DISCORD_BYTES_MAX.saturating_sub(end.len()))
+                    + &end;
             // The flag suppresses link previews.
             Rendered::Json(json!({ "content": content, "allowed_mentions": { "parse": [] }, "flags": 4 }))
         }
@@ -42,9 +50,9 @@ pub fn render(message: &Message, sender: &str) -> Rendered {
             let is_urgent = message.notices.iter().any(|notice| label(notice) == Severity::Critical.as_str());
             let priority = if is_urgent { "high" } else { "default" };
             let headers = vec![("X-Title", header_text(&subject(message))), ("X-Priority", priority.to_owned())];
-            Rendered::Text { headers, body: cut(text(), TEXT_BYTES_MAX) }
+            Rendered::Text { headers, body: text(TEXT_BYTES_MAX) }
         }
-        ChannelKind::Email => Rendered::Mail { subject: subject(message), body: cut(text(), MAIL_BYTES_MAX) },
+        ChannelKind::Email => Rendered::Mail { subject: subject(message), body: text(MAIL_BYTES_MAX) },
     }
 }
 
@@ -66,7 +74,10 @@ fn webhook(message: &Message, sender: &str) -> Value {
         })
     };
     let notices: Value = message.notices.iter().map(notice).collect();
-    json!({ "Cluster": message.cluster, "Sender": sender, "Dropped": message.dropped, "Notices": notices })
+    json!({
+        "Cluster": message.cluster, "ClusterName": message.cluster_name, "Link": message.link, "Sender": sender,
+        "Dropped": message.dropped, "Notices": notices,
+    })
 }
 
 /// One alert for each incident. Its labels are those of the problem that names it, so they do not change.
@@ -84,8 +95,14 @@ fn alerts(message: &Message) -> Value {
         }
         let starts = notice.problems.first().map_or(message.time, |first| first.since.min(message.time));
         let ends = if notice.event == NoticeEvent::Resolved { message.time } else { message.time + ALERT_LIFETIME };
-        let annotations = json!({ "summary": line(&notice.title), "description": details(notice).trim_end() });
-        json!({ "labels": labels, "annotations": annotations, "startsAt": starts.rfc3339(), "endsAt": ends.rfc3339() })
+        let mut annotations = json!({ "summary": line(&notice.title), "description": details(notice).trim_end() });
+        // Not a label, or a new name would make each open alert a new one.
+        name(message).into_iter().for_each(|name| annotations["cluster_name"] = name.into());
+        let mut alert = json!({ "labels": labels, "annotations": annotations, "startsAt": starts.rfc3339(), "endsAt": ends.rfc3339() });
+        if !message.link.is_empty() {
+            alert["generatorURL"] = message.link.as_str().into();
+        }
+        alert
     };
     message.notices.iter().map(alert).collect()
 }
@@ -103,9 +120,10 @@ fn heading(notice: &Notice) -> String {
 
 fn subject(message: &Message) -> String {
     let first = message.notices.first().map(heading).unwrap_or_default();
+    let name = name(message).unwrap_or("swarm");
     match message.notices.len() {
-        0 | 1 => format!("[swarm] {}", cut(first, 200)),
-        all => format!("[swarm] {}, and {} more", cut(first, 200), all - 1),
+        0 | 1 => format!("[{name}] {}", cut(first, 200)),
+        all => format!("[{name}] {}, and {} more", cut(first, 200), all - 1),
     }
 }
 
@@ -125,12 +143,16 @@ fn details(notice: &Notice) -> String {
     text
 }
 
-fn text(message: &Message, sender: &str) -> String {
+fn name(message: &Message) -> Option<&str> {
+    Some(message.cluster_name.as_str()).filter(|name| !name.is_empty())
+}
+
+fn notices(message: &Message) -> String {
     let mut parts: Vec<String> = message.notices.iter().map(|it| format!("{}\n{}", heading(it), details(it))).collect();
     parts.extend(
         (message.dropped > 0).then(|| format!("{} earlier notices could not be delivered.\n", message.dropped)),
     );
-    format!("{}\nSent by {}, cluster {}", parts.join("\n"), line(sender), message.cluster)
+    parts.join("\n")
 }
 
 /// Without line breaks and escape sequences, with which a text could pass for a part of the message.

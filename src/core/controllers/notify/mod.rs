@@ -12,7 +12,7 @@ mod watchdog;
 pub use notifier::Notifier;
 pub use watchdog::Watchdog;
 
-use crate::model::{Channel, ChannelKind, Incident, MonitorRecord, Notice, NoticeEvent};
+use crate::model::{Channel, ChannelKind, Cluster, Incident, MonitorRecord, Notice, NoticeEvent};
 use crate::store::View;
 use crate::{ClusterId, WallTime};
 use std::time::Duration;
@@ -27,6 +27,9 @@ const PROBLEMS_PER_NOTICE_MAX: usize = 5;
 pub struct Message {
     pub channel: Channel,
     pub cluster: ClusterId,
+    /// Those of [`Alerting`](crate::model::Alerting).
+    pub cluster_name: String,
+    pub link: String,
     /// By the sender's own clock.
     pub time: WallTime,
     pub notices: Vec<Notice>,
@@ -39,7 +42,13 @@ impl Message {
     pub fn test(channel: Channel, cluster: ClusterId, time: WallTime) -> Self {
         let (event, title) = (NoticeEvent::Test, format!("channel {} works", channel.name));
         let notice = Notice { number: 0, time, event, incident: 0, title, problems: Vec::new(), omitted: 0 };
-        Self { channel, cluster, time, notices: vec![notice], dropped: 0 }
+        let (cluster_name, link) = Default::default();
+        Self { channel, cluster, cluster_name, link, time, notices: vec![notice], dropped: 0 }
+    }
+
+    pub fn new(channel: &Channel, cluster: &Cluster, time: WallTime, notices: Vec<Notice>) -> Self {
+        let (cluster_name, link) = (cluster.alerting.cluster_name.clone(), cluster.alerting.link.clone());
+        Self { channel: channel.clone(), cluster: cluster.id, cluster_name, link, time, notices, dropped: 0 }
     }
 }
 

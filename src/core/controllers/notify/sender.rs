@@ -63,8 +63,7 @@ impl Sender {
             if notices.is_empty() {
                 state.delivery.sent = Some(record.last_notice);
             } else if effects.is_due(state.send_at, now) {
-                let message =
-                    Message { channel: channel.clone(), cluster: cluster.id, time: now.host, notices, dropped };
+                let message = Message { dropped, ..Message::new(channel, cluster, now.host, notices) };
                 (state.call, state.repeat_at) =
                     (Some((effects.call(message), record.last_notice)), now.mono + REPEAT_INTERVAL);
             }
@@ -77,13 +76,7 @@ impl Sender {
         for channel in cluster.alerting.channels.iter().filter(|channel| channel.kind == ChannelKind::Heartbeat) {
             let is_due = |state: &&mut State| state.call.is_none() && state.repeat_at.max(state.send_at) <= now.mono;
             let Some(state) = self.0.get_mut(&channel.name).filter(is_due) else { continue };
-            let message = Message {
-                channel: channel.clone(),
-                cluster: cluster.id,
-                time: now.host,
-                notices: Vec::new(),
-                dropped: 0,
-            };
+            let message = Message::new(channel, cluster, now.host, Vec::new());
             (state.call, state.repeat_at) = (Some((effects.call(message), 0)), now.mono + channel.interval);
         }
     }

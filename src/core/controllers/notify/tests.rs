@@ -147,3 +147,18 @@ fn a_full_queue_fits_each_receivers_limit() {
     let Rendered::Text { body, .. } = rendered(ChannelKind::Ntfy, &text, 64) else { panic!() };
     assert!(body.len() <= 4096);
 }
+
+#[test]
+fn every_format_has_the_clusters_name_and_link_however_long_the_message_is() {
+    let mut harness = with_channel(Notifier::default(), ChannelKind::Webhook);
+    let set = |link| control::alerting::set_signature(&harness.store.view(), Some("prod"), Some(link), WallTime(0));
+    assert!(["a.test", "https://", "https://a.test/<!here>", "https://a b"].into_iter().all(|link| set(link).is_err()));
+    harness.commit(&set("https://a.test/ui").unwrap());
+    open(&mut harness, 1..=64);
+    let mut message = attempts(&mut harness, 5, true).remove(0);
+    for kind in ChannelKind::ALL.into_iter().filter(|kind| *kind != ChannelKind::Heartbeat) {
+        message.channel.kind = kind;
+        let text = format!("{:?}", render(&message, "host1"));
+        assert!(text.contains("prod") && text.contains("https://a.test/ui"), "{text}");
+    }
+}

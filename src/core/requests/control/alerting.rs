@@ -11,6 +11,9 @@ use std::time::Duration;
 const CHANNELS_MAX: usize = 16;
 const RECIPIENTS_MAX: usize = 20;
 const TEXT_BYTES_MAX: usize = 2048;
+/// Short enough to leave room for the problem in a chat message.
+const NAME_BYTES_MAX: usize = 64;
+const LINK_BYTES_MAX: usize = 256;
 const MUTES_MAX: usize = 100;
 const MUTE_TIME_MAX: Duration = Duration::from_secs(90 * 24 * 3600);
 const HEARTBEAT_INTERVALS: std::ops::RangeInclusive<Duration> = Duration::from_secs(5)..=Duration::from_secs(24 * 3600);
@@ -76,6 +79,30 @@ pub fn remove_channel(view: &View, name: &str, now: WallTime) -> Result<Txn, Ref
     find_channel(view, name)?;
     change(view, now, |alerting| {
         alerting.channels.retain(|channel| channel.name != name);
+        Ok(())
+    })
+}
+
+/// Sets what messages say of the cluster. `None` keeps a value, and an empty one removes it.
+pub fn set_signature(view: &View, name: Option<&str>, link: Option<&str>, now: WallTime) -> Result<Txn, Refusal> {
+    feature::require_level(view, 4, "a name or a link in notifications")?;
+    if name.is_some_and(|name| name.len() > NAME_BYTES_MAX || name.contains(char::is_control)) {
+        return invalid(format!("ClusterName: must be one line of at most {NAME_BYTES_MAX} bytes"));
+    }
+    let is_url = |link: &str| {
+        let rest = link.strip_prefix("https://").or_else(|| link.strip_prefix("http://")).unwrap_or_default();
+        !rest.is_empty()
+            && link.len() <= LINK_BYTES_MAX
+            && rest.chars().all(|c| c.is_ascii_graphic() && !"<>|\"".contains(c))
+    };
+    if link.is_some_and(|link| !link.is_empty() && !is_url(link)) {
+        return invalid(format!(
+            "Link: must be an http:// or https:// URL of at most {LINK_BYTES_MAX} ASCII characters"
+        ));
+    }
+    change(view, now, |alerting| {
+        name.into_iter().for_each(|name| name.trim().clone_into(&mut alerting.cluster_name));
+        link.into_iter().for_each(|link| link.clone_into(&mut alerting.link));
         Ok(())
     })
 }

@@ -10,6 +10,11 @@ pub struct Alerting {
     /// Sorted by name.
     pub channels: Vec<Channel>,
     pub mutes: Vec<Mute>,
+    /// What messages call the cluster, and a URL that they end with. Empty if not set. Feature level 4.
+    #[serde(default)]
+    pub cluster_name: String,
+    #[serde(default)]
+    pub link: String,
 }
 
 impl Alerting {

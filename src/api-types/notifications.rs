@@ -1,0 +1,11 @@
+//! The bodies of the routes for notifications.
+
+use serde::{Deserialize, Serialize};
+
+/// Of `/notification-settings`. In an update, an absent field keeps its value and an empty one is removed.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default, deny_unknown_fields)]
+pub struct Settings {
+    pub cluster_name: Option<String>,
+    pub link: Option<String>,
+}
