@@ -9,3 +9,11 @@ pub struct Settings {
     pub cluster_name: Option<String>,
     pub link: Option<String>,
 }
+
+/// A message that the leader asks another manager to send. That one has the channel's address in its own store.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Relayed {
+    pub channel: String,
+    pub notices: Vec<swarm_core::model::Notice>,
+    pub dropped: u64,
+}

@@ -351,7 +351,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
             "units",
         ],
     ),
-    ("notify", &["backoff", "controller", "health", "monitor", "store"]),
+    ("notify", &["backoff", "controller", "feature", "health", "monitor", "store"]),
     ("path", &["location"]),
     (
         "plan",

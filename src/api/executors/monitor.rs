@@ -6,6 +6,7 @@ use crate::backend::Failure;
 use crate::peer::Elsewhere;
 use crate::peer::client::{Peer, to_json};
 use crate::peer::fan_out::within;
+use api_types::notifications::Relayed;
 use axum::body::Body;
 use axum::http::Method;
 use serde::de::DeserializeOwned;
@@ -18,6 +19,9 @@ use swarm_core::{NodeId, ServiceId};
 
 /// A poll waits for its slowest node.
 const OBSERVE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The other manager waits up to 10 s for the receiver.
+const RELAY_TIMEOUT: Duration = Duration::from_secs(14);
 
 /// The executor of [`Monitor`](swarm_core::monitor::Monitor).
 pub async fn poll(ports: Ports, request: Request) -> Response {
@@ -41,7 +45,12 @@ pub async fn read_canaries(ports: Ports, node: NodeId) -> swarm_core::canary::Re
 
 /// The executor of [`Notifier`](swarm_core::notify::Notifier).
 pub async fn deliver(ports: Ports, message: Message) -> Result<(), String> {
-    ports.local.notify(message).await.map_err(|failure| failure.to_string())
+    let Some(node) = message.via.filter(|node| ports.cluster.status().node != Some(*node)) else {
+        return ports.local.notify(message).await.map_err(|failure| failure.to_string());
+    };
+    let relayed = Relayed { channel: message.channel.name, notices: message.notices, dropped: message.dropped };
+    let sent = within(RELAY_TIMEOUT, async { post(&ports, node, "/notify", to_json(&relayed)?).await });
+    sent.await.map_err(|failure| failure.to_string())
 }
 
 /// Announces a lost quorum while this node is a manager. Runs until it is dropped.

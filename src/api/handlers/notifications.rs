@@ -6,7 +6,7 @@ use crate::json::{Fields, rfc3339_ms};
 use crate::peer::client::{from_json, to_json};
 use crate::server::error::ApiError;
 use crate::server::request::{Call, Outcome, created, empty, ok};
-use api_types::notifications::Settings;
+use api_types::notifications::{Relayed, Settings};
 use axum::http::StatusCode;
 use base64::Engine as _;
 use std::time::Duration;
@@ -81,6 +81,16 @@ pub async fn test(call: Call, name: &str) -> Outcome {
     let sent = call.ports.local.notify(Message::new(&test.channel, cluster, test.time, test.notices)).await;
     sent.map_err(|error| Failure::Internal(format!("cannot deliver to notification channel {name}: {error}")))?;
     empty(StatusCode::NO_CONTENT)
+}
+
+/// `POST /observation/notify`, for a leader that cannot reach the receiver.
+pub async fn relay(mut call: Call) -> Outcome {
+    let Relayed { channel, notices, dropped } = from_json(call.value().await?)?;
+    let view = call.ports.cluster.known().unwrap_or_default();
+    let message =
+        Message::new(alerting::find_channel(&view, &channel)?, cluster_of(&view)?, call.ports.cluster.now(), notices);
+    call.ports.local.notify(Message { dropped, ..message }).await?;
+    ok(serde_json::Value::Null)
 }
 
 fn cluster_of(view: &View) -> Result<&Cluster, ApiError> {

@@ -89,6 +89,7 @@ pub static ROUTES: &[Route] = routes! { |call, server, name|
     POST   "swarm/status/unmute"       Write(Cluster), Never     => status::unmute(call);
     POST   "observation"               Full,           Internal  => status::observation(call);
     POST   "observation/route-check"   Full,           Internal  => status::check_route(call);
+    POST   "observation/notify"        Full,           Internal  => notifications::relay(call);
     GET    "routes/ca"                 Read(Stacks),   Never     => certificates::ca(call);
     POST   "routes/*/renew"            Write(Cluster), Never     => certificates::renew(call, name);
     POST   "swarm/doctor"              Full,           Never     => doctor::run(call);

@@ -14,7 +14,7 @@ pub use watchdog::Watchdog;
 
 use crate::model::{Channel, ChannelKind, Cluster, Incident, MonitorRecord, Notice, NoticeEvent};
 use crate::store::View;
-use crate::{ClusterId, WallTime};
+use crate::{ClusterId, NodeId, WallTime};
 use std::time::Duration;
 
 /// The queue's limits. The oldest notices are dropped, and the next message says how many.
@@ -35,6 +35,8 @@ pub struct Message {
     pub notices: Vec<Notice>,
     /// Earlier notices that could not be delivered in time.
     pub dropped: u64,
+    /// The manager that is to send it. `None`: this one.
+    pub via: Option<NodeId>,
 }
 
 impl Message {
@@ -43,12 +45,12 @@ impl Message {
         let (event, title) = (NoticeEvent::Test, format!("channel {} works", channel.name));
         let notice = Notice { number: 0, time, event, incident: 0, title, problems: Vec::new(), omitted: 0 };
         let (cluster_name, link) = Default::default();
-        Self { channel, cluster, cluster_name, link, time, notices: vec![notice], dropped: 0 }
+        Self { channel, cluster, cluster_name, link, time, notices: vec![notice], dropped: 0, via: None }
     }
 
     pub fn new(channel: &Channel, cluster: &Cluster, time: WallTime, notices: Vec<Notice>) -> Self {
         let (cluster_name, link) = (cluster.alerting.cluster_name.clone(), cluster.alerting.link.clone());
-        Self { channel: channel.clone(), cluster: cluster.id, cluster_name, link, time, notices, dropped: 0 }
+        Self { channel: channel.clone(), cluster: cluster.id, cluster_name, link, time, notices, dropped: 0, via: None }
     }
 }
 

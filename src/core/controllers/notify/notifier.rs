@@ -3,9 +3,9 @@
 use super::Message;
 use super::sender::Sender;
 use crate::controller::{Controller, Effects, Input, Now};
-use crate::model::MonitorRecord;
+use crate::model::{MonitorRecord, NodeState};
 use crate::store::View;
-use crate::{Mono, monitor};
+use crate::{Mono, feature, monitor};
 use std::time::Duration;
 
 #[derive(Debug, Default)]
@@ -26,6 +26,8 @@ impl Controller for Notifier {
 
     fn input(&mut self, now: Now, view: &View, input: Input<Self::Response>, effects: &mut Effects<Message>) {
         let Some(cluster) = view.cluster() else { return };
+        let managers = view.nodes().filter(|node| node.raft.is_some() && node.status.state == NodeState::Ready);
+        self.sender.relays = managers.filter(|node| feature::supported_by(node) >= 4).map(|node| node.id).collect();
         match input {
             Input::Response(op, result) => {
                 if result.is_ok() {

@@ -1,10 +1,10 @@
 //! Serves each channel from a record's queue: one message at a time, in order, with a backoff after failures.
 
 use super::{Message, notice_of};
-use crate::Mono;
 use crate::backoff::Backoff;
 use crate::controller::{Effects, Now, OpId};
 use crate::model::{Channel, ChannelKind, Cluster, Delivery, MonitorRecord, Notice, NoticeEvent, TaskStatus};
+use crate::{Mono, NodeId};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -23,15 +23,21 @@ struct State {
     /// When the open incidents or the heartbeat are due again.
     repeat_at: Mono,
     retry: Backoff,
+    /// Advances after each failure, so a channel stays with a manager that can reach it.
+    turn: usize,
 }
 
-/// By channel name.
 #[derive(Debug, Default)]
-pub(super) struct Sender(BTreeMap<String, State>);
+pub(super) struct Sender {
+    /// By name.
+    channels: BTreeMap<String, State>,
+    /// The managers that are asked in turn when this one cannot deliver.
+    pub relays: Vec<NodeId>,
+}
 
 impl Sender {
     pub fn deliveries(&self) -> Vec<Delivery> {
-        self.0.values().map(|state| state.delivery.clone()).collect()
+        self.channels.values().map(|state| state.delivery.clone()).collect()
     }
 
     /// Starts the messages that are due. Returns whether a heartbeat is, which needs [`Self::beat`].
@@ -43,10 +49,11 @@ impl Sender {
         effects: &mut Effects<Message>,
     ) -> bool {
         let alerting = &cluster.alerting;
-        self.0.retain(|name, state| alerting.channel(name).is_some_and(|it| it.created == state.delivery.created));
+        self.channels
+            .retain(|name, state| alerting.channel(name).is_some_and(|it| it.created == state.delivery.created));
         let mut is_beat_due = false;
         for channel in &alerting.channels {
-            let state = self.0.entry(channel.name.clone()).or_insert_with(|| State::new(channel, record));
+            let state = self.channels.entry(channel.name.clone()).or_insert_with(|| State::new(channel, record));
             if state.call.is_some() {
                 continue;
             }
@@ -63,7 +70,11 @@ impl Sender {
             if notices.is_empty() {
                 state.delivery.sent = Some(record.last_notice);
             } else if effects.is_due(state.send_at, now) {
-                let message = Message { dropped, ..Message::new(channel, cluster, now.host, notices) };
+                let message = Message {
+                    dropped,
+                    via: state.via(&self.relays),
+                    ..Message::new(channel, cluster, now.host, notices)
+                };
                 (state.call, state.repeat_at) =
                     (Some((effects.call(message), record.last_notice)), now.mono + REPEAT_INTERVAL);
             }
@@ -75,14 +86,16 @@ impl Sender {
     pub fn beat(&mut self, now: Now, cluster: &Cluster, effects: &mut Effects<Message>) {
         for channel in cluster.alerting.channels.iter().filter(|channel| channel.kind == ChannelKind::Heartbeat) {
             let is_due = |state: &&mut State| state.call.is_none() && state.repeat_at.max(state.send_at) <= now.mono;
-            let Some(state) = self.0.get_mut(&channel.name).filter(is_due) else { continue };
-            let message = Message::new(channel, cluster, now.host, Vec::new());
+            let Some(state) = self.channels.get_mut(&channel.name).filter(is_due) else { continue };
+            let message =
+                Message { via: state.via(&self.relays), ..Message::new(channel, cluster, now.host, Vec::new()) };
             (state.call, state.repeat_at) = (Some((effects.call(message), 0)), now.mono + channel.interval);
         }
     }
 
     pub fn responded(&mut self, now: Now, op: OpId, result: Result<(), String>) {
-        let Some(state) = self.0.values_mut().find(|state| state.call.is_some_and(|(call, _)| call == op)) else {
+        let Some(state) = self.channels.values_mut().find(|state| state.call.is_some_and(|(call, _)| call == op))
+        else {
             return;
         };
         let (delivery, covered) = (&mut state.delivery, state.call.take().map(|(_, covered)| covered));
@@ -95,6 +108,7 @@ impl Sender {
             Err(mut error) => {
                 tracing::warn!(channel = delivery.channel, error, "cannot deliver a notification");
                 TaskStatus::cut(&mut error);
+                state.turn += 1;
                 (delivery.failing_since, delivery.error) = (delivery.failing_since.or(Some(now.leader)), error);
                 (state.send_at, state.repeat_at) = (now.mono + state.retry.next_delay(), now.mono);
             }
@@ -106,7 +120,11 @@ impl State {
     fn new(channel: &Channel, record: &MonitorRecord) -> Self {
         let fresh = Delivery { channel: channel.name.clone(), created: channel.created, ..Delivery::default() };
         let delivery = record.delivery(channel).cloned().unwrap_or(fresh);
-        Self { delivery, call: None, send_at: Mono(0), repeat_at: Mono(0), retry: RETRY }
+        Self { delivery, call: None, send_at: Mono(0), repeat_at: Mono(0), retry: RETRY, turn: 0 }
+    }
+
+    fn via(&self, relays: &[NodeId]) -> Option<NodeId> {
+        relays.get((self.turn % (relays.len() + 1)).checked_sub(1)?).copied()
     }
 
     /// The notices of the channel's next message, and how many earlier ones were dropped.

@@ -162,3 +162,25 @@ fn every_format_has_the_clusters_name_and_link_however_long_the_message_is() {
         assert!(text.contains("prod") && text.contains("https://a.test/ui"), "{text}");
     }
 }
+
+#[test]
+fn a_channel_that_the_leader_cannot_reach_is_served_by_a_manager_that_can() {
+    let mut harness = with_channel(Notifier::default(), ChannelKind::Webhook);
+    let mut objects = harness.store.objects();
+    for object in &mut objects {
+        let crate::store::Object::Node(node) = object else { continue };
+        let node = std::sync::Arc::make_mut(node);
+        node.raft = Some(crate::model::RaftMember { raft_id: node.id.0 as u64, voter: true });
+        node.description = Some(crate::feature::advertise(Default::default()));
+    }
+    harness.store = crate::store::Store::restore(harness.store.view().index(), objects);
+    let mut tried = Vec::new();
+    for number in [1, 2] {
+        open(&mut harness, [number]);
+        harness.run(20, |message| {
+            tried.push((message.notices[0].incident, message.via.map_or(0, |node| node.0)));
+            if message.via == Some(NodeId(2)) { Ok(()) } else { Err("refused".into()) }
+        });
+    }
+    assert_eq!(tried, [(1, 0), (1, 1), (1, 2), (2, 2)]);
+}
