@@ -6,7 +6,7 @@ use futures_util::stream::BoxStream;
 use std::collections::BTreeMap;
 use swarm_core::ServiceId;
 use swarm_core::model::Channel;
-use swarm_core::monitor::{CheckResult, Observation, RouteCheck};
+use swarm_core::monitor::{CheckResult, DiskCheck, Observation, RouteCheck};
 use swarm_core::notify::Message;
 
 /// What `/info`, `/version` and the like tell of this host and daemon.
@@ -84,6 +84,11 @@ pub trait Host: Send + Sync + 'static {
     fn observe(&self, forget: Vec<ServiceId>) -> BoxFuture<'_, Observation> {
         drop(forget);
         Box::pin(std::future::ready(Observation::default()))
+    }
+
+    /// The last results of the test writes. It does no I/O.
+    fn disk_checks(&self) -> Vec<DiskCheck> {
+        Vec::new()
     }
 
     /// Requests a route's check through this node's proxy.

@@ -2,7 +2,7 @@
 
 use super::{on, unfenced};
 use crate::Ports;
-use crate::backend::Failure;
+use crate::backend::{Failure, SwarmState};
 use crate::peer::Elsewhere;
 use crate::peer::client::{Peer, to_json};
 use crate::peer::fan_out::within;
@@ -14,6 +14,7 @@ use serde_json::Value;
 use std::time::Duration;
 use swarm_core::health::{Certificate, Measurements};
 use swarm_core::monitor::{CheckResult, Fault, Observation, Request, Response, RouteCheck};
+use swarm_core::notify::store_watchdog::{self, StoreWatchdog};
 use swarm_core::notify::{Message, Watchdog};
 use swarm_core::{NodeId, ServiceId};
 
@@ -56,6 +57,24 @@ pub async fn deliver(ports: Ports, message: Message) -> Result<(), String> {
 /// Announces a lost quorum while this node is a manager. Runs until it is dropped.
 pub async fn watch_quorum(ports: Ports) {
     unfenced::run(Watchdog::default(), &ports, deliver).await;
+}
+
+/// Announces that this node's manager cannot write the store. Runs until it is dropped.
+pub async fn watch_store(ports: Ports) {
+    unfenced::run(StoreWatchdog::default(), &ports, examine_store).await;
+}
+
+async fn examine_store(ports: Ports, request: store_watchdog::Request) -> store_watchdog::Response {
+    if let store_watchdog::Request::Send(message) = request {
+        return store_watchdog::Response::Sent(deliver(ports, message).await);
+    }
+    let status = ports.cluster.status();
+    let disk = ports.local.disk_checks().iter().filter(|disk| disk.has_data_dir).find_map(|disk| disk.failure());
+    let stopped = Some(status.error).filter(|error| !status.manager && !error.is_empty());
+    store_watchdog::Response::Examined {
+        node: status.node.filter(|_| status.state == SwarmState::Active),
+        fault: disk.or(stopped),
+    }
 }
 
 /// What [`Cluster::measure`](crate::backend::Cluster::measure) gives, without a handshake with every node.

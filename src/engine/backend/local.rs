@@ -13,7 +13,7 @@ use futures_util::stream::{self, BoxStream};
 use std::sync::Arc;
 use swarm_core::ServiceId;
 use swarm_core::model::Channel;
-use swarm_core::monitor::{CheckResult, Observation, RouteCheck};
+use swarm_core::monitor::{CheckResult, DiskCheck, Observation, RouteCheck};
 use swarm_core::notify::Message;
 use tokio::sync::broadcast::error::RecvError;
 
@@ -93,6 +93,10 @@ impl Host for BoundLocal {
 
     fn observe(&self, forget: Vec<ServiceId>) -> BoxFuture<'_, Observation> {
         Box::pin(self.observation(forget))
+    }
+
+    fn disk_checks(&self) -> Vec<DiskCheck> {
+        self.checks.disks.results()
     }
 
     fn check_route(&self, check: RouteCheck) -> Answer<'_, CheckResult> {

@@ -48,6 +48,7 @@ impl Background<'_> {
         controllers.register(Monitor::default, ports.clone(), monitor::poll);
         controllers.register(Notifier::default, ports.clone(), monitor::deliver);
         self.spawn("quorum-watchdog", ports.clone(), monitor::watch_quorum);
+        self.spawn("store-watchdog", ports.clone(), monitor::watch_store);
     }
 
     /// Serves the certificates of the last run until the leader sends its own, and keeps those for the next.

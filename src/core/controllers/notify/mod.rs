@@ -2,9 +2,11 @@
 //!
 //! Delivery is at least once. A late request repeats a message, which its notices' numbers reveal.
 
+mod alarm;
 pub mod format;
 mod notifier;
 mod sender;
+pub mod store_watchdog;
 #[cfg(test)]
 mod tests;
 mod watchdog;

@@ -41,12 +41,12 @@ impl Sender {
     }
 
     /// Starts the messages that are due. Returns whether a heartbeat is, which needs [`Self::beat`].
-    pub fn send(
+    pub fn send<Q: From<Message>>(
         &mut self,
         now: Now,
         cluster: &Cluster,
         record: &MonitorRecord,
-        effects: &mut Effects<Message>,
+        effects: &mut Effects<Q>,
     ) -> bool {
         let alerting = &cluster.alerting;
         self.channels
@@ -76,7 +76,7 @@ impl Sender {
                     ..Message::new(channel, cluster, now.host, notices)
                 };
                 (state.call, state.repeat_at) =
-                    (Some((effects.call(message), record.last_notice)), now.mono + REPEAT_INTERVAL);
+                    (Some((effects.call(message.into()), record.last_notice)), now.mono + REPEAT_INTERVAL);
             }
         }
         is_beat_due
@@ -128,13 +128,13 @@ impl State {
     }
 
     /// The notices of the channel's next message, and how many earlier ones were dropped.
-    fn due(
+    fn due<Q>(
         &self,
         now: Now,
         cluster: &Cluster,
         channel: &Channel,
         record: &MonitorRecord,
-        effects: &mut Effects<Message>,
+        effects: &mut Effects<Q>,
     ) -> (Vec<Notice>, u64) {
         let sent = self.delivery.sent;
         let is_new = |notice: &&Notice| sent.map_or(notice.time >= channel.created, |sent| notice.number > sent);

@@ -184,3 +184,27 @@ fn a_channel_that_the_leader_cannot_reach_is_served_by_a_manager_that_can() {
     }
     assert_eq!(tried, [(1, 0), (1, 1), (1, 2), (2, 2)]);
 }
+
+#[test]
+fn a_manager_that_has_lost_its_store_says_so_and_a_demoted_one_does_not() {
+    use store_watchdog::{Request, Response, StoreWatchdog};
+    let mut harness = with_channel(StoreWatchdog::default(), ChannelKind::Webhook);
+    let objects = harness.store.objects();
+    let mut events = |seconds, has_store: bool, fails: bool| {
+        harness.store = crate::store::Store::restore(1, objects.iter().filter(|_| has_store).cloned());
+        let mut events = Vec::new();
+        harness.run(seconds, |request| match request {
+            Request::Examine => Response::Examined { node: Some(NodeId(1)), fault: fails.then(|| "I/O error".into()) },
+            Request::Send(message) => {
+                events.extend(message.notices.iter().map(|notice| notice.event));
+                Response::Sent(Ok(()))
+            }
+        });
+        events
+    };
+    assert_eq!([events(10, true, false), events(6, false, true), events(30, true, false)].concat(), []);
+    assert_eq!(events(15, false, true), [NoticeEvent::Opened]);
+    assert_eq!([events(6, true, false), events(600, false, true)].concat(), []);
+    assert_eq!(events(20, true, false), [NoticeEvent::Resolved]);
+    assert_eq!([events(60, false, false), events(60, false, true)].concat(), []);
+}
