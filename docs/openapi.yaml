@@ -1885,6 +1885,7 @@ definitions:
           properties:
             Args: {type: array, items: {type: string}, description: "The arguments of `swarm`"}
             GivesUpData: {type: boolean}
+      Runbook: {type: string, description: "Its section of runbook.md, KIND/CODE"}
       Recovering: {type: boolean, description: "The cause is gone, but not for long enough"}
       MutedUntil: {type: string}
   NotificationSettings:

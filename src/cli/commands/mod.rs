@@ -33,6 +33,7 @@ mod prune;
 pub mod rebalance;
 pub mod route;
 mod route_logs;
+mod runbook;
 pub mod service;
 pub mod settings;
 pub mod stack;

@@ -9,6 +9,7 @@ use crate::output::table::{Output, Table, write_out};
 use crate::units::{binary_size, parse_time};
 use clap::{Args, Subcommand, ValueEnum};
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use swarm_core::model::RemedyCommand;
 use swarm_core::units::rough_duration;
 use time::OffsetDateTime;
@@ -43,6 +44,17 @@ pub struct StatusArgs {
 
 #[derive(Debug, Subcommand)]
 enum StatusCommand {
+    /// Print what a problem means and how to solve it
+    Explain {
+        /// A section of the runbook, such as node/disk, or a problem's ID
+        problem: String,
+    },
+    #[command(flatten)]
+    Muting(MuteCommand),
+}
+
+#[derive(Debug, Subcommand)]
+enum MuteCommand {
     /// Silence problems for a time: they are not notified, and do not count for the exit code
     Mute {
         /// How long to mute, at most 90d
@@ -58,10 +70,10 @@ enum StatusCommand {
     },
 }
 
-async fn mute(client: &Client, command: StatusCommand) -> Result<()> {
+async fn mute(client: &Client, command: MuteCommand) -> Result<()> {
     let (path, target, request) = match command {
-        StatusCommand::Mute { time, target } => ("mute", target.clone(), json!({ "Target": target, "Duration": time })),
-        StatusCommand::Unmute { target } => ("unmute", target.clone(), json!({ "Target": target })),
+        MuteCommand::Mute { time, target } => ("mute", target.clone(), json!({ "Target": target, "Duration": time })),
+        MuteCommand::Unmute { target } => ("unmute", target.clone(), json!({ "Target": target })),
     };
     let response = client.post(&format!("/swarm/status/{path}"), &[], Some(&request)).await?;
     if response["Problems"].as_array().is_some_and(Vec::is_empty) {
@@ -72,8 +84,11 @@ async fn mute(client: &Client, command: StatusCommand) -> Result<()> {
 }
 
 pub async fn run(context: &Context, args: StatusArgs) -> Result<()> {
+    if let Some(StatusCommand::Explain { problem }) = &args.command {
+        return super::runbook::section(problem).map(write_out);
+    }
     let client = context.client().await?;
-    if let Some(command) = args.command {
+    if let Some(StatusCommand::Muting(command)) = args.command {
         return mute(&client, command).await;
     }
     let status = client.get("/swarm/status").await.map_err(super::backup::hint_upgrade)?;
@@ -142,12 +157,15 @@ fn render(status: &Value) -> Result<String> {
         out += &format!("and {} more; --format json lists all\n", problems.len() - shown.len());
     }
     let open = shown.iter().filter(|one| !flag(one, "/Recovering") && !text(one, "/Remedy").is_empty());
-    let mut remedies: Vec<String> = open.map(remedy).collect();
+    let mut remedies: Vec<String> = open.clone().map(remedy).collect();
     remedies.dedup();
     if !remedies.is_empty() {
         out += "\nWhat to do:\n";
         out.extend(remedies.iter().map(|remedy| format!("  {}\n", escape::line(remedy))));
     }
+    let sections: BTreeSet<&str> = open.filter_map(|one| one["Runbook"].as_str()).collect();
+    out.extend((!sections.is_empty()).then_some("\nRunbook:\n"));
+    out.extend(sections.iter().map(|section| format!("  swarm status explain {}\n", escape::line(section))));
     Ok(out)
 }
 

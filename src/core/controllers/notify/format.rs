@@ -62,6 +62,7 @@ pub fn problem(problem: &Problem) -> Value {
         "ID": problem.id(), "Kind": problem.kind.as_str(), "Name": problem.name, "Stack": problem.stack,
         "Severity": problem.severity.as_str(), "Since": problem.since.rfc3339(), "Message": problem.message,
         "Remedy": problem.remedy, "Commands": problem.commands, "Recovering": problem.is_recovering,
+        "Runbook": problem.runbook(),
     })
 }
 
@@ -139,6 +140,7 @@ fn details(notice: &Notice) -> String {
     }
     if let Some(first) = notice.problems.first().filter(|_| notice.event != NoticeEvent::Resolved) {
         text += &format!("Since {}. Remedy: {}\n", first.since.rfc3339(), line(&first.remedy));
+        text += &format!("Runbook: swarm status explain {}\n", line(&first.runbook()));
     }
     text
 }

@@ -8,6 +8,7 @@ mod data;
 mod placement;
 mod readiness;
 mod restarts;
+pub mod runbook;
 mod services;
 mod stalls;
 mod waiting;
@@ -92,9 +93,7 @@ pub fn find(view: &View, confirmed: bool, measured: &Measurements, now: WallTime
     for service in view.services().filter(|service| !service.removing && service.spec.task.one_off.is_none()) {
         found.services_complete += usize::from(services::examine(view, service, now, &mut found));
     }
-    for problem in &found.problems {
-        debug_assert!(problem.remedy.matches("\"swarm ").count() <= problem.commands.len(), "use Advice: {problem:?}");
-    }
+    found.problems.iter().chain(&found.progress).for_each(runbook::debug_check);
     found
 }
 

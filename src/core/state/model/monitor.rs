@@ -148,6 +148,11 @@ impl Problem {
         format!("{}/{}/{}", self.kind.as_str(), self.name, self.code)
     }
 
+    /// Its section of the runbook: `KIND/CODE`.
+    pub fn runbook(&self) -> String {
+        format!("{}/{}", self.kind.as_str(), self.code)
+    }
+
     /// Whether `target` is its ID, its object as `KIND/NAME`, or its object's name.
     pub fn matches(&self, target: &str) -> bool {
         let id = self.id();

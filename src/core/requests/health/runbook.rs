@@ -1,0 +1,82 @@
+//! The codes of all problems. A test of the CLI compares them with the sections of `docs/runbook.md`.
+
+use super::{Kind, Problem};
+
+/// In the runbook's order.
+pub const CODES: &[(Kind, &[&str])] = &[
+    (Kind::Quorum, &["leader"]),
+    (Kind::Manager, &["raft", "store", "unreachable-port", "elected"]),
+    (Kind::Maintenance, &["run"]),
+    (
+        Kind::Node,
+        &[
+            "state",
+            "silent",
+            "gossip",
+            "tunnel",
+            "network",
+            "dns",
+            "disk",
+            "disk-space",
+            "DiskPressure",
+            "ClockSkew",
+            "NetworkRules",
+            "HttpProxy",
+            "LogLoss",
+            "BackgroundTask",
+            "shim",
+            "drain",
+            "volumes",
+            "logs",
+            "memory-limits",
+            "daemon",
+            "audit-log",
+            "route-certificates",
+            "api-certificate",
+            "configuration",
+        ],
+    ),
+    (Kind::Volume, &["copy", "separate", "shrunk"]),
+    (Kind::Image, &["copies"]),
+    (Kind::Backup, &["backup", "restore", "slow-restore"]),
+    (
+        Kind::Service,
+        &[
+            "tasks",
+            "job",
+            "update",
+            "rollback",
+            "canary",
+            "paused",
+            "restore",
+            "oom",
+            "port",
+            "shim",
+            "endpoint",
+            "files",
+            "directory",
+            "socket",
+            "sidecar",
+            "volumes_from",
+            "plugin",
+            "hidden-data",
+        ],
+    ),
+    (Kind::Route, &["errors", "task", "check", "auth", "nodes"]),
+    (Kind::Stack, &["quota"]),
+    (Kind::Certificate, &["expiry", "route"]),
+    (Kind::Store, &["quota"]),
+    (Kind::Notification, &["delivery"]),
+];
+
+/// Makes every test that finds a problem fail if that has no section, or names a command only in its text.
+pub(crate) fn debug_check(problem: &Problem) {
+    let has_code = |(kind, codes): &(Kind, &[&str])| *kind == problem.kind && codes.contains(&problem.code.as_str());
+    debug_assert!(CODES.iter().any(has_code), "not in the runbook: {problem:?}");
+    // A node of an earlier release sends its own text.
+    let is_reported = problem.kind == Kind::Node && problem.is_observed;
+    debug_assert!(
+        is_reported || problem.remedy.matches("\"swarm ").count() <= problem.commands.len(),
+        "use Advice: {problem:?}"
+    );
+}
