@@ -70,6 +70,7 @@ struct Applied {
 pub struct Checks {
     /// Grows with each transaction while a maintenance run is paused.
     pub maintenance_pauses: u64,
+    pub receiver: crate::controllers::alerts::Receiver,
     violations: Vec<Violation>,
     leaders: BTreeMap<u64, NodeId>,
     history: BTreeMap<u64, Applied>,

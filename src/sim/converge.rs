@@ -123,6 +123,9 @@ impl World {
                 reasons.extend(self.disagreements().into_iter().map(|reason| (RECORD_FOLLOWS, reason)));
             }
             reasons.extend(self.missing().into_iter().map(|reason| (CONVERGES, reason)));
+            reasons.extend(
+                self.untold(self.check.newest()).into_iter().map(|reason| (crate::controllers::alerts::TOLD, reason)),
+            );
         }
         if reasons.is_empty() {
             self.converged = true;

@@ -4,7 +4,7 @@
 //! nothing of it is in the product.
 
 use crate::check;
-use crate::controllers::{backups, canaries, certificates, images, volumes};
+use crate::controllers::{alerts, backups, canaries, certificates, images, volumes};
 use std::fmt;
 
 /// One thing broken.
@@ -72,10 +72,12 @@ pub enum Mutation {
     InstallEarly,
     /// A node reports a volume that it cannot read as absent.
     UnreadableIsAbsent,
+    /// A message that the receiver has refused counts as delivered.
+    IgnoreRefusal,
 }
 
 impl Mutation {
-    pub const ALL: [Self; 31] = [
+    pub const ALL: [Self; 32] = [
         Self::VoteTwice,
         Self::SkipFsync,
         Self::IgnoreParallelism,
@@ -107,6 +109,7 @@ impl Mutation {
         Self::ExpirePieces,
         Self::InstallEarly,
         Self::UnreadableIsAbsent,
+        Self::IgnoreRefusal,
     ];
 
     pub fn name(self) -> &'static str {
@@ -142,6 +145,7 @@ impl Mutation {
             Self::ExpirePieces => "expire-pieces",
             Self::InstallEarly => "install-early",
             Self::UnreadableIsAbsent => "unreadable-is-absent",
+            Self::IgnoreRefusal => "ignore-refusal",
         }
     }
 
@@ -172,6 +176,7 @@ impl Mutation {
             Self::ExpirePieces => &[backups::LAST_WHOLE],
             Self::InstallEarly => &[backups::STOPPED_FIRST],
             Self::UnreadableIsAbsent => &[backups::LOST_ONLY, volumes::LIVE_KEPT],
+            Self::IgnoreRefusal => &[alerts::TOLD],
             Self::IgnoreHolders => &[images::LAST_COPY_KEPT],
             Self::ForgetOrder => &[certificates::ORDER_CONTINUED],
             Self::TolerateErrors => &[canaries::JUDGED_RIGHTLY],

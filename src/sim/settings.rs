@@ -104,6 +104,8 @@ pub struct Asks {
     pub recovery: bool,
     /// Services that an external scheduler places.
     pub binding: bool,
+    /// The monitor runs, and a channel is notified.
+    pub alerts: bool,
     /// Scheduled backups, and restores of them. Only in runs about data.
     pub backups: bool,
     /// A single volume that goes back and forth between two hosts, and is never pruned. Only in runs about data.
@@ -141,6 +143,7 @@ impl Asks {
             certificates: some(),
             recovery: some() && some(),
             binding: some() && some(),
+            alerts: some() && some(),
             backups: false,
             shuttle: false,
         };
@@ -149,7 +152,8 @@ impl Asks {
         let recovery = asks.recovery && asks.volumes;
         // A recovery does not model the CAs that hosts trust, or the roles that an election gives.
         let (ca_rotation, elected) = (asks.ca_rotation && !recovery, asks.elected && !old_node && !recovery);
-        Self { old_node, elected, ca_rotation, recovery, ..asks }
+        // After a recovery, the incidents that it has dropped are never resolved.
+        Self { old_node, elected, ca_rotation, recovery, alerts: asks.alerts && !recovery, ..asks }
     }
 }
 
@@ -250,6 +254,7 @@ impl Settings {
             asks: Asks {
                 old_node: false,
                 elected: false,
+                alerts: false,
                 maintenance: *scenario == crate::scenarios::maintenance::LEADER_LOST,
                 volumes: true,
                 images: true,
@@ -267,6 +272,7 @@ impl Settings {
         drawn.asks.maintenance &= mutation.is_none();
         drawn.asks.recovery &= mutation.is_none();
         drawn.asks.binding &= mutation.is_none();
+        drawn.asks.alerts &= mutation.is_none();
         let scripted = |scenario: &'static Scenario| Self { seed, mutation, ..Self::scripted(scenario) };
         let data = |recovery: bool, backups: bool| {
             let drawn = Self::about_data(seed);
@@ -284,6 +290,7 @@ impl Settings {
             Some(Mutation::ForgetOrder) => scripted(&controllers::OPEN_ORDER),
             Some(Mutation::TolerateErrors) => scripted(&controllers::ANALYSED_RELEASES),
             Some(Mutation::ElectAnyone | Mutation::DemoteFirst) => drawn.elected(true),
+            Some(Mutation::IgnoreRefusal) => Self { asks: Asks { alerts: true, ..Asks::default() }, ..drawn },
             Some(Mutation::VoteTwice) => Self { trouble: Trouble::Elections, ..drawn },
             Some(Mutation::SkipFence) => Self {
                 trouble: Trouble::Leaders,

@@ -222,6 +222,17 @@ impl World {
         let rng = &mut self.rng;
         let services = || view.services().filter(|service| !service.removing);
         match action {
+            Action::Label | Action::Update
+                if asks.alerts
+                    && view.cluster()?.alerting.channels.is_empty()
+                    && swarm_core::feature::level(view) >= 3 =>
+            {
+                Some(control::alerting::add_channel(
+                    view,
+                    Channel::new("ops", ChannelKind::Webhook, "http://localhost/"),
+                    now,
+                ))
+            }
             Action::Create | Action::Volume if asks.backups && view.backup_targets().next().is_none() => {
                 self.word_restore(host, view)
             }

@@ -3,6 +3,7 @@
 //! Requests and responses are delayed and lost, and a request may arrive long after it has timed out. A deposed leader's
 //! controllers get no more wakeups, but keep acting on their results as if they had not noticed.
 
+pub mod alerts;
 pub mod backups;
 pub mod canaries;
 pub mod certificates;
@@ -252,6 +253,10 @@ impl World {
         if asks.backups {
             self.start_controller::<backups::Backups>(leader);
             self.start_controller::<backups::Restores>(leader);
+        }
+        if asks.alerts {
+            self.start_controller::<alerts::Polls>(leader);
+            self.start_controller::<alerts::Deliveries>(leader);
         }
         if asks.images {
             self.start_controller::<images::Copies>(leader);
