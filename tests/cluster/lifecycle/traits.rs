@@ -142,6 +142,11 @@ pub const TRAITS: &[Trait] = &[
         it.web()["x-routes"][0]["basic_auth"] = json!("staff");
     }),
     of("allow-list", Some("route"), |it, site| it.web()["x-routes"][0]["allow"] = json!([site.client_address()])),
+    of("route-check", Some("route"), |it, site| {
+        if site.is_upgraded() {
+            it.web()["x-routes"][0]["check"] = json!("/");
+        }
+    }),
     of("published-port", None, |it, _| it.push("web", "ports", format!("{}:80", it.port))),
     // It changes who deploys, and no file.
     of("token", None, |_, _| ()),

@@ -4,6 +4,7 @@
 
 mod checks;
 mod observer;
+mod on_call;
 pub mod postgres;
 mod round;
 

@@ -223,7 +223,7 @@ fn names(list: &Value, object: &str) -> bool {
     problems.any(|problem| problem["Name"] == object && problem["Recovering"] == false)
 }
 
-fn is_all_resolved(receiver: &Receiver) -> bool {
+pub(super) fn is_all_resolved(receiver: &Receiver) -> bool {
     let notices = receiver.notices();
     let ends = |one: &Value| notices.iter().any(|it| it["Incident"] == one["Incident"] && it["Event"] == "resolved");
     notices.iter().all(ends)
