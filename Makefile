@@ -389,6 +389,11 @@ bench-metrics: $(if $(BINARY),,build) ## measure a scrape, the usage history and
 	scripts/setup.sh bench-metrics
 	$(AS_ROOT) python3 -B tests/bench/metrics.py $(or $(BINARY),$(SWARM)) $(EARLIER)
 
+.PHONY: bench-checks
+bench-checks: $(if $(BINARY),,build) ## measure the CPU and the writes of a node's checks; EARLIER=PATH is a binary without them, built alike
+	scripts/setup.sh bench-metrics
+	$(AS_ROOT) scripts/isolate.sh python3 -B tests/bench/checks.py $(or $(BINARY),$(SWARM)) $(EARLIER)
+
 .PHONY: bench-neighbours
 bench-neighbours: $(if $(BINARY),,build) ## measure an update beside 100,000 replicas, and the cost of large dry runs
 	scripts/setup.sh bench-metrics
