@@ -87,7 +87,9 @@ pub(super) fn examine(view: &View, service: &Service, now: WallTime, found: &mut
     }
     if service.spec.schedule.is_some() {
         let message = blocked_run(view, service, now).or_else(|| crate::schedule::problem(service));
-        found.problems.extend(message.map(|message| new("job", now, message)));
+        found
+            .problems
+            .extend(message.map(|message| new("job", now, message)).or_else(|| super::stalls::run(view, service, now)));
         return false;
     }
     let looping = restarts::find(view, service, now);

@@ -1,4 +1,4 @@
-//! Work in progress, which becomes a problem when it stops advancing: updates, canary analyses, drains and restores.
+//! Work in progress, which becomes a problem when it stops advancing: updates, jobs, drains and restores.
 //!
 //! These rules know no cause. They catch the waits that no more specific rule explains.
 
@@ -13,6 +13,8 @@ use std::time::Duration;
 const STALL_TIME: Duration = Duration::from_secs(600);
 /// How much longer than its steps a canary analysis may collect requests.
 const VERDICT_TIME: Duration = Duration::from_secs(1800);
+/// A scheduled run may take this many times as long as the longest earlier one.
+const RUN_TIME_FACTOR: u32 = 3;
 /// The store does not know how far a download is, so it gets the time that it would take at this rate.
 const DOWNLOAD_BYTES_PER_SECOND: u64 = 1 << 20;
 
@@ -43,6 +45,21 @@ pub(super) fn update(view: &View, service: &Service, now: WallTime) -> Option<Pr
         let message = format!("its update makes no progress: {}", status.message);
         of_service(view, service, "update", since, message, see_tasks(service))
     })
+}
+
+/// Of a scheduled job. Its earlier runs are all that says how long one should take.
+pub(super) fn run(view: &View, job: &Service, now: WallTime) -> Option<Problem> {
+    let completed = job.runs.ended.iter().filter(|run| run.state == RunState::Succeeded);
+    let longest = completed.filter_map(|run| Some(run.ended?.since(run.started))).max()?;
+    let run = job.runs.active.first().filter(|run| now.since(run.started) >= longest * RUN_TIME_FACTOR + STALL_TIME)?;
+    let message = format!(
+        "run {} has not ended, and earlier ones took at most {}",
+        run.iteration,
+        crate::units::rough_duration(longest)
+    );
+    let name = &job.spec.name;
+    let remedy = advise!("see {}; if it hangs, {} stops it", Advice::service_logs(name), Advice::service_cancel(name));
+    Some(of_service(view, job, "job", run.started, message, remedy))
 }
 
 pub(super) fn examine(view: &View, now: WallTime, found: &mut Findings) {

@@ -128,3 +128,13 @@ fn an_update_a_drain_and_a_restore_that_stand_still_become_problems() {
     assert_eq!(after(10), ["drain", "slow-restore"]);
     assert_eq!(after(11), ["drain", "slow-restore", "update"]);
 }
+
+#[test]
+fn a_scheduled_run_hangs_when_it_takes_far_longer_than_the_earlier_ones() {
+    let spec = ServiceSpec::new("report", ServiceMode::GlobalJob, ContainerSpec::default());
+    let run = |ended, state| Run { iteration: 1, due: None, started: WallTime(0), ended, state, error: String::new() };
+    let (active, ended) = (vec![run(None, RunState::Running)], vec![run(Some(WallTime(60_000)), RunState::Succeeded)]);
+    let job = Service { runs: Runs { active, ended, ..Runs::default() }, ..Service::new(ServiceId(1), spec) };
+    let hangs = |minutes: i64| stalls::run(&View::default(), &job, WallTime(minutes * 60_000)).is_some();
+    assert_eq!([12, 13].map(hangs), [false, true]);
+}
