@@ -150,7 +150,7 @@ impl RouteChecks {
         let problem = |((service, route), state): (&Key, &State)| {
             let service = view.service(*service)?;
             let remedy = advise!(
-                "see {}; the check's path must answer with 2xx or 3xx",
+                "see {}; if this began with a deploy, roll that back",
                 Advice::service_logs(&service.spec.name)
             );
             let new = |since, message| of_route(view, service, CODE, route.clone(), since, message).with_remedy(remedy);

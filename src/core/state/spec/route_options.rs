@@ -52,15 +52,15 @@ pub(super) fn options(route: &Route) -> Result<(), Bad> {
 
 fn check(route: &Route) -> Result<(), String> {
     let target = &route.options.check;
-    let (start, query) = target.split_once('?').unwrap_or((target, ""));
+    let (start, _) = target.split_once('?').unwrap_or((target, ""));
     if target.is_empty() {
         Ok(())
     } else if !route.options.redirect.is_empty() {
         Err("a route that redirects has no task to check; put the check on the route that it leads to".to_owned())
     } else if !start.starts_with('/') || !is_under_path(start, &route.path) {
         Err(format!("must be a path of route {route}, such as {}/health", route.path.trim_end_matches('/')))
-    } else if !is_url_text(query) {
-        Err("percent-encode the special characters of the query".to_owned())
+    } else if !is_url_text(target) {
+        Err("percent-encode its special characters, and leave out any #fragment".to_owned())
     } else {
         path(&Route::at("", start, 0).path)
     }

@@ -67,3 +67,20 @@ async fn a_check_is_rewritten_like_a_request_but_passes_the_login_and_wakes_noth
     proxy.command(&Command::Check(check)).await;
     assert_eq!((proxy.event().await, proxy.counters().await.requests["id"]), (Event::Checked(None), 0));
 }
+
+#[tokio::test]
+async fn a_check_follows_the_redirects_that_stay_on_its_route() {
+    let (mut proxy, backend) = Proxy::with_backend(limits()).await;
+    let (host, task) = ("a.test".to_owned(), backend.address.to_string());
+    let check = Check { host, path: "/".into(), target: "/".into(), task, timeout_ms: 60_000 };
+    for (location, requests) in
+        [("/", 6), ("http://A.test", 6), ("https://a.test/", 1), ("//b.test/", 1), ("http://b.test/", 1)]
+    {
+        proxy.command(&Command::Check(check.clone())).await;
+        let redirect = format!("HTTP/1.1 302 X\r\nLocation: {location}\r\nSet-Cookie: a=1; Path=/\r\n\r\n");
+        for at in 0..requests {
+            assert_eq!(backend.accept().await.answer(&redirect).await.header("Cookie"), (at > 0).then_some("a=1"));
+        }
+        assert!(matches!(proxy.event().await, Event::Checked(Some(it)) if it.is_ok() == (requests == 1)), "{location}");
+    }
+}
