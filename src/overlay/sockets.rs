@@ -4,7 +4,7 @@ use crate::error::{FabricError, Result};
 use crate::netns::Netns;
 use crate::nfnetlink::{exchange, find, message};
 use rtnetlink::sys::{Socket, SocketAddr, protocols::NETLINK_SOCK_DIAG};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::IpAddr;
 use std::path::Path;
@@ -30,6 +30,7 @@ const CLOSED_BY_TASK: [u8; 3] = [FIN_WAIT1, LAST_ACK, CLOSING];
 // Offsets in `inet_diag_msg`, counted from its `id`.
 const LOCAL_ADDR: usize = 4;
 const PEER_ADDR: usize = 20;
+const RQUEUE: usize = 52;
 const WQUEUE: usize = 56;
 const ATTRIBUTES: usize = 68;
 // Offsets in `tcp_info`.
@@ -45,6 +46,8 @@ struct Entry {
     /// `None` for a TCP listener, and for a connection that the task is done with.
     connection: Option<Connection>,
     listens: bool,
+    /// Of a listener: more connections wait to be accepted than its backlog allows.
+    is_full: bool,
 }
 
 fn bytes<const N: usize>(from: &[u8], at: usize) -> Option<[u8; N]> {
@@ -71,7 +74,8 @@ fn entry(family: libc::c_int, body: &[u8]) -> Option<Entry> {
         is_sending,
     });
     let port = u16::from_be_bytes(bytes(body, 0)?);
-    Some(Entry { port, is_internal: local == peer, connection, listens: state == LISTEN })
+    let is_full = u32::from_ne_bytes(bytes(body, RQUEUE)?) > queued;
+    Some(Entry { port, is_internal: local == peer, connection, listens: state == LISTEN, is_full })
 }
 
 fn dump(socket: &Socket, protocol: libc::c_int, states: &[u8]) -> io::Result<Vec<Entry>> {
@@ -119,12 +123,15 @@ pub fn sockets(netns: &Path) -> Result<Sockets> {
     listed.map_err(|source| FabricError::Socket { what: "list the container's sockets".into(), source })
 }
 
-/// The TCP ports with a listener that is not bound to a loopback address. Unlike [`sockets`], it walks no connections.
-pub fn listening_ports(netns: &Path) -> Result<BTreeSet<u16>> {
+/// The TCP ports with a listener that is not bound to a loopback address, and whether its queue is full.
+/// Unlike [`sockets`], it walks no connections.
+pub fn listening_ports(netns: &Path) -> Result<BTreeMap<u16, bool>> {
     let listed = Netns::At(netns.to_owned()).enter(|| dump(&open()?, libc::IPPROTO_TCP, &[LISTEN]))?;
-    let listed =
+    let mut listed =
         listed.map_err(|source| FabricError::Socket { what: "list the container's listeners".into(), source })?;
-    Ok(listed.into_iter().map(|entry| entry.port).collect())
+    // Of several listeners on one port, a full one counts.
+    listed.sort_by_key(|entry| entry.is_full);
+    Ok(listed.into_iter().map(|entry| (entry.port, entry.is_full)).collect())
 }
 
 #[cfg(test)]
@@ -169,6 +176,13 @@ mod tests {
         while server.write(&[0; 1 << 16]).is_ok() {}
         drop(server);
         assert!(only().is_sending, "the response outlives the task's socket");
+
+        let ports = || listening_ports(Path::new("/proc/thread-self/ns/net")).unwrap();
+        socket2::SockRef::from(&listener).listen(0).unwrap();
+        assert_eq!(ports(), [(80, false)].into());
+        let _waiting = TcpStream::connect("192.0.2.1:80").unwrap();
+        tick();
+        assert_eq!(ports(), [(80, true)].into());
 
         let _udp = UdpSocket::bind("0.0.0.0:514").unwrap();
         assert!(listed().is_opaque);

@@ -24,13 +24,15 @@ pub struct Listeners {
     pub open: BTreeSet<u16>,
     /// They had a listener earlier.
     pub closed: BTreeSet<u16>,
+    /// Their accept queue is full, so the kernel drops further connections.
+    pub full: BTreeSet<u16>,
 }
 
 impl Listeners {
     #[must_use]
     pub fn followed_by(self, open: BTreeSet<u16>) -> Self {
         let closed = self.open.union(&self.closed).filter(|port| !open.contains(port));
-        Self { closed: closed.copied().take(CLOSED_PORTS_MAX).collect(), open }
+        Self { closed: closed.copied().take(CLOSED_PORTS_MAX).collect(), open, full: BTreeSet::new() }
     }
 
     /// Files often publish a port that the application is not set up to use, so one that never had a listener counts
@@ -40,7 +42,7 @@ impl Listeners {
         let closed = ports.intersection(&self.closed).next().filter(|_| is_deaf || ports.len() <= FIXED_PORTS_MAX);
         let allowed = if task.origin == TaskOrigin::Scale { FIRST_START_TIME } else { REPLACEMENT_TIME };
         let is_late = is_deaf && now.since(task.up_since?) >= allowed;
-        closed.or(ports.first().filter(|_| is_late)).copied()
+        closed.or(ports.first().filter(|_| is_late)).or(ports.intersection(&self.full).next()).copied()
     }
 }
 
@@ -67,15 +69,16 @@ pub(super) fn problem(
     let dead: Vec<_> =
         current.filter_map(|task| Some((task, seen.get(&task.id)?.dead_port(&ports, task, now)?))).collect();
     let ((task, port), all) = (dead.first()?, plan::serving(view, service.id).count());
+    let (fault, advice) = match seen.get(&task.id)?.full.contains(port) {
+        true => ("connections are not accepted", "it hangs, is overloaded or has no file descriptors left"),
+        false => ("nothing listens", "it must listen on that port, and not only on 127.0.0.1"),
+    };
     let message = format!(
-        "nothing listens on port {port} in {} of {all} tasks, such as {} on {}",
+        "{fault} on port {port} in {} of {all} tasks, such as {} on {}",
         dead.len(),
         task.name(),
         view.node_name(task.node?)
     );
-    let remedy = advise!(
-        "it must listen on that port, and not only on 127.0.0.1; see {}",
-        Advice::service_logs(&service.spec.name)
-    );
+    let remedy = advise!("{advice}; see {}", Advice::service_logs(&service.spec.name));
     Some(health::of_service(view, service, "port", now, message, remedy).critical_if(dead.len() == all))
 }

@@ -54,7 +54,9 @@ impl Containers {
             let (tasks, mut before) = (local.sampler.task_pids(), self.listeners());
             let read = move |(task, pid): (TaskId, i32)| {
                 let open = overlay::listening_ports(format!("/proc/{pid}/ns/net").as_ref()).ok()?;
-                Some((task, before.remove(&task).unwrap_or_default().followed_by(open)))
+                let listeners = before.remove(&task).unwrap_or_default().followed_by(open.keys().copied().collect());
+                let full = open.into_iter().filter_map(|(port, is_full)| is_full.then_some(port)).collect();
+                Some((task, Listeners { full, ..listeners }))
             };
             if let Ok(listeners) = blocking(move || Ok(tasks.into_iter().filter_map(read).collect())).await {
                 *lock(&self.listeners) = listeners;
