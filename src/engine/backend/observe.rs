@@ -26,7 +26,8 @@ impl BoundLocal {
         let (overlay, routes, kept_logs) =
             tokio::join!(timeout(PART_TIMEOUT, overlay), net.proxy().traffic(), timeout(PART_TIMEOUT, kept_logs));
         let overlay = overlay.ok().flatten();
-        let is_network_unknown = overlay.is_none();
+        let gateway = self.checks.gateway.is_lost();
+        let is_network_unknown = overlay.is_none() || gateway.is_err();
         let (overlay, condition) = overlay.unwrap_or_default();
         let silent = overlay.peers.iter().filter(|(_, peer)| peer.silence > PeerStatus::SILENCE_MAX);
         // A fault of the rules is reported as a node condition.
@@ -66,6 +67,7 @@ impl BoundLocal {
             silent_shims: self.checks.containers.silent_shims(),
             listeners: self.checks.containers.listeners(),
             name_servers: overlay.name_servers,
+            has_lost_default_route: gateway.unwrap_or(false),
             ..Observation::default()
         }
     }

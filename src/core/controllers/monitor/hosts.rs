@@ -10,8 +10,8 @@ use crate::store::View;
 
 /// The node's own deadline has passed already.
 const ROUNDS: usize = 2;
-/// Long enough for a second test of the name servers.
-const DNS_ROUNDS: usize = 4;
+/// Long enough for a second test of the name servers, or for a new DHCP lease.
+const EGRESS_ROUNDS: usize = 4;
 /// The network thread is busy for a while when many containers start.
 const NETWORK_ROUNDS: usize = 8;
 
@@ -22,7 +22,13 @@ pub(super) fn problems(view: &View, node: &Node, seen: &Observation, now: WallTi
     if seen.name_servers != NameServers::Working {
         let message = "its name servers do not answer, so its containers cannot resolve outside names".to_owned();
         let problem = of_node(node, "dns", now, message, "check the servers in /etc/resolv.conf there");
-        found.push((problem.critical_if(seen.name_servers == NameServers::Failing), DNS_ROUNDS));
+        found.push((problem.critical_if(seen.name_servers == NameServers::Failing), EGRESS_ROUNDS));
+    }
+    if seen.has_lost_default_route {
+        let message = "it has lost its default route, so it cannot reach other networks".to_owned();
+        let problem =
+            of_node(node, "default-route", now, message, "check that host's network settings and its DHCP client");
+        found.push((problem.critical_if(true), EGRESS_ROUNDS));
     }
     if seen.is_network_unknown {
         let message = "the state of its network is unknown, because that part of the daemon does not respond";

@@ -28,6 +28,7 @@ pub struct Observation {
     /// The node's network thread did not respond, so what this says of peers and name servers means nothing.
     pub is_network_unknown: bool,
     pub name_servers: crate::fabric::NameServers,
+    pub has_lost_default_route: bool,
     pub lacks_memory_controller: bool,
     pub faults: Vec<Fault>,
     /// The IDs of the containers whose shim does not respond.

@@ -174,7 +174,8 @@ fn a_new_leader_neither_repeats_nor_resolves_what_goes_on() {
 #[test]
 fn what_nodes_observe_names_the_node_at_fault() {
     type Change = fn(u128, &mut Observation);
-    let cases: [(Change, &str); 7] = [
+    let cases: [(Change, &str); 8] = [
+        (|node, seen| seen.has_lost_default_route = node == 2, "node/host2/default-route"),
         (
             |_, seen| seen.listeners = [(TaskId(1), Listeners { full: [80].into(), ..Listeners::default() })].into(),
             "service/web/port",

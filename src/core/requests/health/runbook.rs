@@ -15,6 +15,7 @@ pub const CODES: &[(Kind, &[&str])] = &[
             "gossip",
             "tunnel",
             "network",
+            "default-route",
             "dns",
             "disk",
             "disk-space",

@@ -1,8 +1,9 @@
-//! The checks that a node runs on its own host. They run in the background, and an observation only reads their last
-//! results, so one that hangs delays nothing else.
+//! The checks that a node runs on its own host. Those that can block run in the background, and an observation only
+//! reads their last results, so one that hangs delays nothing else.
 
 mod containers;
 mod disks;
+mod gateway;
 
 use super::BoundLocal;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -10,13 +11,14 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 #[derive(Default)]
 pub(super) struct Checks {
     pub disks: disks::Disks,
+    pub gateway: gateway::Gateway,
     pub containers: containers::Containers,
 }
 
 impl BoundLocal {
     /// Runs until it is dropped.
     pub async fn run_checks(self) {
-        let Checks { disks, containers } = &*self.checks;
+        let Checks { disks, containers, .. } = &*self.checks;
         tokio::join!(
             disks.run(&self),
             containers.ping_shims(&self.engine.containers),
