@@ -9,10 +9,10 @@ fn sections() -> impl Iterator<Item = (&'static str, &'static str)> {
 }
 
 /// `problem` is `KIND/CODE`, or an ID, which has the object's name between the two.
-pub(super) fn section(problem: &str) -> Result<&'static str> {
+pub(super) fn section(problem: &str) -> Result<String> {
     let (kind, code) = (problem.split('/').next().unwrap_or_default(), problem.rsplit('/').next().unwrap_or_default());
     let found = sections().find(|(name, _)| name.split_once('/') == Some((kind, code)));
-    found.map(|(_, text)| text).ok_or_else(|| {
+    found.map(|(_, text)| text.replace("](", " (see docs/").replace('[', "")).ok_or_else(|| {
         CliError::hinted(
             format!("the runbook has no section {problem:?}"),
             "give one that \"swarm status\" names, such as node/disk",

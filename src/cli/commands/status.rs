@@ -85,7 +85,7 @@ async fn mute(client: &Client, command: MuteCommand) -> Result<()> {
 
 pub async fn run(context: &Context, args: StatusArgs) -> Result<()> {
     if let Some(StatusCommand::Explain { problem }) = &args.command {
-        return super::runbook::section(problem).map(write_out);
+        return super::runbook::section(problem).map(|text| write_out(&text));
     }
     let client = context.client().await?;
     if let Some(StatusCommand::Muting(command)) = args.command {

@@ -1,6 +1,6 @@
 //! Queues notices of deploys and of failed updates, while a channel wants them.
 
-use crate::model::{MonitorRecord, Notice, NoticeEvent, Service, TaskStatus, UpdateState, stack_of};
+use crate::model::{MonitorRecord, Notice, NoticeEvent, Service, TaskState, TaskStatus, UpdateState, stack_of};
 use crate::notify::queue;
 use crate::store::View;
 use crate::{WallTime, health};
@@ -50,12 +50,19 @@ fn ended_update(view: &View, service: &Service, after: WallTime) -> Option<Notic
     Some(match status.state {
         UpdateState::Completed => deployed(ended, format!("service {name} was updated, and runs {image}")),
         UpdateState::RollbackCompleted if status.is_automatic => {
+            let failed = view
+                .tasks_of_service(service.id)
+                .filter(|task| matches!(task.status.state, TaskState::Failed | TaskState::Rejected));
+            let last = failed
+                .filter(|task| task.spec_version == service.previous_spec_version)
+                .max_by_key(|task| task.ended_index);
+            let cause = last.map(|task| format!("; last failure: {}", task.status.err)).unwrap_or_default();
             let problem = health::of_service(
                 view,
                 service,
                 "rollback",
                 status.started,
-                status.message.clone(),
+                format!("{}{cause}", status.message),
                 health::see_tasks(service),
             );
             let title = format!("the update of service {name} failed, and was rolled back to {image}");

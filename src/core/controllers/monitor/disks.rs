@@ -102,8 +102,13 @@ impl DiskCheck {
                 format!("; volume {name} {rank}, and has {} MiB", bytes >> 20)
             });
             let message = format!("the file system of {} {shortage}{}", self.path, volume.unwrap_or_default());
-            let remedy =
-                advise!("enlarge it or free some space; {} on that node shows what uses it", Advice::system_df());
+            let remedy = match self.inodes.free < self.inodes.total / 20 {
+                true => "delete small files, such as old sessions; \"du --inodes -x\" there finds them".into(),
+                false if self.has_data_dir || self.volume.is_some() => {
+                    advise!("enlarge it or free some space; {} on that node shows what uses it", Advice::system_df())
+                }
+                false => "enlarge it or free some space; \"du -x\" there shows what uses it".into(),
+            };
             let problem = of_node(node, "disk-space", now, message, remedy).critical_if(self.is_full());
             // In the group of an earlier DiskPressure, no message would name the volume.
             Problem { group: problem.id(), ..problem }
