@@ -226,7 +226,7 @@ fn names(list: &Value, object: &str) -> bool {
 pub(super) fn is_all_resolved(receiver: &Receiver) -> bool {
     let notices = receiver.notices();
     let ends = |one: &Value| notices.iter().any(|it| it["Incident"] == one["Incident"] && it["Event"] == "resolved");
-    notices.iter().all(ends)
+    notices.iter().filter(|it| it["Event"] == "opened").all(ends)
 }
 
 mod long {
