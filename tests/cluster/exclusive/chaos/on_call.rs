@@ -15,6 +15,7 @@ use crate::harness::{Cluster, Probe as _, SOON, assert_success, wait_for, wait_u
 
 const REPORT_LIMIT: Duration = Duration::from_secs(60);
 const GREEN_LIMIT: Duration = Duration::from_secs(120);
+const MIGRATION_TIME: Duration = Duration::from_secs(300);
 
 /// The page first runs `/fault`, if there is one. The container outlives its server, as under a supervisor.
 const SERVER: &str = r#"printf '%s\n' '#!/bin/sh' '[ ! -e /fault ] || . /fault' 'echo Content-Type: text/plain; echo; echo ok' \
@@ -246,6 +247,29 @@ impl Site {
         assert!(self.serves(8000, "db"));
     }
 
+    /// The earlier version serves meanwhile, and a sound migration can take minutes, so the message comes later.
+    fn hung_migration(&self) {
+        let file = self.cluster.dir.path().join("compose.json");
+        let deploy = |seconds: &str| {
+            let project = json!({ "services": {
+                "migrate": { "image": "app:1", "pull_policy": "never", "command": ["sleep", seconds], "restart": "no" },
+                "web": {
+                    "image": "app:1", "pull_policy": "never", "command": ["sh", "-c", SERVER, seconds], "ports": ["8001:8080"],
+                    "depends_on": { "migrate": { "condition": "service_completed_successfully" } },
+                },
+            } });
+            std::fs::write(&file, project.to_string()).expect("writable");
+            self.run(&format!("deploy --detach -p blog -f {}", file.display()));
+        };
+        deploy("0");
+        wait_until("the first version serves", SOON, || self.serves(8001, "blog"));
+        deploy("86400");
+        std::thread::sleep(MIGRATION_TIME - Duration::from_secs(10));
+        assert_eq!(self.receiver.notices(), [Value::Null; 0]);
+        self.announces(&["service/blog_web/update warning".to_owned()], || ());
+        assert!(self.serves(8001, "blog"));
+    }
+
     fn outages_of_the_disk(&self) {
         let expected = [format!("/{}/", self.node())];
         for (fault, repair) in [
@@ -284,5 +308,12 @@ mod long {
     fn three_hosts_announce_their_outages_and_nothing_else() {
         prereq::require!("mkfs.ext4", "xfs_io", "openssl");
         run(3);
+    }
+
+    #[test]
+    #[ignore = "takes minutes: `make test-long` and `make chaos` run it"]
+    fn a_hung_migration_is_announced() {
+        prereq::require!("mkfs.ext4");
+        super::Site::start(1).hung_migration();
     }
 }
