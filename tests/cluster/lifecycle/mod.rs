@@ -28,7 +28,7 @@ use traits::TRAITS;
 const PROJECTS: [&str; 4] = [
     "volume data-directory lockstep backups file read-only-file source-tree secret replicas health-check password token",
     "backups project-backup image-volume file migration worker scheduled-job env-file private-image published-port own-name",
-    "image-volume shared-volume tracked-ignored-file sidecar init-container allow-list",
+    "image-volume shared-volume tracked-ignored-file sidecar init-container allow-list route-check",
     "shared-directory",
 ];
 /// Of one seed.
