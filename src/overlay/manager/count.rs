@@ -15,7 +15,7 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 use std::io;
 use std::time::Duration;
-use swarm_core::fabric::{Denial, Denials, FabricStatus, NetworkStatus, Offloads};
+use swarm_core::fabric::{Denial, Denials, FabricStatus, NameServers, NetworkStatus, Offloads};
 use swarm_core::model::{Family, Protocol};
 use swarm_core::{NetworkId, ServiceId};
 
@@ -37,10 +37,12 @@ impl Manager {
             None => Counters { offloads: self.options.offloads, ..Counters::default() },
         };
         let peers = self.peers.keys().filter_map(|id| Some((*id, counters.peers.remove(&self.slots.of(*id)?)?)));
+        // A node without networks needs no resolver.
+        let without_resolver = if self.networks.is_empty() { NameServers::Working } else { NameServers::Unknown };
         let mut status = FabricStatus {
             applied_index: self.catalog.state().index,
             troubles: self.troubles.clone(),
-            name_servers: self.data_path.query(Request::NameServers).unwrap_or_default(),
+            name_servers: self.data_path.query(Request::NameServers).unwrap_or(without_resolver),
             shards: self.data_path.shards(),
             peers: peers.collect(),
             networks: BTreeMap::new(),

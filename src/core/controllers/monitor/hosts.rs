@@ -19,7 +19,7 @@ const NETWORK_ROUNDS: usize = 8;
 pub(super) fn problems(view: &View, node: &Node, seen: &Observation, now: WallTime) -> Vec<(Problem, usize)> {
     let mut found = Vec::from_iter(seen.disks.iter().flat_map(|disk| disk.problems(node, now)).map(|it| (it, ROUNDS)));
     found.extend(seen.silent_shims.iter().map(|container| (shim(view, node, container, now), ROUNDS)));
-    if seen.name_servers != NameServers::Working {
+    if matches!(seen.name_servers, NameServers::Failing | NameServers::NeverWorked) {
         let message = "its name servers do not answer, so its containers cannot resolve outside names".to_owned();
         let problem = of_node(node, "dns", now, message, "check the servers in /etc/resolv.conf there");
         found.push((problem.critical_if(seen.name_servers == NameServers::Failing), EGRESS_ROUNDS));

@@ -3,6 +3,7 @@
 use super::routes::Routes;
 use super::{Observation, hosts, listeners};
 use crate::controller::{CallError, CallErrorKind};
+use crate::fabric::NameServers;
 use crate::health::{self, Certificate, Kind, OOM_SHOWN, Problem};
 use crate::model::{Advice, Node, NodeState, Remedy, Severity, advise};
 use crate::store::View;
@@ -42,8 +43,11 @@ pub(super) struct Observer {
 impl Observer {
     /// Whether something shows that a recorded problem, which is not found any more, is over. Silence does not.
     pub fn has_ended(&self, view: &View, problem: &Problem, now: WallTime) -> bool {
+        let is_unknown = |seen: &Observation| {
+            seen.is_network_unknown || problem.code == "dns" && seen.name_servers == NameServers::Unknown
+        };
         let is_known =
-            |node: NodeId| self.responded.contains(&node) && self.latest(node).is_some_and(|it| !it.is_network_unknown);
+            |node: NodeId| self.responded.contains(&node) && self.latest(node).is_some_and(|it| !is_unknown(it));
         let is_shown = match problem.kind {
             // The node's own state replaces this one.
             Kind::Node if problem.code == "silent" => true,

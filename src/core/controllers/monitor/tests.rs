@@ -380,3 +380,13 @@ fn an_automatic_rollback_is_a_failure_for_a_channel_without_deploys() {
         assert_eq!(world.notices(), expected);
     }
 }
+
+#[test]
+fn a_resolver_that_does_not_respond_resolves_no_problem_of_name_servers() {
+    use crate::fabric::NameServers::*;
+    let mut world = World::new();
+    for (state, shown) in [(Unknown, 0), (Failing, 1), (Unknown, 1), (Working, 0)] {
+        world.report(60, |seen| seen.name_servers = state);
+        assert_eq!(world.shown().len(), shown, "{state:?}");
+    }
+}

@@ -172,6 +172,8 @@ pub enum NameServers {
     Failing,
     /// As `Failing`, but they never have. The host may be cut off on purpose.
     NeverWorked,
+    /// The resolver did not respond.
+    Unknown,
 }
 
 /// The whole data path.
