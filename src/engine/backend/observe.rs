@@ -64,6 +64,7 @@ impl BoundLocal {
             kept_logs: kept_logs.ok().and_then(Result::ok).flatten().unwrap_or_default(),
             is_network_unknown,
             disks: self.checks.disks.results(),
+            received_bytes: self.backups.received_bytes(),
             silent_shims: self.checks.containers.silent_shims(),
             listeners: self.checks.containers.listeners(),
             name_servers: overlay.name_servers,

@@ -8,6 +8,7 @@ mod disks;
 mod hosts;
 mod incidents;
 mod listeners;
+mod moves;
 mod observation;
 mod observer;
 mod route_checks;

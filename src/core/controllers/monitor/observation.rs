@@ -36,6 +36,8 @@ pub struct Observation {
     /// A task is left out if its sockets could not be listed.
     pub listeners: BTreeMap<TaskId, super::Listeners>,
     pub disks: Vec<super::DiskCheck>,
+    /// By volume, of the moves and restores to this node.
+    pub received_bytes: BTreeMap<String, u64>,
     /// When its certificate becomes valid, and when it expires.
     pub certificate: Option<(WallTime, WallTime)>,
     /// The services for which it keeps logs of removed tasks.

@@ -1,5 +1,6 @@
 //! Derives problems from successive [`Observation`]s of all nodes.
 
+use super::moves::{self, Moves};
 use super::routes::Routes;
 use super::{Observation, hosts, listeners};
 use crate::controller::{CallError, CallErrorKind};
@@ -35,6 +36,7 @@ pub(super) struct Observer {
     /// By ID, each with the number of further polls in which it must be seen.
     of_nodes: BTreeMap<String, (Problem, usize)>,
     pub routes: Routes,
+    moves: Moves,
     /// When a counter was last seen to rise.
     oom_kills: BTreeMap<TaskId, WallTime>,
     log_losses: BTreeMap<NodeId, WallTime>,
@@ -56,6 +58,7 @@ impl Observer {
                 let mut nodes = crate::plan::serving(view, service.id).filter_map(|task| view.node(task.node?));
                 nodes.all(|node| node.status.state != NodeState::Ready || self.responded.contains(&node.id))
             }),
+            Kind::Volume if problem.code == moves::CODE => self.moves.has_ended(view, problem),
             Kind::Route => self.routes.has_ended(view, problem, now),
             _ => true,
         };
@@ -127,6 +130,7 @@ impl Observer {
         };
         self.of_nodes = found.map(counted).collect();
         self.routes.end_round(view, now);
+        self.moves.add_round(view, &self.nodes, now);
         self.nodes.retain(|node, _| view.node(*node).is_some_and(|node| node.status.state != NodeState::Down));
         self.log_losses.retain(|_, at| now.since(*at) < LOG_LOSS_SHOWN);
         self.oom_kills
@@ -226,6 +230,7 @@ impl Observer {
         let lasting = self.of_nodes.values().filter(|(_, left)| *left == 0);
         let mut found: Vec<Problem> = lasting.map(|(problem, _)| problem.clone()).collect();
         found.extend(self.routes.problems(view, now));
+        found.extend(self.moves.problems(view, now));
         let killed = self.oom_kills.iter().filter_map(|(task, at)| Some((view.task(*task)?.service, *at)));
         for (service, at) in killed.collect::<BTreeMap<_, _>>() {
             let Some(service) = view.service(service) else { continue };

@@ -390,3 +390,24 @@ fn a_resolver_that_does_not_respond_resolves_no_problem_of_name_servers() {
         assert_eq!(world.shown().len(), shown, "{state:?}");
     }
 }
+
+#[test]
+fn a_move_is_a_problem_until_more_data_arrives() {
+    for (phase, harmless, severity) in [(MovePhase::Copy, 580, "warning"), (MovePhase::Cutover, 20, "critical")] {
+        let mut world = World::new();
+        world.edit(3, |node| node.description = Some(feature::advertise(NodeDescription::default())));
+        let moving = Some(VolumeMove { to: NodeId(3), phase, started: WallTime(1), restore: None });
+        let volume = Volume { moving, ..Volume::new("data", NodeId(1)) };
+        world.harness.commit(&Txn { changes: vec![Change::Create(volume.into())], ..Txn::default() });
+        let at = |bytes| move |seen: &mut Observation| seen.received_bytes = [("data".to_owned(), bytes)].into();
+        (1..=3).for_each(|bytes| world.report(harmless, at(bytes)));
+        assert_eq!(world.notices(), [""; 0]);
+        world.report(40, at(3));
+        assert_eq!(world.recorded(), [format!("volume/data/move {severity}")]);
+        world.change_leader();
+        world.report(120, at(3));
+        assert_eq!(world.notices().len(), 1);
+        (4..=7).for_each(|bytes| world.report(10, at(bytes)));
+        assert_eq!(world.notices()[1..], ["resolved volume/data/move"]);
+    }
+}

@@ -86,7 +86,7 @@ fn analysis(view: &View, service: &Service) -> Option<(Duration, Problem)> {
 
 fn drain(view: &View, node: &Node) -> Option<(Duration, Problem)> {
     let is_draining = node.spec.availability == Availability::Drain && node.status.state == NodeState::Ready;
-    // A maintenance run has deadlines of its own, and a volume's move takes as long as its data needs.
+    // A maintenance run has deadlines of its own, and the monitor watches a volume's move.
     if !is_draining
         || maintenance::has_drained(view, node.id)
         || view.volumes().any(|it| it.node == node.id && it.moving.is_some())

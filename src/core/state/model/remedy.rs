@@ -98,6 +98,7 @@ commands! {
         system_df() = ["system", "df", "--verbose"];
         volume_export(node, file, volume) = ["volume", "export", "--node", node, "-o", file, volume];
         volume_ls() = ["volume", "ls", "--cluster"];
+        volume_move_cancel(volume) = ["volume", "move", "--cancel", volume];
     }
     gives_up_data: true {
         backup_cancel(id) = ["backup", "cancel", id];

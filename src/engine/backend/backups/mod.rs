@@ -66,6 +66,15 @@ impl BoundBackups {
         self.slots.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// By volume, how far its move to this node, or the work on its backups, has come.
+    pub(super) fn received_bytes(&self) -> BTreeMap<String, u64> {
+        let mut bytes = self.transfers.received_bytes();
+        bytes.extend(
+            self.slots().iter().filter_map(|(name, slot)| Some((name.clone(), slot.progress.as_ref()?.done_bytes))),
+        );
+        bytes
+    }
+
     async fn turn(&self, volume: &str) -> Arc<Turn> {
         let lock = Arc::clone(&self.slots().entry(volume.to_owned()).or_default().lock);
         let guard = lock.lock_owned().await;

@@ -234,6 +234,14 @@ impl Transfers {
         names.map(|name| (name.to_owned(), self.incoming(name).received_bytes.load(Ordering::Relaxed))).collect()
     }
 
+    /// As [`Self::staged`], but from memory, so it responds while the disk hangs. It may list moves that have ended.
+    pub fn received_bytes(&self) -> BTreeMap<String, u64> {
+        lock(&self.incoming)
+            .iter()
+            .map(|(name, it)| (name.clone(), it.received_bytes.load(Ordering::Relaxed)))
+            .collect()
+    }
+
     /// Deletes the staged copies of all volumes but `wanted`. Waits for passes that are writing to them.
     pub fn discard_staged_except(&self, wanted: &BTreeSet<String>) {
         for name in self.staged().keys().filter(|name| !wanted.contains(*name)) {
