@@ -411,3 +411,18 @@ fn a_move_is_a_problem_until_more_data_arrives() {
         assert_eq!(world.notices()[1..], ["resolved volume/data/move"]);
     }
 }
+
+#[test]
+fn a_service_on_a_silent_node_does_not_count_as_complete() {
+    for (silent, complete) in [(2, 1), (3, 0)] {
+        let mut world = World::new();
+        world.run(40, |node, seen| {
+            if node == silent {
+                *seen =
+                    Err(CallError { node: NodeId(node), kind: CallErrorKind::Unavailable, message: "timeout".into() });
+            }
+        });
+        let health = health::assess(&world.view(), true, &Measurements::default(), world.harness.now.leader);
+        assert_eq!(health.services_complete, complete);
+    }
+}

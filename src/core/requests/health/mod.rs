@@ -24,7 +24,7 @@ use crate::dispatch::conditions::has_dead_ports;
 use crate::model::*;
 use crate::store::View;
 use crate::trust::Validity;
-use crate::{NodeId, WallTime};
+use crate::{NodeId, ServiceId, WallTime};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -90,11 +90,26 @@ pub fn find(view: &View, confirmed: bool, measured: &Measurements, now: WallTime
     cluster::examine(view, confirmed, measured, now, &mut found);
     found.problems.extend(data::problems(view, now));
     stalls::examine(view, now, &mut found);
+    let unknown = on_silent_nodes(view);
     for service in view.services().filter(|service| !service.removing && service.spec.task.one_off.is_none()) {
-        found.services_complete += usize::from(services::examine(view, service, now, &mut found));
+        let is_complete = services::examine(view, service, now, &mut found);
+        found.services_complete += usize::from(is_complete && !unknown.contains(&service.id));
     }
     found.problems.iter().chain(&found.progress).for_each(runbook::debug_check);
     found
+}
+
+/// The services with a task whose node does not respond to the monitor, so that its last status proves nothing.
+fn on_silent_nodes(view: &View) -> BTreeSet<ServiceId> {
+    let recorded = view.monitor().into_iter().flat_map(|record| record.problems());
+    let silent: BTreeSet<&String> =
+        recorded.filter(|it| it.kind == Kind::Node && it.code == "silent").map(|it| &it.name).collect();
+    let nodes = view.nodes().filter(|node| !silent.is_empty() && silent.contains(&node.display_name()));
+    nodes
+        .flat_map(|node| view.tasks_of_node(node.id))
+        .filter(|task| task.is_wanted())
+        .map(|task| task.service)
+        .collect()
 }
 
 /// Assesses the cluster of `view`: the arguments are those of [`find`].
