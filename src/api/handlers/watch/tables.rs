@@ -188,6 +188,7 @@ fn render_health(view: &View, inputs: &Inputs, scope: &Scope, group: &mut Group<
                 // One that has just been found starts now, which would change its row each time.
                 .opt("Since", (problem.since != inputs.now).then_some(problem.since.0))
                 .set("Remedy", &problem.remedy)
+                .set("Runbook", problem.runbook())
                 .filled("Recovering", problem.is_recovering)
                 .opt("MutedUntil", muted_until)
         });

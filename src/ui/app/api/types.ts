@@ -27,6 +27,8 @@ export interface Problem extends Row {
   Since?: number;
   Message: string;
   Remedy: string;
+  /** Its section of the runbook. */
+  Runbook?: string;
   /** The cause is gone, but not for long enough. */
   Recovering?: true;
   MutedUntil?: number;
