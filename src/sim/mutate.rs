@@ -74,10 +74,12 @@ pub enum Mutation {
     UnreadableIsAbsent,
     /// A message that the receiver has refused counts as delivered.
     IgnoreRefusal,
+    /// A node stops reporting its broken disk once an incident has been announced.
+    HideFailedWrite,
 }
 
 impl Mutation {
-    pub const ALL: [Self; 32] = [
+    pub const ALL: [Self; 33] = [
         Self::VoteTwice,
         Self::SkipFsync,
         Self::IgnoreParallelism,
@@ -110,6 +112,7 @@ impl Mutation {
         Self::InstallEarly,
         Self::UnreadableIsAbsent,
         Self::IgnoreRefusal,
+        Self::HideFailedWrite,
     ];
 
     pub fn name(self) -> &'static str {
@@ -146,6 +149,7 @@ impl Mutation {
             Self::InstallEarly => "install-early",
             Self::UnreadableIsAbsent => "unreadable-is-absent",
             Self::IgnoreRefusal => "ignore-refusal",
+            Self::HideFailedWrite => "hide-failed-write",
         }
     }
 
@@ -177,6 +181,7 @@ impl Mutation {
             Self::InstallEarly => &[backups::STOPPED_FIRST],
             Self::UnreadableIsAbsent => &[backups::LOST_ONLY, volumes::LIVE_KEPT],
             Self::IgnoreRefusal => &[alerts::TOLD],
+            Self::HideFailedWrite => &[alerts::RESOLVED_RIGHTLY],
             Self::IgnoreHolders => &[images::LAST_COPY_KEPT],
             Self::ForgetOrder => &[certificates::ORDER_CONTINUED],
             Self::TolerateErrors => &[canaries::JUDGED_RIGHTLY],

@@ -290,7 +290,9 @@ impl Settings {
             Some(Mutation::ForgetOrder) => scripted(&controllers::OPEN_ORDER),
             Some(Mutation::TolerateErrors) => scripted(&controllers::ANALYSED_RELEASES),
             Some(Mutation::ElectAnyone | Mutation::DemoteFirst) => drawn.elected(true),
-            Some(Mutation::IgnoreRefusal) => Self { asks: Asks { alerts: true, ..Asks::default() }, ..drawn },
+            Some(Mutation::IgnoreRefusal | Mutation::HideFailedWrite) => {
+                Self { asks: Asks { alerts: true, ..Asks::default() }, ..drawn }
+            }
             Some(Mutation::VoteTwice) => Self { trouble: Trouble::Elections, ..drawn },
             Some(Mutation::SkipFence) => Self {
                 trouble: Trouble::Leaders,

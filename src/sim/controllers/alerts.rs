@@ -47,7 +47,9 @@ impl Executor for Polls {
             }
             Request::Observe { node, .. } => send("a poll of the monitor", node, |world, host| {
                 let error = (host == BROKEN || host == REPAIRED && !world.calm).then(|| "I/O error".to_owned());
-                let disks = vec![DiskCheck { error, ..DiskCheck::default() }];
+                let is_hidden = world.settings.mutation == Some(Mutation::HideFailedWrite)
+                    && !world.check.receiver.opened.is_empty();
+                let disks = vec![DiskCheck { error: error.filter(|_| !is_hidden), ..DiskCheck::default() }];
                 Response::Observed(Ok(Observation { disks, gossip_alive: world.hosts.len(), ..Observation::default() }))
             }),
             Request::Check { .. } => Progress::Done(Response::Checked(CheckResult::Unknown("not modelled".to_owned()))),
