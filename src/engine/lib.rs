@@ -16,3 +16,10 @@ pub mod proxy;
 pub mod shipping;
 pub mod standalone;
 pub mod tasks;
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+/// For state that stays valid when a thread panics while it holds the lock.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

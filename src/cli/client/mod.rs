@@ -63,6 +63,12 @@ pub fn image_segment(name: &str) -> String {
     name.split('/').map(segment).collect::<Vec<_>>().join("/")
 }
 
+/// A response, as the type that the server wrote it from.
+pub(crate) fn decode<T: serde::de::DeserializeOwned>(response: Value) -> Result<T> {
+    serde_json::from_value(response)
+        .map_err(|error| CliError::usage(format!("the daemon's response is invalid: {error}")))
+}
+
 impl Client {
     /// Connects and agrees on a version.
     ///

@@ -1,9 +1,9 @@
 //! `swarm notify`: the channels that are told of problems and deploys.
 
 use super::backup::hint_upgrade;
-use super::backup::scheduled::decode;
 use super::common::each;
 use crate::Context;
+use crate::client::decode;
 use crate::client::segment;
 use crate::error::{CliError, Result};
 use crate::json::{flag, int, set_some, text, texts};

@@ -9,13 +9,14 @@ mod policy;
 mod progress;
 mod report;
 
+use crate::lock;
 use crate::tasks::Events;
 use futures_util::future::{BoxFuture, WeakShared};
 use node::node::NodeStatus;
 use node::tracker::TrackerClient;
 use runtime::image::{Digest, Image, ImageError, ImageStore};
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use swarm_core::TaskId;
 use tokio::sync::watch;
 
@@ -42,10 +43,6 @@ struct Inner {
     running: Mutex<Vec<Running>>,
     /// The name and ID that each task has resolved. The name may mean another image by the time it is prepared.
     resolved: Mutex<HashMap<TaskId, Vec<(String, Digest)>>>,
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Starts `work` on a blocking thread at once.

@@ -18,6 +18,7 @@ mod tests;
 
 pub use journal_limit::JournalLimit;
 
+use crate::lock;
 use crate::tasks::{Notes, name_of, now_ns};
 use format::Format;
 use node::agent::engine::EngineError;
@@ -29,7 +30,7 @@ use shipper::{Counters, Log, Shipper};
 use std::collections::{HashMap, VecDeque};
 use std::path::PathBuf;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use swarm_core::logging::{self, BadOption, Container, Kind};
 use swarm_core::model::LogDriver;
@@ -283,8 +284,4 @@ fn format_of(id: &str, spec: &ContainerSpec) -> Result<Option<Format>, BadOption
 fn usable_format(id: &str, spec: &ContainerSpec) -> Option<Format> {
     let warn = |error: &BadOption| tracing::warn!(container = name_of(spec), %error, "invalid log option");
     format_of(id, spec).inspect_err(warn).ok()?
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -2,9 +2,10 @@
 
 use super::hint_upgrade;
 use super::recover::moment;
-use super::scheduled::{decode, seconds};
+use super::scheduled::seconds;
 use super::target::FormatArgs;
 use super::watch::Watch;
+use crate::client::decode;
 use crate::client::{Client, segment};
 use crate::commands::common::tell;
 use crate::error::{CliError, Result};

@@ -3,6 +3,7 @@
 use super::hint_upgrade;
 use super::target::FormatArgs;
 use super::watch::{Watch, describe};
+use crate::client::decode;
 use crate::client::{Client, Query};
 use crate::commands::common::tell;
 use crate::error::{CliError, Result};
@@ -11,7 +12,6 @@ use crate::output::escape;
 use crate::output::table::{Table, write_out};
 use crate::units::{ago, go_duration, human_size};
 use api_types::backups::Unprotected;
-use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use time::OffsetDateTime;
 
@@ -81,11 +81,6 @@ pub async fn ls(client: &Client, args: &FormatArgs) -> Result<()> {
         );
     }
     Ok(())
-}
-
-pub(crate) fn decode<T: DeserializeOwned>(response: Value) -> Result<T> {
-    serde_json::from_value(response)
-        .map_err(|error| CliError::usage(format!("the daemon's response is invalid: {error}")))
 }
 
 /// The line of `swarm status`; empty without backups.

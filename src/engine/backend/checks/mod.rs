@@ -6,7 +6,7 @@ mod disks;
 mod gateway;
 
 use super::BoundLocal;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use crate::lock;
 
 #[derive(Default)]
 pub(super) struct Checks {
@@ -25,8 +25,4 @@ impl BoundLocal {
             containers.list_listeners(&self)
         );
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
