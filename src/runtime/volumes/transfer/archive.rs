@@ -28,26 +28,27 @@ pub(super) fn export(root: &OwnedFd, out: &mut impl Write) -> Result<()> {
         header.set_size(0);
         let (kind, inode, link) = match &step {
             Step::Leave => return Ok(()),
-            Step::Enter(dir) => (EntryType::Directory, Some(*dir), Vec::new()),
-            Step::HardLink(first) => (EntryType::Link, None, [b"./", *first].concat()),
+            Step::Enter(dir) => (EntryType::Directory, *dir, Vec::new()),
+            // Some tools apply a link's owner and mode to the file.
+            Step::HardLink(inode, first) => (EntryType::Link, *inode, [b"./", *first].concat()),
             Step::File(file) => {
                 header.set_size(file.size());
-                (EntryType::Regular, Some(*file), Vec::new())
+                (EntryType::Regular, *file, Vec::new())
             }
             Step::Special(inode, special) => {
                 header.set_device_major(major(inode.stat.st_rdev) as u32).map_err(at(path))?;
                 header.set_device_minor(minor(inode.stat.st_rdev) as u32).map_err(at(path))?;
                 match special {
-                    Special::Symlink(target) => (EntryType::Symlink, Some(*inode), target.clone()),
-                    Special::CharDevice(_) => (EntryType::Char, Some(*inode), Vec::new()),
-                    Special::BlockDevice(_) => (EntryType::Block, Some(*inode), Vec::new()),
-                    Special::Fifo => (EntryType::Fifo, Some(*inode), Vec::new()),
+                    Special::Symlink(target) => (EntryType::Symlink, *inode, target.clone()),
+                    Special::CharDevice(_) => (EntryType::Char, *inode, Vec::new()),
+                    Special::BlockDevice(_) => (EntryType::Block, *inode, Vec::new()),
+                    Special::Fifo => (EntryType::Fifo, *inode, Vec::new()),
                 }
             }
         };
         header.set_entry_type(kind);
-        let attributes = inode.map(Inode::attributes).transpose().map_err(at(path))?;
-        write_header(out, header, path, &link, attributes.as_ref())?;
+        let attributes = inode.attributes().map_err(at(path))?;
+        write_header(out, header, path, &link, &attributes)?;
         if let Step::File(file) = step { write_content(out, file, path, &mut buffer) } else { Ok(()) }
     })?;
     write_bytes(out, &ZEROS[..2 * BLOCK_BYTES])
@@ -58,7 +59,7 @@ fn write_header(
     mut header: Header,
     path: &[u8],
     link: &[u8],
-    attributes: Option<&Attributes>,
+    attributes: &Attributes,
 ) -> Result<()> {
     let slash: &[u8] = if header.entry_type().is_dir() && !path.is_empty() { b"/" } else { b"" };
     let name = [b"./", path, slash].concat();
@@ -71,30 +72,28 @@ fn write_header(
             pax_record(&mut pax, key.as_bytes(), value);
         }
     }
-    header.set_mode(attributes.map_or(0, |attributes| attributes.mode));
-    header.set_uid(attributes.map_or(0, |attributes| attributes.uid.into()));
-    header.set_gid(attributes.map_or(0, |attributes| attributes.gid.into()));
-    header.set_mtime(attributes.map_or(0, |attributes| attributes.mtime.0.max(0).cast_unsigned()));
+    header.set_mode(attributes.mode);
+    header.set_uid(attributes.uid.into());
+    header.set_gid(attributes.gid.into());
+    header.set_mtime(attributes.mtime.0.max(0).cast_unsigned());
     header.set_cksum();
-    if let Some(attributes) = attributes {
-        pax_record(&mut pax, b"mtime", pax_time(attributes.mtime).as_bytes());
-        for (key, value) in &attributes.xattrs {
-            if key.contains(&b'=') {
-                return Err(at(path)(io::Error::other("tar cannot store an extended attribute with = in its name")));
-            }
-            pax_record(&mut pax, &[b"SCHILY.xattr.", &key[..]].concat(), value);
+
+    pax_record(&mut pax, b"mtime", pax_time(attributes.mtime).as_bytes());
+    for (key, value) in &attributes.xattrs {
+        if key.contains(&b'=') {
+            return Err(at(path)(io::Error::other("tar cannot store an extended attribute with = in its name")));
         }
+        pax_record(&mut pax, &[b"SCHILY.xattr.", &key[..]].concat(), value);
     }
-    if !pax.is_empty() {
-        let mut extended = Header::new_ustar();
-        extended.set_entry_type(EntryType::XHeader);
-        extended.set_path("PaxHeader").map_err(at(path))?;
-        extended.set_size(pax.len() as u64);
-        extended.set_cksum();
-        pax.resize(pax.len().next_multiple_of(BLOCK_BYTES), 0);
-        write_bytes(out, extended.as_bytes())?;
-        write_bytes(out, &pax)?;
-    }
+
+    let mut extended = Header::new_ustar();
+    extended.set_entry_type(EntryType::XHeader);
+    extended.set_path("PaxHeader").map_err(at(path))?;
+    extended.set_size(pax.len() as u64);
+    extended.set_cksum();
+    pax.resize(pax.len().next_multiple_of(BLOCK_BYTES), 0);
+    write_bytes(out, extended.as_bytes())?;
+    write_bytes(out, &pax)?;
     write_bytes(out, header.as_bytes())
 }
 
@@ -235,5 +234,21 @@ fn read_content(content: &mut impl Read, file: &File, path: &[u8], buffer: &mut 
             file.write_all_at(buffer, offset).map_err(at(path))?;
         }
         offset += length as u64;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_hard_link_has_the_attributes_of_its_file() {
+        let (directory, mut archive) = (tempfile::tempdir().unwrap(), Vec::new());
+        std::fs::write(directory.path().join("a"), "text").unwrap();
+        std::fs::hard_link(directory.path().join("a"), directory.path().join("b")).unwrap();
+        super::export(&std::fs::File::open(&directory).unwrap().into(), &mut archive).unwrap();
+        let mut archive = tar::Archive::new(&archive[..]);
+        let headers = Vec::from_iter(archive.entries().unwrap().map(|entry| entry.unwrap().header().clone()));
+        let attributes = |it: &tar::Header| (it.mode().unwrap(), it.uid().unwrap(), it.mtime().unwrap());
+        assert!(headers[2].entry_type().is_hard_link());
+        assert_eq!(attributes(&headers[2]), attributes(&headers[1]));
     }
 }

@@ -64,7 +64,7 @@ impl Pass<'_> {
             Step::Leave => return write_frame(out, &Record::End),
             Step::File(inode) => return self.file(out, path, inode, buffer),
             Step::Special(inode, special) => Entry::Special(special, inode.attributes().map_err(at(path))?),
-            Step::HardLink(first) => Entry::HardLink(first.to_vec()),
+            Step::HardLink(_, first) => Entry::HardLink(first.to_vec()),
         };
         write_entry(out, path, entry)
     }

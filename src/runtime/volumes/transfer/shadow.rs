@@ -157,7 +157,7 @@ impl Update<'_> {
                 }
                 Inode::open(parent, name)?.set_attributes(&source.attributes()?)?;
             }
-            Step::HardLink(first) => {
+            Step::HardLink(_, first) => {
                 let (directory, first_name) = split(first);
                 let mut components = directory.split(|byte| *byte == b'/').filter(|name| !name.is_empty());
                 let directory =

@@ -18,7 +18,7 @@ pub(super) enum Step<'a> {
     File(&'a Inode),
     Special(&'a Inode, Special),
     /// Another name of the inode that was visited at this path.
-    HardLink(&'a [u8]),
+    HardLink(&'a Inode, &'a [u8]),
 }
 
 /// Calls `visit` for the root, whose path is empty, and for everything below it.
@@ -55,7 +55,7 @@ impl<F: FnMut(&[u8], Step<'_>) -> Result<()>> Walk<F> {
     fn leaf(&mut self, inode: &Inode, path: &[u8]) -> Result<()> {
         if inode.stat.st_nlink > 1 {
             if let Some(first) = self.first_names.get(&inode.identity()) {
-                return (self.visit)(path, Step::HardLink(first));
+                return (self.visit)(path, Step::HardLink(inode, first));
             }
             self.first_names.insert(inode.identity(), path.to_vec());
         }

@@ -74,7 +74,7 @@ fn describe(dir: &Path) -> BTreeMap<String, String> {
                 format!("file {} {:x} {:?}", content.len(), format::digest(&content), attributes(file))
             }
             Step::Special(inode, special) => format!("{special:?} {:?}", attributes(inode)),
-            Step::HardLink(first) => format!("link to {}", first.escape_ascii()),
+            Step::HardLink(_, first) => format!("link to {}", first.escape_ascii()),
         };
         found.insert(path.escape_ascii().to_string(), text);
         Ok(())
