@@ -15,7 +15,7 @@ pub const LATENESS_MIN: Duration = Duration::from_secs(60);
 /// Restarts of a task within a run, unless its restart policy has a limit.
 pub const RETRIES_DEFAULT: u64 = 3;
 /// Runs that may overlap.
-pub const ACTIVE_MAX: usize = 10;
+pub const ACTIVE_MAX: usize = Overlap::RUNS_MAX;
 /// Ended runs that are remembered.
 pub const ENDED_MAX: usize = 10;
 /// A clock that goes back further than this was wrong before, and the schedule follows it at once. Otherwise the

@@ -94,7 +94,15 @@ fn debug_task(view: &View, service: &Service, image: &str, beside: TaskId) -> Re
     let mut container = ContainerSpec { image: image.to_owned(), ..ContainerSpec::default() };
     // The access rules then see that it gets the host's processes.
     container.host.pid = target.spec.container.host.pid;
-    Ok(TaskSpec { container, network_of: name.clone(), ..TaskSpec::default() })
+    let mut task = TaskSpec { container, network_of: name.clone(), ..TaskSpec::default() };
+    // A quota admits no task without limits. The target has none if it is older than the quota.
+    let mut quotas = view.cluster().into_iter().flat_map(|cluster| &cluster.quotas);
+    if let Some(quota) = quotas.find(|quota| stack_of(&service.spec.labels) == Some(&quota.stack)) {
+        let limit = |own: i64, all: u64| if own > 0 { own.min(all.cast_signed()) } else { all.cast_signed() };
+        task.resources.limit_nano_cpus = limit(target.spec.resources.limit_nano_cpus, quota.nano_cpus);
+        task.resources.limit_memory_bytes = limit(target.spec.resources.limit_memory_bytes, quota.memory_bytes);
+    }
+    Ok(task)
 }
 
 /// The service's present task spec, without what makes a task serve or counts against its replicas.

@@ -28,6 +28,8 @@ pub enum Overlap {
 }
 
 impl Overlap {
+    /// Runs that may be active together.
+    pub const RUNS_MAX: usize = 10;
     /// The names in the API, in compose files and on the command line.
     pub const NAMES: [(&str, Self); 3] = [("forbid", Self::Forbid), ("allow", Self::Allow), ("replace", Self::Replace)];
 }

@@ -2,12 +2,15 @@
 //!
 //! Specs count and not running tasks, so a change is accepted or rejected as a whole when it is written. A change that
 //! asks for no more than before is always accepted, so that a stack above its quota can be brought below it.
+//!
+//! From feature level 4, one-off tasks are summed apart from the services and may use the same amounts again. A stack at
+//! its quota can then be debugged, and its token still cannot start tasks without bound.
 
-use crate::ServiceId;
 use crate::constraint::Constraint;
-use crate::model::{ServiceMode, ServiceRole, ServiceSpec, StackQuota, stack_of};
+use crate::model::{Overlap, ServiceMode, ServiceRole, ServiceSpec, StackQuota, stack_of};
 use crate::spec::Refusal;
 use crate::store::View;
+use crate::{ServiceId, feature};
 
 /// A sum over the tasks that services may have at once.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -22,16 +25,17 @@ pub struct Usage {
 
 impl Usage {
     pub fn of_stack(view: &View, stack: &str) -> Self {
-        Self::with(view, stack, None)
+        Self::with(view, stack, None, false)
     }
 
     /// As if the service in `changed` had that spec.
-    fn with(view: &View, stack: &str, changed: Option<(ServiceId, &ServiceSpec)>) -> Self {
+    fn with(view: &View, stack: &str, changed: Option<(ServiceId, &ServiceSpec)>, of_one_offs: bool) -> Self {
         let others = view.services().filter(|it| !it.removing && changed.is_none_or(|(id, _)| id != it.id));
-        let own = others.filter(|it| stack_of(&it.spec.labels) == Some(stack));
+        let own = others
+            .filter(|it| stack_of(&it.spec.labels) == Some(stack) && is_summed_apart(view, &it.spec) == of_one_offs);
         let specs: Vec<(ServiceId, &ServiceSpec)> = own.map(|it| (it.id, &*it.spec)).chain(changed).collect();
         specs.iter().fold(Self::default(), |sum, (id, spec)| {
-            let declared = most_tasks(view, spec);
+            let declared = most_tasks(view, spec).saturating_mul(most_runs(view, spec));
             // A sidecar scales with its main service, whatever its own count says.
             let follows = || {
                 spec.role().is_some_and(|role| role != ServiceRole::OneShot)
@@ -79,6 +83,16 @@ impl Usage {
     }
 }
 
+fn is_summed_apart(view: &View, spec: &ServiceSpec) -> bool {
+    spec.task.one_off.is_some() && feature::level(view) >= 4
+}
+
+/// The runs of a job that may be active together. Managers of an earlier release count one, and all must agree.
+fn most_runs(view: &View, spec: &ServiceSpec) -> u64 {
+    let overlaps = spec.schedule.as_ref().is_some_and(|schedule| schedule.overlap == Overlap::Allow);
+    if overlaps && feature::level(view) >= 4 { Overlap::RUNS_MAX as u64 } else { 1 }
+}
+
 fn most_tasks(view: &View, spec: &ServiceSpec) -> u64 {
     match spec.mode {
         ServiceMode::Replicated { replicas } => spec.autoscale.as_ref().map_or(replicas, |autoscale| autoscale.max),
@@ -94,10 +108,16 @@ fn most_tasks(view: &View, spec: &ServiceSpec) -> u64 {
 pub fn check(view: &View, spec: &ServiceSpec, id: ServiceId) -> Result<(), Refusal> {
     let mut quotas = view.cluster().into_iter().flat_map(|cluster| &cluster.quotas);
     let Some(quota) = quotas.find(|quota| stack_of(&spec.labels) == Some(&quota.stack)) else { return Ok(()) };
-    let after = Usage::with(view, &quota.stack, Some((id, spec)));
-    match after.excess(quota, &Usage::of_stack(view, &quota.stack)) {
+    let of_one_offs = is_summed_apart(view, spec);
+    let after = Usage::with(view, &quota.stack, Some((id, spec)), of_one_offs);
+    let note = match most_runs(view, spec) {
+        1 if of_one_offs => ", counting only its one-off tasks".to_owned(),
+        1 => String::new(),
+        runs => format!(", because a job that allows overlap counts as {runs} runs"),
+    };
+    match after.excess(quota, &Usage::with(view, &quota.stack, None, of_one_offs)) {
         Some(excess) => Err(Refusal::Forbidden(format!(
-            "stack {} would exceed its quota with {excess}; ask for less, or have an administrator run \"swarm stack \
+            "stack {} would exceed its quota with {excess}{note}; ask for less, or have an administrator run \"swarm stack \
              quota set\"",
             quota.stack
         ))),

@@ -29,6 +29,7 @@ mod problems;
 mod project;
 mod properties;
 mod pull;
+mod quota_usage;
 mod readiness;
 mod rebalance;
 mod rehearsal;
