@@ -338,6 +338,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
     (
         "monitor",
         &[
+            "backup",
             "canary",
             "controller",
             "dispatch",
@@ -349,6 +350,8 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
             "store",
             "trust",
             "units",
+            "volume",
+            "volume_move",
         ],
     ),
     ("notify", &["backoff", "controller", "feature", "health", "monitor", "store"]),
@@ -375,7 +378,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
         ],
     ),
     ("pod", &["feature", "store"]),
-    ("rehearsal", &["dependency", "leader", "store"]),
+    ("rehearsal", &["access", "dependency", "leader", "store"]),
     (
         "restore",
         &[

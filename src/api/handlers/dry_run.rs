@@ -80,8 +80,14 @@ pub async fn several(mut call: Call) -> Outcome {
     configs.into_iter().try_for_each(|config| change.config(config))?;
     let txns = services.into_iter().map(|service| change.service(service)).collect::<Result<Vec<_>, _>>()?;
     let mut warnings = super::image_policy::admit(&call, &view, &txns).await?.warnings;
-    warnings.extend(control::data_warnings(&view, &txns));
+    warnings.extend(data_warnings(&call, &view, &txns));
     with_warnings(change.play().await?, warnings)
+}
+
+/// See [`control::data_warnings`]. A stack's token does not see the other stacks' services that its routes may name.
+pub fn data_warnings(call: &Call, view: &View, txns: &[Txn]) -> Vec<String> {
+    let whole = call.scope.stacks().and_then(|_| call.unscoped.cluster.known());
+    control::data_warnings(whole.as_ref().unwrap_or(view), txns)
 }
 
 fn with_warnings(mut report: Value, warnings: Vec<String>) -> Outcome {
@@ -104,7 +110,7 @@ impl Change {
         let now = call.ports.cluster.now();
         let whole = match call.scope.is_everything() {
             true => None,
-            false => Some(Rehearsal::new(&call.unscoped.cluster.read().await?, now, 0)),
+            false => Some(Rehearsal::new(&call.unscoped.cluster.read().await?, now, call.ports.cluster.random())),
         };
         Ok(Self {
             rehearsal: Rehearsal::new(view, now, call.ports.cluster.random()),
@@ -181,11 +187,15 @@ impl Change {
     async fn play(self) -> Result<Value, ApiError> {
         let busy = |_| ApiError::unavailable("this manager is busy with other dry runs: try again");
         let turn = tokio::time::timeout(2 * DEADLINE, turn(&self.scope)).await.map_err(busy)?;
-        let (rehearsal, end, gone) = (self.rehearsal, Instant::now() + DEADLINE, CancellationToken::new());
+        let (end, gone) = (Instant::now() + DEADLINE, CancellationToken::new());
         let _cancel_on_drop = gone.clone().drop_guard();
         let told = tokio::task::spawn_blocking(move || {
             let _turn = turn;
-            write(&rehearsal.run_while(&|| !gone.is_cancelled() && Instant::now() < end))
+            // What other stacks use decides whether a task fits, so a token's change is played on the whole state.
+            let objects = self.rehearsal.objects();
+            let played =
+                self.whole.unwrap_or(self.rehearsal).run_while(&|| !gone.is_cancelled() && Instant::now() < end);
+            write(&Rehearsed { objects, ..played.within(&self.scope) })
         });
         let told = told.await;
         told.map_err(|error| ApiError::unavailable(format!("the dry run was aborted: {error}")))

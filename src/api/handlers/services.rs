@@ -130,7 +130,7 @@ async fn create_at_once(call: &Call, body: Object, auth: Option<Sensitive<String
     let id = ServiceId(call.ports.cluster.random());
     // What this manager knows may be old. That it fits there only saves a refusal its way through the log.
     let mut txn = control::create_service(&known, reading.spec, id, call.ports.cluster.now()).ok()?;
-    reading.warnings.extend(control::data_warnings(&known, std::slice::from_ref(&txn)));
+    reading.warnings.extend(dry_run::data_warnings(call, &known, std::slice::from_ref(&txn)));
     // The cluster may have an image policy by now.
     txn.preconditions.push(Precondition::Version(ObjectRef::Cluster, known.cluster()?.meta.version));
     match call.try_submit(txn).await {
@@ -159,7 +159,7 @@ pub async fn create(mut call: Call) -> Outcome {
     let decide = |spec| control::create_service(&view, spec, id, call.ports.cluster.now());
     let mut warnings = image_policy::admit_spec(&call, &view, &mut reading.spec, decide).await?;
     let txn = decide(reading.spec)?;
-    warnings.extend(control::data_warnings(&view, std::slice::from_ref(&txn)));
+    warnings.extend(dry_run::data_warnings(&call, &view, std::slice::from_ref(&txn)));
     if dry_run::is_wanted(&call) {
         return dry_run::answer_with(&call, &view, &[txn], warnings).await;
     }
@@ -200,7 +200,7 @@ pub async fn update(mut call: Call, name: &str) -> Outcome {
                 None => control::rollback_service(&view, service.id, version, now)?,
             };
             let mut warnings = image_policy::admit(&call, &view, std::slice::from_ref(&txn)).await?.warnings;
-            warnings.extend(control::data_warnings(&view, std::slice::from_ref(&txn)));
+            warnings.extend(dry_run::data_warnings(&call, &view, std::slice::from_ref(&txn)));
             if dry_run::is_wanted(&call) {
                 return dry_run::answer_with(&call, &view, &[txn], warnings).await;
             }
@@ -229,7 +229,7 @@ pub async fn update(mut call: Call, name: &str) -> Outcome {
     };
     let mut warnings =
         image_policy::admit_spec(&call, &view, &mut reading.spec, |spec| update(&view, spec, now)).await?;
-    warnings.extend(control::data_warnings(&view, update(&view, reading.spec.clone(), now).ok().as_slice()));
+    warnings.extend(dry_run::data_warnings(&call, &view, update(&view, reading.spec.clone(), now).ok().as_slice()));
     let decide = |view: &View, now| Ok::<_, ApiError>(update(view, reading.spec.clone(), now)?);
     if dry_run::is_wanted(&call) {
         return dry_run::answer_with(&call, &view, &[decide(&view, now)?], warnings).await;

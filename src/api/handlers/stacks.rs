@@ -204,7 +204,7 @@ async fn decide_and_admit(
     let admitted = image_policy::admit(call, view, &first.0.txns).await?;
     let (mut deployed, warnings) = if admitted.has_pins() { decide(&admitted)? } else { first };
     let of_paths = host_paths::locate(call, view, &mut deployed).await;
-    let of_data = swarm_core::control::data_warnings(view, &deployed.txns);
+    let of_data = dry_run::data_warnings(call, view, &deployed.txns);
     Ok((deployed, warnings, [admitted.warnings, of_data, of_paths].concat()))
 }
 

@@ -92,6 +92,19 @@ pub struct Rehearsed {
     pub view: View,
 }
 
+impl Rehearsed {
+    /// Without the actions and outlooks of the services outside `scope`.
+    #[must_use]
+    pub fn within(mut self, scope: &crate::access::Scope) -> Self {
+        if scope.stacks().is_some() {
+            self.services.retain(|it| scope.has(stack_of(&it.service.spec.labels)));
+            let own: BTreeSet<ServiceId> = self.services.iter().map(|it| it.service.id).collect();
+            self.actions.retain(|action| own.contains(&action.service));
+        }
+        self
+    }
+}
+
 impl Rehearsal {
     /// Begins with the state `view`; ids are counted from `seed`.
     pub fn new(view: &View, now: WallTime, seed: u128) -> Self {
