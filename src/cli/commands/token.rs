@@ -52,7 +52,7 @@ pub struct CreateArgs {
     /// Allow only read requests
     #[arg(long)]
     read_only: bool,
-    /// Restrict the token to this stack (repeatable) [default: the whole cluster]
+    /// Restrict the token to this stack, or to those that match a pattern such as shop-pr-* (repeatable) [default: the whole cluster]
     #[arg(long = "stack", value_name = "STACK")]
     stacks: Vec<String>,
     /// Allow only the requests of this external scheduler

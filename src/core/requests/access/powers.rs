@@ -234,7 +234,7 @@ fn is_named_only_for(view: &View, scope: &Scope, name: &str) -> bool {
     let tokens = || view.cluster().into_iter().flat_map(|cluster| &cluster.access_tokens);
     longer.all(|stack| match view.volume_by_name(name).map(|record| record.owner.as_str()) {
         // An administrator has imported it under this name.
-        Some("") => !tokens().any(|token| token.scope.stacks.iter().any(|other| other == stack)),
+        Some("") => !tokens().any(|token| !token.scope.stacks.is_empty() && Scope::of(&token.scope).has(Some(stack))),
         Some(service) => has_prefix(service, own) && !has_prefix(service, stack),
         None => false,
     })
@@ -265,13 +265,14 @@ fn has_prefix(name: &str, stack: &str) -> bool {
 }
 
 /// The longest name of a stack of the scope that `name` begins with.
-fn own_prefix<'a>(scope: &'a Scope, name: &str) -> Option<&'a String> {
-    scope.stacks().into_iter().flatten().filter(|stack| has_prefix(name, stack)).max_by_key(|stack| stack.len())
+fn own_prefix<'a>(scope: &Scope, name: &'a str) -> Option<&'a str> {
+    scope.stacks()?;
+    name.rmatch_indices('_').map(|(at, _)| &name[..at]).find(|stack| scope.has(Some(stack)))
 }
 
 /// The stack outside the scope whose deploy could need this name, or a name that begins so unless `is_whole`.
 pub(super) fn claimed_by<'a>(view: &'a View, scope: &Scope, name: &str, is_whole: bool) -> Option<&'a str> {
-    let own = own_prefix(scope, name).map_or(0, String::len);
+    let own = own_prefix(scope, name).map_or(0, str::len);
     let could_be = |stack: &str| has_prefix(name, stack) || (!is_whole && format!("{stack}_").starts_with(name));
     stacks(view).into_iter().find(|other| other.len() > own && !scope.has(Some(other)) && could_be(other))
 }

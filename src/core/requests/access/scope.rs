@@ -18,6 +18,13 @@ pub struct Scope {
     scheduler: Option<String>,
 }
 
+/// A name that ends in `*` is a pattern. The star matches no underscore, so the name of a service or a volume still tells
+/// where that of its stack ends.
+fn covers(names: &BTreeSet<String>, stack: &str) -> bool {
+    let mut rests = names.iter().filter_map(|name| stack.strip_prefix(name.strip_suffix('*')?));
+    names.contains(stack) || rests.any(|rest| !rest.is_empty() && !rest.contains('_'))
+}
+
 impl Scope {
     /// What a token lets its bearer do.
     pub fn of(token: &AccessScope) -> Self {
@@ -41,7 +48,9 @@ impl Scope {
         // No scheduler has the empty name.
         let scheduler = self.scheduler.or(other.scheduler).map(|_| String::new());
         let stacks = match (self.stacks, other.stacks) {
-            (Some(one), Some(two)) => Some(one.intersection(&two).cloned().collect()),
+            (Some(one), Some(two)) => {
+                Some(one.union(&two).filter(|it| covers(&one, it) && covers(&two, it)).cloned().collect())
+            }
             (one, two) => one.or(two),
         };
         Self { read_only: self.read_only || other.read_only, stacks, scheduler }
@@ -59,7 +68,7 @@ impl Scope {
         self.read_only
     }
 
-    /// The stacks it is for; `None`: all there is.
+    /// The stacks and patterns it is for; `None`: all there is.
     pub fn stacks(&self) -> Option<&BTreeSet<String>> {
         self.stacks.as_ref()
     }
@@ -68,7 +77,7 @@ impl Scope {
     pub fn has(&self, stack: Option<&str>) -> bool {
         match &self.stacks {
             None => true,
-            Some(stacks) => stack.is_some_and(|stack| stacks.contains(stack)),
+            Some(stacks) => stack.is_some_and(|stack| covers(stacks, stack)),
         }
     }
 
@@ -86,5 +95,23 @@ impl Scope {
             [one] => format!("stack {one}"),
             [all @ .., last] => format!("stacks {} and {last}", all.join(", ")),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pattern_covers_the_names_that_extend_it_without_an_underscore() {
+        let scope = |names: &[&str]| Scope {
+            stacks: Some(names.iter().map(|it| it.to_string()).collect()),
+            ..Scope::default()
+        };
+        let previews = scope(&["shop-pr-*"]);
+        let names = ["shop-pr-1", "shop-pr-fix-cart", "shop", "shop-pr-", "shop-pr-1_eu", "my-shop-pr-1"];
+        assert_eq!(names.map(|name| previews.has(Some(name))), [true, true, false, false, false, false]);
+        assert_eq!(previews.clone().and(scope(&["shop", "shop-pr-1"])), scope(&["shop-pr-1"]));
+        assert_eq!(previews.clone().and(scope(&["shop-*"])), previews);
     }
 }

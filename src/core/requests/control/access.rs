@@ -51,6 +51,12 @@ pub fn create_access_token(
     if scope.stacks.iter().any(String::is_empty) {
         return invalid("Stacks: a stack name cannot be empty");
     }
+    for pattern in scope.stacks.iter().filter(|name| name.contains('*')) {
+        crate::feature::require_level(view, 4, "a pattern of stack names")?;
+        if pattern.strip_suffix('*').is_none_or(|start| crate::spec::stack_name(start).is_err()) {
+            return invalid("Stacks: a pattern must be the start of a stack's name and one *, such as shop-pr-*");
+        }
+    }
     if expires.is_some_and(|expires| expires <= now) {
         return invalid("Expires: must be in the future");
     }

@@ -7,6 +7,12 @@ export type Need = "cluster read" | "cluster write" | "full" | "stack write" | {
 export function refusal({ ReadOnly, Stacks }: Session, need: Need): string | undefined {
   if (ReadOnly && need !== "cluster read") return "Not allowed with a read-only token";
   if (!Stacks || need === "stack write") return undefined;
-  if (typeof need === "object" && need.stack !== undefined && Stacks.includes(need.stack)) return undefined;
+  if (typeof need === "object" && need.stack !== undefined && covers(Stacks, need.stack)) return undefined;
   return `Not allowed: this token is limited to ${Stacks.length === 1 ? "the stack" : "the stacks"} ${Stacks.join(", ")}`;
+}
+
+/** The `*` at the end of a pattern matches anything but an underscore. */
+function covers(names: string[], stack: string): boolean {
+  const matches = (start: string) => stack.startsWith(start) && /^[^_]+$/.test(stack.slice(start.length));
+  return names.some((name) => (name.endsWith("*") ? matches(name.slice(0, -1)) : name === stack));
 }
