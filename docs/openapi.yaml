@@ -2934,6 +2934,7 @@ definitions:
                 UID: {type: integer, description: The owner for a container that starts as root}
                 GID: {type: integer}
                 Mode: {type: integer, description: Of the directory of a new volume}
+      SecretEnv: {type: object, additionalProperties: {type: string}, description: "Variables that get the content of a secret, each with the File.Name of its reference"}
       KeepData: {type: boolean, description: "Keeps the image's volumes for each slot, and binds the task to a writable host directory"}
       Files:
         type: array

@@ -78,6 +78,7 @@ pub(crate) fn container(context: &mut Context<'_>, service: &str, node: &Node, p
         pull_auth: None,
         files: Vec::new(),
         keep_data: false,
+        secret_env: Default::default(),
     }
 }
 

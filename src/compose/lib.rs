@@ -52,6 +52,7 @@ mod resolve;
 mod routes;
 mod schedule;
 mod schema;
+mod secrets;
 mod service;
 mod shapes;
 mod shorthand;

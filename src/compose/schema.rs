@@ -470,8 +470,14 @@ pub(crate) static ATTACHMENT: &[Key] = &[
 ];
 
 /// One secret or config of a service, long form.
-pub(crate) static FILE_REFERENCE: &[Key] =
-    &[key("source", Text), key("target", Text), key("uid", Scalar), key("gid", Scalar), kept("mode", FileMode)];
+pub(crate) static FILE_REFERENCE: &[Key] = &[
+    key("source", Text),
+    key("target", Text),
+    key("uid", Scalar),
+    key("gid", Scalar),
+    kept("mode", FileMode),
+    key("x-env", Text),
+];
 
 /// One port of a service, long form.
 pub(crate) static PORT: &[Key] = &[

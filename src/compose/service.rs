@@ -118,6 +118,7 @@ pub(crate) fn service(context: &mut Context<'_>, entry: &Entry) -> StackService 
     super::routes::add(context, node, &path, &mut spec.endpoint);
     let networks = networks::attachments(context, entry, &path);
     let secrets = file_uses(context, node, "secrets", &path);
+    spec.task.container.secret_env = super::secrets::variables(context, node, &path);
     let configs = file_uses(context, node, "configs", &path);
     let has_order = |key| deploy.and_then(|deploy| deploy.get(key)?.get("order")).is_some_and(|order| !order.is_zero());
     let (has_update_order, has_rollback_order) = (has_order("update_config"), has_order("rollback_config"));

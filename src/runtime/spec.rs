@@ -75,6 +75,9 @@ pub struct ContainerSpec {
     /// `None` is the built-in one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub runtime: Option<OciRuntime>,
+    /// Variables whose values the shim reads from these files for each process, so that they are not stored with the spec.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub secret_env: BTreeMap<String, PathBuf>,
 }
 
 impl Default for ContainerSpec {
@@ -117,6 +120,7 @@ impl Default for ContainerSpec {
             readonly_paths: None,
             log: LogLimits::default(),
             runtime: None,
+            secret_env: BTreeMap::new(),
         }
     }
 }

@@ -120,7 +120,7 @@ message!(ContainerSpec => pb::ContainerSpec {
     image, labels, command, args, hostname, domainname, env, dir, user, groups, tty, open_stdin, read_only, mounts,
     stop_signal, stop_grace_period, health_check, hosts, secrets, configs, init, sysctls, cap_add, cap_drop,
     ulimits, oom_score_adj, no_new_privileges, privileged, shm_size_bytes, post_start, pre_stop, readiness, liveness,
-    pull_auth, seccomp_profile, apparmor_profile, endpoints, files, keep_data, runtime, pre_start; dns; seccomp, host, pull_policy
+    pull_auth, seccomp_profile, apparmor_profile, endpoints, files, keep_data, runtime, pre_start, secret_env; dns; seccomp, host, pull_policy
 });
 message!(FilesMount => pb::FilesMount { source, target, image, file });
 message!(OneOff => pb::OneOff { service, beside });

@@ -39,9 +39,11 @@ pub fn supported_by(node: &Node) -> u32 {
     advertised.and_then(|level| level.parse().ok()).unwrap_or(1)
 }
 
-/// Whether the node would ignore a field that isolates the task. A worker can be downgraded after the level has risen.
+/// Whether the node would ignore a field that isolates the task or sets its password. A worker can be downgraded after
+/// the level has risen.
 pub fn would_ignore_isolation(node: &Node, task: &crate::model::Task) -> bool {
     !task.spec.container.host.userns.is_host() && supported_by(node) < 2
+        || !task.spec.container.secret_env.is_empty() && supported_by(node) < 4
 }
 
 /// The cluster's level.

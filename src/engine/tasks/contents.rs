@@ -3,6 +3,7 @@
 use super::EngineError;
 use node::agent::engine::Contents;
 use runtime::spec::{Mount, MountKind, Propagation};
+use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt, chown};
 use std::path::{Path, PathBuf};
@@ -99,6 +100,28 @@ pub fn put(files: &[ContentFile], dir: &Path, memory: Option<&Path>) -> Result<V
         mounts.push(mount(path, content.place.clone()));
     }
     Ok(mounts)
+}
+
+/// Writes the values of the secret variables below `memory`, and returns the file of each. `files` are from [`files`].
+pub fn put_variables(
+    spec: &ContainerSpec,
+    files: &[ContentFile],
+    memory: &Path,
+) -> Result<BTreeMap<String, PathBuf>, EngineError> {
+    let mut paths = BTreeMap::new();
+    for (name, target) in &spec.secret_env {
+        let secret = files.iter().take(spec.secrets.len()).find(|it| it.file.name == *target);
+        let secret = secret.ok_or_else(|| EngineError(format!("the task has no secret for {name}")))?;
+        let value = spec::secret_variable(name, secret.data.expose()).map_err(|why| EngineError(why.to_string()))?;
+        let path = memory.join(format!("variable-{}", paths.len()));
+        write(
+            &path,
+            value.as_bytes(),
+            &FileTarget { name: name.clone(), uid: String::new(), gid: String::new(), mode: 0o400 },
+        )?;
+        paths.insert(name.clone(), path);
+    }
+    Ok(paths)
 }
 
 /// Makes a folder for the files of one task, closed to all but root: the modes that users ask for are meant for the

@@ -139,10 +139,12 @@ fn process(main: &ContainerSpec, init: &InitContainer, image: &Image) -> Process
     let has_own_image = !init.image.is_empty();
     // The search path of the service's image may not fit another.
     let inherited = main.process.env.iter().filter(|entry| !(has_own_image && entry.starts_with("PATH=")));
+    let is_secret = |entry: &&String| entry.split('=').next().is_some_and(|name| main.secret_env.contains_key(name));
+    let of_image: Vec<String> = config.env.iter().filter(|entry| !is_secret(entry)).cloned().collect();
     let env: Vec<String> = inherited.chain(&own.env).cloned().collect();
     ProcessSpec {
         args: config.entrypoint.iter().chain(command).cloned().collect(),
-        env: spec::environment(&config.env, &env, &main.hostname),
+        env: spec::environment(&of_image, &env, &main.hostname),
         cwd: or(&own.dir, &main.process.cwd),
         user: or(&own.user, if has_own_image { &config.user } else { &main.process.user }),
         ..ProcessSpec::default()

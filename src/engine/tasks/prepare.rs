@@ -78,7 +78,7 @@ impl LocalEngine {
         let hostname = wired.lender.as_ref().map_or_else(|| spec::hostname(task), |lender| lender.hostname.clone());
         let given = contents::files(task, given)?;
         let (hosts, resolv_conf) = (wired.hosts.clone(), wired.resolv_conf.clone());
-        let mut mounts = blocking(move || {
+        let (mut mounts, secret_env) = blocking(move || {
             let files = engine.files(&id);
             contents::folder(&files).map_err(|error| line(&error))?;
             let failed = |error| EngineError(format!("cannot set up the tmpfs for secrets: {error}"));
@@ -98,7 +98,8 @@ impl LocalEngine {
                 let shifted = ids.shift_owner(&mount.kind.source().unwrap_or_default());
                 shifted.map_err(|error| EngineError(format!("{}: {error}", mount.target.display())))?;
             }
-            Ok(mounts)
+            let variables = memory.map(|memory| contents::put_variables(&container, &given, &memory));
+            Ok((mounts, variables.transpose()?.unwrap_or_default()))
         })
         .await?;
         let (volumes, containers, own_api) = (&self.volumes, &self.containers, &self.own_api);
@@ -110,6 +111,9 @@ impl LocalEngine {
         wired.put(&mut spec);
         spec.runtime = self.runtime(&task.spec.container.runtime)?;
         spec.mounts = mounts;
+        // An image's default must not take the place of a secret.
+        spec.process.env.retain(|entry| entry.split('=').next().is_none_or(|name| !secret_env.contains_key(name)));
+        spec.secret_env = secret_env;
         spec.stop_signal = spec::stop_signal(task, image)?;
         host::give_described(task, &mut spec)?;
         Ok(spec)

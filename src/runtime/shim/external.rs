@@ -7,6 +7,7 @@ use super::create::{ROOT, Stdio};
 use super::executor::Plan;
 use crate::cgroup::{DeviceKind, DeviceRule, cpu_time};
 use crate::spec::{ContainerSpec, OciRuntime, Resources};
+use nix::sys::statfs::{TMPFS_MAGIC, statfs};
 use serde_json::{Value, json};
 use std::ffi::OsStr;
 use std::os::unix::process::CommandExt;
@@ -134,6 +135,10 @@ pub(super) fn complete(
 ) -> Result<(), String> {
     if spec.init || spec.userns.is_some() {
         return Err("only the built-in runtime provides init and userns_mode auto".to_owned());
+    }
+    // Another runtime takes the variables from files in the run directory, which is the shim's working directory.
+    if !spec.secret_env.is_empty() && !statfs(".").is_ok_and(|found| found.filesystem_type() == TMPFS_MAGIC) {
+        return Err("x-env needs the built-in runtime, or a run directory on a tmpfs".to_owned());
     }
     complete_process(&mut config["process"], plan);
     let linux = &mut config["linux"];

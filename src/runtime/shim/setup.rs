@@ -192,9 +192,17 @@ pub(super) fn plan(
         profile => Some(Filter::custom(profile, caps)?),
     };
     let tty_size = process.tty.then_some((process.tty_rows, process.tty_columns));
+    let mut with_secrets = process.clone();
+    for (name, path) in &spec.secret_env {
+        if process.env.iter().all(|entry| entry.split('=').next() != Some(name)) {
+            let value =
+                std::fs::read_to_string(path).map_err(|error| format!("cannot read the secret for {name}: {error}"))?;
+            with_secrets.env.push(format!("{name}={value}"));
+        }
+    }
     Ok(Plan {
         args: process.args.clone(),
-        env: environment(process, &spec.hostname),
+        env: environment(&with_secrets, &spec.hostname),
         cwd: process.cwd.clone(),
         first: std::ptr::eq(process, &raw const spec.process),
         uid: user.uid,

@@ -806,6 +806,12 @@ pub struct ContainerSpec {
     /// Feature level 3.
     #[prost(message, repeated, tag = "144")]
     pub pre_start: ::prost::alloc::vec::Vec<InitContainer>,
+    /// Feature level 4.
+    #[prost(btree_map = "string, string", tag = "160")]
+    pub secret_env: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FilesMount {

@@ -107,6 +107,7 @@ fn container(text: &str, number: u64) -> ContainerSpec {
             file: "a".into(),
         }],
         keep_data: true,
+        secret_env: [("KEY".into(), "s".into())].into(),
         pre_start: Vec::new(),
         runtime: Default::default(),
     }

@@ -43,6 +43,7 @@ pub(super) fn read_extension(mut object: Object, view: &View, spec: &mut Service
     spec.task.container.endpoints = object.object("Endpoints")?.map(read_endpoints).transpose()?.unwrap_or_default();
     spec.task.container.files = object.objects("Files")?.into_iter().map(read_files).collect::<Read<_>>()?;
     spec.task.container.keep_data = object.bool("KeepData")?;
+    spec.task.container.secret_env = object.map("SecretEnv")?;
     spec.min_available = object.opt_u64("MinAvailable")?.filter(|count| *count > 0);
     spec.compose = object.object("Compose")?.map(read_compose).transpose()?.map(Into::into);
     spec.deadline = object.duration("Deadline")?.filter(|time| !time.is_zero());
@@ -217,6 +218,7 @@ pub(super) fn write_extension(spec: &ServiceSpec) -> Option<Value> {
         .opt("Endpoints", Some(&container.endpoints).filter(|all| !all.is_empty()).map(|all| write_endpoints(all)))
         .filled("Files", container.files.iter().map(write_files).collect::<Vec<_>>())
         .filled("KeepData", container.keep_data)
+        .opt("SecretEnv", Some(&container.secret_env).filter(|it| !it.is_empty()).map(|it| json!(it)))
         .opt("MinAvailable", spec.min_available)
         .opt("Deadline", spec.deadline.map(nanos))
         .opt("Compose", spec.compose.as_deref().map(write_compose))
@@ -306,6 +308,9 @@ pub fn keep_extension(old: &ServiceSpec, new: &mut ServiceSpec) {
     new.task.container.endpoints.clone_from(&old.task.container.endpoints);
     new.task.container.files.clone_from(&old.task.container.files);
     new.task.container.keep_data = old.task.container.keep_data;
+    let ContainerSpec { secrets, secret_env, .. } = &mut new.task.container;
+    secret_env.clone_from(&old.task.container.secret_env);
+    secret_env.retain(|_, file| secrets.iter().any(|secret| secret.file.name == *file));
     new.min_available = old.min_available;
     new.deadline = old.deadline;
     new.compose.clone_from(&old.compose);

@@ -133,6 +133,8 @@ fn check_container(view: &View, scope: &Scope, container: &ContainerSpec) -> Res
         files: _,
         // See `check_kept_volumes`.
         keep_data: _,
+        // Only of the secrets that it mounts.
+        secret_env: _,
         pull_auth: _,
         runtime,
         pre_start,

@@ -50,6 +50,7 @@ pub fn one_off_spec(
     let container = &mut task.container;
     container.health_check = Some(HealthConfig { test: vec!["NONE".to_owned()], ..HealthConfig::default() });
     (container.args, container.tty, container.open_stdin) = (request.args, request.tty, request.stdin);
+    container.secret_env.retain(|name, _| request.env.iter().all(|entry| entry.split('=').next() != Some(name)));
     container.env.extend(request.env);
     if let Some(entrypoint) = request.entrypoint {
         container.command = entrypoint;

@@ -229,6 +229,9 @@ pub struct ContainerSpec {
     /// Extension: run in order before each start. Feature level 3.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pre_start: Vec<super::InitContainer>,
+    /// Extension: variables that get the content of one of `secrets`, each with the name of that secret's file. Feature level 4.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub secret_env: BTreeMap<String, String>,
     /// Credentials for the registry, base64 of the API's `AuthConfig`; never shown.
     pub pull_auth: Option<crate::Sensitive<String>>,
 }

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 pub(super) fn references(container: &ContainerSpec) -> Result<(), Refusal> {
     files("Secret", container.secrets.iter().map(|secret| (secret.name.as_str(), secret.file.name.as_str())))?;
+    super::secret_env::secret_env(container)?;
     files("Config", container.configs.iter().map(|config| (config.name.as_str(), config.file.name.as_str())))
 }
 

@@ -157,6 +157,9 @@ pub fn service(view: &View, spec: &ServiceSpec, id: ServiceId) -> Result<(), Ref
     if spec.endpoint.routes.iter().any(|route| !route.options.check.is_empty()) {
         feature::require_level(view, 4, "a route's check")?;
     }
+    if !spec.task.container.secret_env.is_empty() {
+        feature::require_level(view, 4, "Swarm.SecretEnv")?;
+    }
     if spec.deadline.is_some() {
         feature::require_level(view, 4, "Swarm.Deadline")?;
     }
@@ -245,6 +248,9 @@ fn contents(view: &View, spec: &ServiceSpec) -> Result<(), Refusal> {
             return invalid(format!("TaskTemplate.ContainerSpec.Secrets[{at}]: secret not found: {}", reference.name));
         };
         spec::secret_of(spec, at, &content.spec)?;
+        for (name, _) in container.secret_env.iter().filter(|(_, file)| **file == reference.file.name) {
+            spec::secret_variable(name, content.spec.data.expose())?;
+        }
     }
     for (at, reference) in container.configs.iter().enumerate() {
         let Some(content) = view.config(reference.id).and_then(|config| config.at(reference.version)) else {
