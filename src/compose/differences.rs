@@ -22,11 +22,21 @@ pub(crate) struct Cached<'a> {
     pub dialect: Cell<Dialect>,
     contents: RefCell<BTreeMap<String, Vec<u8>>>,
     bytes: Cell<usize>,
+    outputs: RefCell<Outputs>,
 }
+
+/// By command and directory. A command may ask for a passphrase, so it runs once even if it fails.
+type Outputs = BTreeMap<(Vec<String>, String), Result<Vec<u8>, String>>;
 
 impl<'a> Cached<'a> {
     pub fn new(files: &'a dyn Files) -> Self {
-        Self { files, dialect: Cell::new(files.dialect()), contents: RefCell::default(), bytes: Cell::new(0) }
+        Self {
+            files,
+            dialect: Cell::new(files.dialect()),
+            contents: RefCell::default(),
+            bytes: Cell::new(0),
+            outputs: RefCell::default(),
+        }
     }
 }
 
@@ -45,6 +55,11 @@ impl Files for Cached<'_> {
             self.contents.borrow_mut().insert(path.to_owned(), content.clone());
         }
         Ok(content)
+    }
+
+    fn run(&self, command: &[String], directory: &str) -> Result<Vec<u8>, String> {
+        let key = (command.to_vec(), directory.to_owned());
+        self.outputs.borrow_mut().entry(key).or_insert_with(|| self.files.run(command, directory)).clone()
     }
 
     fn is_exported(&self, name: &str) -> bool {

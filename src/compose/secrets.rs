@@ -24,3 +24,13 @@ pub(crate) fn variables(context: &mut Context<'_>, service: &Node, path: &str) -
     }
     variables
 }
+
+/// What `command` prints, without its last line break.
+pub(crate) fn output(command: &Node, directory: &str, files: &dyn super::Files) -> Result<Vec<u8>, String> {
+    let words: Vec<String> = command.items().iter().filter_map(Node::as_text).map(str::to_owned).collect();
+    let output = files.run(&words, directory)?;
+    match output.strip_suffix(b"\r\n").or(output.strip_suffix(b"\n")).unwrap_or(&output) {
+        [] => Err("the command printed nothing; it must write the secret to standard output".to_owned()),
+        value => Ok(value.to_vec()),
+    }
+}

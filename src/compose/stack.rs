@@ -417,10 +417,11 @@ fn content(
             return None;
         }
     }
-    let sources: Vec<(&str, &Node)> = ["file", "environment", "content"]
-        .into_iter()
-        .filter_map(|key| entry.node.get(key).map(|node| (key, node)))
-        .collect();
+    // Compose demands one of the other keys, so a file for both programs has one beside the command.
+    let has_command = section == "secrets" && entry.node.get("x-command").is_some();
+    let keys: &[&str] = if has_command { &["x-command"] } else { &["file", "environment", "content"] };
+    let sources: Vec<(&str, &Node)> =
+        keys.iter().copied().filter_map(|key| entry.node.get(key).map(|node| (key, node))).collect();
     let [(kind, node)] = sources.as_slice() else {
         let wanted = if section == "configs" { "file, content, environment" } else { "file, environment" };
         let message = format!("needs exactly one of {wanted}, or external: true");
@@ -431,6 +432,8 @@ fn content(
     context.report.spend(0, node.pos, &path)?;
     let data = match *kind {
         "content" => Ok(text.as_bytes().to_vec()),
+        "x-command" if context.report.failed() => return None,
+        "x-command" => super::secrets::output(node, &origins.of(node.pos).path("."), files),
         "environment" => match origins.of(node.pos).env.get(text) {
             Some(value) => Ok(value.as_bytes().to_vec()),
             None => Err(format!("the variable {text} is not set")),

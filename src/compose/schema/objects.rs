@@ -131,6 +131,7 @@ static TOPOLOGY: &[Key] = &[key("segments", Pairs { nulls: false })];
 static CAPACITY: &[Key] = &[key("required_bytes", Bytes), key("limit_bytes", Bytes)];
 
 pub(super) static SECRET: &[Key] = &[
+    merged("x-command", Words, Merge::Replace),
     key("name", Text),
     key("file", Text),
     key("environment", Text),

@@ -154,7 +154,7 @@ struct ImageFlags {
 pub async fn run(context: &Context, args: BuildArgs) -> Result<()> {
     let BuildArgs { image, compose_files, env_files, profiles, services, options, quiet, operand } = args;
     if !compose_files.is_empty() {
-        let files = FileArgs { compose_files, env_files, profiles };
+        let files = FileArgs { compose_files, env_files, profiles, allow_commands: false };
         return stack::run(context, &files, operand.as_deref(), &services, &options, quiet).await;
     }
     if !(env_files.is_empty() && profiles.is_empty() && services.is_empty()) {

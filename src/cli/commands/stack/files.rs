@@ -1,5 +1,6 @@
 //! The compose files of a stack, and what they refer to, read from this machine.
 
+use super::secret_command;
 use crate::error::{CliError, Result};
 use clap::Args;
 use compose::{ComposeError, Dialect, Files, SourceFile, Variables, Warning, variables_in};
@@ -25,6 +26,9 @@ pub struct FileArgs {
     /// (repeatable) [default: $COMPOSE_PROFILES, comma-separated]
     #[arg(long = "profile", value_name = "NAME")]
     pub profiles: Vec<String>,
+    /// Let the compose files run the programs that their secrets name in x-command
+    #[arg(long)]
+    pub allow_commands: bool,
 }
 
 /// Where the files of variables are named when `--env-file` is not given; commas between them.
@@ -40,6 +44,7 @@ pub struct Disk {
     /// Names of the variables of this process.
     exported: BTreeSet<String>,
     dialect: Dialect,
+    allows_commands: bool,
     /// Where a file is read that is absent from the directory.
     pub fallback: Option<PathBuf>,
     /// The paths of all files that were read, in order.
@@ -74,6 +79,15 @@ impl Files for Disk {
         let content = bounded(file.map_err(|error| words(&error))?)?;
         self.opened.lock().unwrap_or_else(PoisonError::into_inner).push(path.to_owned());
         Ok(content)
+    }
+
+    fn run(&self, command: &[String], directory: &str) -> std::result::Result<Vec<u8>, String> {
+        if !self.allows_commands {
+            return Err(
+                "this would run a program on your machine; if you trust the file, add --allow-commands".to_owned()
+            );
+        }
+        secret_command::output(command, Path::new(directory), secret_command::TIMEOUT)
     }
 
     fn dialect(&self) -> Dialect {
@@ -119,7 +133,12 @@ fn source(path: &Path) -> Result<SourceFile> {
 
 impl FileArgs {
     pub fn of(compose_files: &[PathBuf]) -> Self {
-        Self { compose_files: compose_files.to_vec(), env_files: Vec::new(), profiles: Vec::new() }
+        Self {
+            compose_files: compose_files.to_vec(),
+            env_files: Vec::new(),
+            profiles: Vec::new(),
+            allow_commands: false,
+        }
     }
 
     pub fn read(&self) -> Result<Sources> {
@@ -152,7 +171,11 @@ impl FileArgs {
         if !self.profiles.is_empty() {
             env.insert(PROFILES.to_owned(), self.profiles.join(","));
         }
-        Ok(Sources { files, env, disk: Disk { directory, exported, dialect, fallback: None, opened } })
+        Ok(Sources {
+            files,
+            env,
+            disk: Disk { directory, exported, dialect, allows_commands: self.allow_commands, fallback: None, opened },
+        })
     }
 
     /// The files of variables: those that are named, else `.env` where there is one.

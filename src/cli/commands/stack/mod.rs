@@ -12,6 +12,7 @@ mod plan;
 pub mod project;
 mod quota;
 mod rollback;
+mod secret_command;
 
 use crate::Context;
 use crate::client::{Query, segment};

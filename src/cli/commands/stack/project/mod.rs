@@ -57,6 +57,9 @@ pub struct ProjectArgs {
     /// Enable a compose profile, or * for all (repeatable) [default: $COMPOSE_PROFILES]
     #[arg(long = "profile", value_name = "NAME")]
     profiles: Vec<String>,
+    /// Let the compose files run the programs that their secrets name in x-command
+    #[arg(long)]
+    allow_commands: bool,
     /// Use the last builds instead of building
     #[arg(long)]
     no_build: bool,
@@ -87,7 +90,12 @@ pub struct ProjectArgs {
 }
 
 pub async fn run(context: &Context, args: ProjectArgs) -> Result<()> {
-    let files = FileArgs { compose_files: args.files, env_files: args.env_files, profiles: args.profiles };
+    let files = FileArgs {
+        compose_files: args.files,
+        env_files: args.env_files,
+        profiles: args.profiles,
+        allow_commands: args.allow_commands,
+    };
     let files = discover::complete(files)?;
     let mut sources = files.read_as(Dialect::Compose)?;
     sources.disk.fallback = git::pushed().map(|pushed| pushed.work_tree);
