@@ -2814,6 +2814,7 @@ definitions:
       Waiting: {type: string, description: Why its tasks do not start}
       Failure: {type: string, description: Why it will not run unless something is changed}
       PausedAt: {type: string, format: date-time, description: Present while the service is paused}
+      StoppedAt: {type: string, format: date-time, description: Present while the service is stopped}
       Contents: {type: array, items: {$ref: "#/definitions/ContentUse"}}
       ScheduleStatus:
         type: object

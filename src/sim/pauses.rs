@@ -48,5 +48,13 @@ impl World {
             found.push("a service is still paused".to_owned());
             self.ask_for(Action::Unpause, 1);
         }
+        let stopped = || view.services().filter(|service| service.stopped.is_some() && !service.removing);
+        found.extend(stopped().map(|service| format!("service {} is still stopped", service.spec.name)));
+        if stopped().next().is_some()
+            && stopped()
+                .all(|it| view.tasks_of_service(it.id).all(|task| !task.is_wanted() || task.status.state.is_terminal()))
+        {
+            self.ask_for(Action::Start, 1);
+        }
     }
 }

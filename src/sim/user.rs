@@ -62,6 +62,8 @@ pub enum Action {
     Bind,
     Pause,
     Unpause,
+    Stop,
+    Start,
     /// Not asked of a manager: those who use a service come and go.
     Load,
 }
@@ -99,7 +101,11 @@ fn actions(asks: Asks) -> Vec<(Action, u32)> {
     let more = more.chain([(Action::RotateCa, 6)].into_iter().filter(|_| asks.ca_rotation));
     let more = more.chain([(Action::Maintenance, 10)].into_iter().filter(|_| asks.maintenance));
     let more = more.chain([(Action::Election, 6)].into_iter().filter(|_| asks.elected));
-    let more = more.chain([(Action::Pause, 8), (Action::Unpause, 8)].into_iter().filter(|_| asks.pause));
+    let more = more.chain(
+        [(Action::Pause, 8), (Action::Unpause, 8), (Action::Stop, 4), (Action::Start, 4)]
+            .into_iter()
+            .filter(|_| asks.pause),
+    );
     let more = more.chain([(Action::Image, 16)].into_iter().filter(|_| asks.images));
     let more = more.chain([(Action::Route, 12)].into_iter().filter(|_| asks.certificates));
     let more = more.chain([(Action::Bind, 30)].into_iter().filter(|_| asks.binding));
@@ -284,6 +290,11 @@ impl World {
                 let paused = action == Action::Pause;
                 let service = services().filter(|service| service.paused.is_some() != paused).choose(rng)?;
                 Some(control::pause_service(view, service.id, paused, now))
+            }
+            Action::Stop | Action::Start => {
+                let stopped = action == Action::Stop;
+                let service = services().filter(|service| service.stopped.is_some() != stopped).choose(rng)?;
+                Some(control::stop_service(view, service, stopped, now))
             }
             Action::Load | Action::PruneVolumes => None,
             Action::Bind => crate::binding::propose(rng, view, now),

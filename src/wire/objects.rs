@@ -285,7 +285,7 @@ message!(PathNodes => pb::PathNodes { paths, nodes });
 message!(Service => pb::Service {
     id, previous_spec, spec_version, previous_spec_version, update_status, job, history, scaled, removing,
     revision, paused, host_node, token_images, held, image_volumes, awaits_client, repeated_revision,
-    hostnames, scaled_sidecars, path_nodes, host_disk;
+    hostnames, scaled_sidecars, path_nodes, host_disk, stopped;
     meta, spec, spec_written, endpoint; runs, one_shot
 });
 

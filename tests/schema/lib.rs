@@ -38,6 +38,7 @@ const OURS: &[&str] = &[
     ".HostIP",
     ".Networks[].IPAMConfig",
     ".PausedAt",
+    ".StoppedAt",
     ".PendingReason",
     ".ProxyProtocol",
     ".Scaled",

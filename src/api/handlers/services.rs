@@ -259,7 +259,15 @@ pub async fn run(call: Call, name: &str) -> Outcome {
 
 /// Extension: has all tasks frozen or thawed. Their nodes confirm it in `Status.Pause`.
 pub async fn pause(call: Call, name: &str, paused: bool) -> Outcome {
-    let decide = |view: &View, now| Ok(control::pause_service(view, lookup::service(view, name)?.id, paused, now)?);
+    apply(call, |view, now| Ok(control::pause_service(view, lookup::service(view, name)?.id, paused, now)?)).await
+}
+
+/// Extension: has all tasks stopped, or started again.
+pub async fn stop(call: Call, name: &str, stopped: bool) -> Outcome {
+    apply(call, |view, now| Ok(control::stop_service(view, lookup::service(view, name)?, stopped, now)?)).await
+}
+
+async fn apply(call: Call, decide: impl Fn(&View, swarm_core::WallTime) -> Result<Txn, ApiError> + Sync) -> Outcome {
     if dry_run::is_wanted(&call) {
         let view = call.view().await?;
         return dry_run::answer(&call, &view, &decide(&view, call.ports.cluster.now())?).await;

@@ -164,6 +164,8 @@ pub static ROUTES: &[Route] = routes! { |call, server, name|
     POST   "services/*/one-off"        Write(Stacks),  Never     => one_off::create(call, name);
     POST   "services/*/pause"          Write(Stacks),  Never     => services::pause(call, name, true);
     POST   "services/*/unpause"        Write(Stacks),  Never     => services::pause(call, name, false);
+    POST   "services/*/stop"           Write(Stacks),  Never     => services::stop(call, name, true);
+    POST   "services/*/start"          Write(Stacks),  Never     => services::stop(call, name, false);
     POST   "services/*/release"        Full,           Never     => services::release(call, name);
     DELETE "services/*"                Write(Stacks),  Never     => services::remove(call, name);
 

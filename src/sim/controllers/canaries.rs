@@ -114,7 +114,7 @@ pub fn unsettled(view: &View) -> impl Iterator<Item = String> {
     let awaited = view.services().filter(move |service| {
         service.canary_analysis().is_some()
             && Release::of(service) != Release::Unused
-            && service.paused.is_none()
+            && !service.is_halted()
             && !service.removing
             && is_up(service)
     });

@@ -1484,6 +1484,9 @@ pub struct Service {
     /// Feature level 4.
     #[prost(bytes = "vec", optional, tag = "164")]
     pub host_disk: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+    /// Feature level 4.
+    #[prost(int64, optional, tag = "165")]
+    pub stopped: ::core::option::Option<i64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PathNodes {

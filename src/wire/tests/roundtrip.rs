@@ -327,6 +327,7 @@ fn service(text: &str, number: u64) -> Service {
         held: vec![ContentVersion { content: ContentId::Config(ConfigId(3)), version: number }],
         removing: true,
         awaits_client: true,
+        stopped: Some(WallTime(9)),
         one_shot: OneShotRecord { skipped: Some(5), unfinished: vec![6] },
         hostnames: [("1".into(), text.into())].into(),
         scaled_sidecars: vec![ServiceId(7)],

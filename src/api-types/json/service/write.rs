@@ -27,6 +27,7 @@ pub fn write_service(service: &Service, view: &View, now: WallTime, fields: Fiel
         .opt("PreviousSpec", previous.map(spec_fields))
         .set("Endpoint", write_endpoint(service, view));
     fields = fields.filled("Contents", write_contents(service, view)).opt("PausedAt", service.paused.map(rfc3339_ms));
+    fields = fields.opt("StoppedAt", service.stopped.map(rfc3339_ms));
     if let Some(status) = &service.update_status {
         fields = fields.set("UpdateStatus", write_update_status(service, status, now));
     }

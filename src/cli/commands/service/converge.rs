@@ -252,6 +252,10 @@ impl<'a> Watch<'a> {
         };
         self.suspect.0.get_or_insert(int(&service, "/Version/Index"));
         self.is_awaited |= text(&service, ROLE) == "one-shot";
+        if super::is_stopped(&service) {
+            let hint = "it is stored, and takes effect after \"swarm compose start\"";
+            return Err(CliError::hinted("the service is stopped, so the change is not running", hint));
+        }
         if super::pause::is_paused(&service) {
             let progress = self.look(&service).await?;
             if progress.running < progress.wanted && !mode(&service).ends_with("job") {

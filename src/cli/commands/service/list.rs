@@ -79,7 +79,7 @@ fn row(service: &Value) -> Value {
         "ID": short_id(text(service, "/ID")),
         "Name": text(service, "/Spec/Name"),
         "Mode": mode(service).replace('-', " "),
-        "Replicas": running(service) + if pause::is_paused(service) { " (paused)" } else { "" },
+        "Replicas": running(service) + if super::is_stopped(service) { " (stopped)" } else if pause::is_paused(service) { " (paused)" } else { "" },
         "Image": image_name(text(service, "/Spec/TaskTemplate/ContainerSpec/Image")),
         "Ports": ports(list(service, "/Endpoint/Ports")),
     })

@@ -134,6 +134,10 @@ pub async fn find(client: &Client, name: &str) -> Result<Value> {
     client.get(&path(name)).await.map_err(|error| no_such(name, error))
 }
 
+pub fn is_stopped(service: &Value) -> bool {
+    service["StoppedAt"].is_string()
+}
+
 fn no_such(name: &str, error: CliError) -> CliError {
     if error.is_not_found() { CliError::usage(format!("no such service: {name}")) } else { error }
 }

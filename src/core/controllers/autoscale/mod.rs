@@ -147,7 +147,7 @@ impl Autoscaler {
             if let Some(watched) = self.services.get_mut(&service.id) {
                 watched.idle = Idle::default();
             }
-            if service.is_asleep() && service.paused.is_none() {
+            if service.is_asleep() && !service.is_halted() {
                 let node = service.scaled.as_ref().and_then(|scaled| scaled.node);
                 out.scale(
                     service,
@@ -238,7 +238,7 @@ fn may_sleep(view: &View, service: &Service) -> bool {
 
 /// A service that is scaled by its load now.
 fn scales(service: &Arc<Service>) -> Option<(&Arc<Service>, &Autoscale)> {
-    let autoscale = service.spec.autoscale.as_ref().filter(|_| !service.removing && service.paused.is_none())?;
+    let autoscale = service.spec.autoscale.as_ref().filter(|_| !service.removing && !service.is_halted())?;
     (service.wanted_replicas()? > 0).then_some((service, autoscale))
 }
 

@@ -45,7 +45,7 @@ struct Step {
 /// Of an update whose canaries are being judged.
 fn under_analysis(service: &Service) -> Option<(&UpdateStatus, &CanaryAnalysis)> {
     let status = service.update_status.as_ref().filter(|status| status.state == UpdateState::Updating);
-    status.filter(|_| !service.removing && service.paused.is_none()).zip(service.canary_analysis())
+    status.filter(|_| !service.removing && !service.is_halted()).zip(service.canary_analysis())
 }
 
 impl Controller for Analyst {

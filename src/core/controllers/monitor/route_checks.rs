@@ -77,7 +77,10 @@ struct Suspect {
 
 /// A service that was scaled to 0 by hand is meant to be down.
 fn is_checked(service: &Service, route: &Route) -> bool {
-    !route.options.check.is_empty() && is_forwarded(route) && (service.wakes() || service.wanted_replicas() != Some(0))
+    !route.options.check.is_empty()
+        && is_forwarded(route)
+        && service.stopped.is_none()
+        && (service.wakes() || service.wanted_replicas() != Some(0))
 }
 
 impl RouteChecks {

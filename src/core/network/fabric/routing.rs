@@ -44,7 +44,7 @@ impl Routing {
         let (earlier_version, earlier_ports) = earlier(service).unwrap_or_default();
         let mut routing = Self {
             routes: spec.endpoint.routes.clone(),
-            wake: service.wakes() && service.paused.is_none(),
+            wake: service.wakes() && !service.is_halted(),
             canary_version: fixed.map_or(0, |_| service.spec_version),
             canary_weight: stepped.or(fixed.map(|update| update.canary_weight)).unwrap_or(0),
             earlier_version,

@@ -85,6 +85,9 @@ fn unmet(view: &View, dependency: &Dependency, is_strict: bool) -> Result<(), St
             false => Err(format!("service {name}, which does not exist: create it, or make the dependency optional")),
         };
     };
+    if service.stopped.is_some() {
+        return if dependency.optional { Ok(()) } else { Err(format!("service {name}, which is stopped")) };
+    }
     if service.paused.is_some() && dependency.condition != DependencyCondition::Completed {
         return Err(format!("service {name} to be unpaused"));
     }

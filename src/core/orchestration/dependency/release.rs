@@ -57,6 +57,7 @@ fn is_released_with(other: &Service, service: &Service) -> bool {
         && other.spec.compose.is_some()
         && other.spec_written.index >= service.spec_written.index
         && other.wanted_replicas() != Some(0)
+        && other.stopped.is_none()
 }
 
 /// The dependency that keeps the service's present version from starting.

@@ -1,4 +1,4 @@
-//! Plans a service that a restore holds. Its tasks are removed and not just stopped, so that it then starts as after a
+//! Plans a service that a restore holds or a user has stopped. Its tasks are removed, so that it then starts as after a
 //! first deploy: it waits for its dependencies again, and a one-shot runs again.
 
 use super::task::desire;

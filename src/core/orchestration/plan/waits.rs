@@ -141,6 +141,9 @@ pub fn service_reason(view: &View, service: &Service) -> Option<String> {
     if let Some(holder) = view.holder(service.id) {
         return Some(super::held::reason(holder));
     }
+    if service.stopped.is_some() {
+        return Some("stopped until \"swarm compose start\" or its next deploy".to_owned());
+    }
     if service.paused.is_some() {
         return Some(format!("paused until \"swarm service unpause {}\"", service.spec.name));
     }

@@ -67,6 +67,7 @@ fn service(id: u128, priority: i32, once: bool) -> Service {
         revision: 1,
         removing: false,
         awaits_client: false,
+        stopped: None,
         one_shot: Default::default(),
         hostnames: Default::default(),
         scaled_sidecars: Vec::new(),

@@ -26,6 +26,7 @@ mod rollback;
 mod run;
 mod service;
 mod stack;
+mod stop;
 pub mod volume;
 
 pub use access::{create_access_token, remove_access_token};
@@ -52,6 +53,7 @@ pub use stack::{
     Deed, Deployed, Deployment, Done, PathContent, PathContents, Refused, StackPart, copied_name, find_stack,
     forget_stack, next_to_remove, remove_stack_parts, stack_parts,
 };
+pub use stop::stop_service;
 
 pub use crate::spec::Refusal;
 

@@ -24,6 +24,9 @@ pub fn run_job(view: &View, id: ServiceId, now: WallTime) -> Result<(Txn, u64), 
     if service.awaits_client {
         return Ok((replace(service, Service { awaits_client: false, ..(**service).clone() }, now), job.iteration));
     }
+    if service.stopped.is_some() {
+        return Err(Refusal::NotNow(format!("job {name} is stopped: run \"swarm compose start\" first")));
+    }
     if service.paused.is_some() {
         return Err(Refusal::NotNow(format!("job {name} is paused: run \"swarm service unpause {name}\" first")));
     }

@@ -22,7 +22,7 @@ pub enum Readiness {
 
 /// `None` once the service runs, or has completed if it is meant to. Otherwise with the reason.
 pub fn readiness(view: &View, service: &Service, now: WallTime) -> Option<(Readiness, String)> {
-    if service.spec.schedule.is_some() {
+    if service.spec.schedule.is_some() || service.stopped.is_some() {
         return None;
     }
     if let Some(why) = permanent_failure(view, service) {

@@ -49,6 +49,7 @@ pub const CODES: &[(Kind, &[&str])] = &[
             "rollback",
             "canary",
             "paused",
+            "stopped",
             "restore",
             "oom",
             "port",

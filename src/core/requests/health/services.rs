@@ -78,6 +78,12 @@ pub(super) fn examine(view: &View, service: &Service, now: WallTime, found: &mut
         }
         return false;
     }
+    // Somebody wants this, so it is shown and wakes nobody.
+    if let Some(since) = service.stopped {
+        let message = service_reason(view, service).unwrap_or_default();
+        found.progress.push(of_service(view, service, "stopped", since, message, Remedy::default()));
+        return false;
+    }
     if let Some(since) = service.paused {
         let remedy = advise!("run {}", Advice::service_unpause(&service.spec.name));
         found

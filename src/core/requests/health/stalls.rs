@@ -73,7 +73,8 @@ pub(super) fn examine(view: &View, now: WallTime, found: &mut Findings) {
 
 fn analysis(view: &View, service: &Service) -> Option<(Duration, Problem)> {
     let status = service.update_status.as_ref().filter(|it| it.canary_note.starts_with(canary::NO_VERDICT))?;
-    let (analysis, name) = (service.canary_analysis().filter(|_| !service.removing)?, &service.spec.name);
+    let (analysis, name) =
+        (service.canary_analysis().filter(|_| !service.removing && service.stopped.is_none())?, &service.spec.name);
     let remedy = advise!(
         "wait for more requests, or run {} or {}",
         Advice::service_promote(name),

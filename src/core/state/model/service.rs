@@ -495,6 +495,9 @@ pub struct Service {
     /// Where deploys found its host paths, oldest first. A rollback needs the earlier ones. Feature level 4.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub path_nodes: Vec<super::PathNodes>,
+    /// Since when a user wants it to have no tasks. Its spec, addresses and data stay. Feature level 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stopped: Option<WallTime>,
     /// A one-off job whose task must not start yet, because its client has not attached.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub awaits_client: bool,
@@ -613,6 +616,7 @@ impl Service {
             scaled_sidecars: Vec::new(),
             path_nodes: Vec::new(),
             one_shot: super::OneShotRecord::default(),
+            stopped: None,
             awaits_client: false,
             removing: false,
             repeated_revision: None,
@@ -641,6 +645,11 @@ impl Service {
     /// It scales to zero when idle, and a request to one of its routes starts a task.
     pub fn wakes(&self) -> bool {
         !self.removing && self.spec.wake_port().is_some()
+    }
+
+    /// It is paused or stopped, so nothing may scale it or judge its canaries.
+    pub fn is_halted(&self) -> bool {
+        self.paused.is_some() || self.stopped.is_some()
     }
 
     /// It has no task until a request arrives.

@@ -19,7 +19,8 @@ impl View {
     /// As [`Self::main_of`], even if the sidecar's data keeps it from scaling.
     pub fn intended_main(&self, sidecar: &Service) -> Option<&Arc<Service>> {
         let spec = &sidecar.spec;
-        if spec.task.network_of.is_empty() || sidecar.removing || feature::level(self) < 4 {
+        if spec.task.network_of.is_empty() || sidecar.removing || sidecar.stopped.is_some() || feature::level(self) < 4
+        {
             return None;
         }
         let main = self.service_by_name(&spec.task.network_of)?;
@@ -56,8 +57,11 @@ impl View {
         self.tasks_of_service(sidecar).filter(move |task| task.network_of == Some(id))
     }
 
-    /// [`Service::wanted_replicas`], or the number of pods for a sidecar.
+    /// [`Service::wanted_replicas`], or the number of pods for a sidecar, or 0 while it is stopped.
     pub fn wanted_replicas(&self, service: &Service) -> Option<u64> {
+        if service.stopped.is_some() {
+            return Some(0);
+        }
         let Some(main) = self.main_of(service) else { return service.wanted_replicas() };
         let pods = self.tasks_of_service(main.id).filter(|task| task.is_wanted()).map(|task| task.replica());
         service.wanted_replicas().map(|_| pods.collect::<BTreeSet<_>>().len() as u64)

@@ -41,6 +41,7 @@ mod routes;
 mod scale;
 mod scale_to_zero;
 mod schedule;
+mod stop;
 mod succession;
 mod update;
 mod volumes;

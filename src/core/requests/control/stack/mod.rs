@@ -411,6 +411,7 @@ impl Deployment {
         }
         let done = Done { object: ObjectRef::Service(old.id), name: name.clone(), deed: Deed::Update };
         let made = update_service(&view, old.id, old.meta.version, spec, self.now);
+        let made = made.map(|txn| with_service(txn, |service| service.stopped = None));
         if made.as_ref().is_ok_and(|txn| leaves(old, txn)) && !self.handover.is_giver(old.id) {
             self.keep(ObjectRef::Service(old.id), &name);
             return Ok(());
@@ -489,11 +490,23 @@ fn refusal_of(conflict: Conflict) -> Refusal {
     }
 }
 
+/// Edits the service that the transaction writes.
+fn with_service(mut txn: Txn, edit: impl Fn(&mut Service)) -> Txn {
+    for change in &mut txn.changes {
+        if let Change::Create(Object::Service(service)) | Change::Replace(Object::Service(service)) = change {
+            edit(Arc::make_mut(service));
+        }
+    }
+    txn
+}
+
 /// The update changes nothing. One that is under way is written all the same: where it is paused it goes on.
 fn leaves(old: &Service, update: &Txn) -> bool {
     let is_over = old.update_status.as_ref().is_none_or(|status| status.completed.is_some());
     let same = |change: &Change| match change {
-        Change::Replace(Object::Service(new)) => new.spec == old.spec && new.update_status == old.update_status,
+        Change::Replace(Object::Service(new)) => {
+            new.spec == old.spec && new.update_status == old.update_status && new.stopped == old.stopped
+        }
         _other => false,
     };
     is_over && update.changes.iter().all(same)

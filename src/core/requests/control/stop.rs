@@ -1,0 +1,29 @@
+//! Stops and starts a service. Unlike scaling to 0, that works in every mode and is no new version.
+
+use super::{Refusal, txn};
+use crate::dependency::release;
+use crate::model::Service;
+use crate::store::{Change, Object, ObjectRef, Precondition, Txn, View};
+use crate::{WallTime, feature};
+
+/// The transaction is empty if there is nothing to do.
+pub fn stop_service(view: &View, service: &Service, stopped: bool, now: WallTime) -> Result<Txn, Refusal> {
+    // A migration's completed task is the record that keeps a start or a rollback from running it again.
+    let has_completed = || {
+        service.spec.schedule.is_none() && release::has_completed(view, service) && service.wanted_replicas() != Some(0)
+    };
+    if service.stopped.is_some() == stopped || service.removing || stopped && has_completed() {
+        return Ok(txn(now, Vec::new(), Vec::new()));
+    }
+    feature::require_level(view, 4, "stopping a service")?;
+    if stopped && service.canaries().is_some() {
+        let name = &service.spec.name;
+        return Err(Refusal::NotNow(format!(
+            "service {name} has canaries, and would start again with only their version; first run \"swarm service \
+             promote {name}\" or \"swarm service rollback {name}\""
+        )));
+    }
+    let unchanged = Precondition::Version(ObjectRef::Service(service.id), service.meta.version);
+    let new = Service { stopped: stopped.then_some(now), ..service.clone() };
+    Ok(txn(now, vec![unchanged], vec![Change::Replace(Object::Service(new.into()))]))
+}
