@@ -3,12 +3,13 @@
 //! The client attaches to the job's container, starts it with `POST /services/{job}/run`, and removes the job afterwards.
 
 use crate::handlers::image_policy;
-use crate::json::{Fields, Object};
+use crate::json::{Fields, Object, read_service_spec};
 use crate::server::error::ApiError;
 use crate::server::lookup;
 use crate::server::request::{Call, Outcome, created};
 use swarm_core::ServiceId;
 use swarm_core::control::{self, OneOffRequest};
+use swarm_core::model::{Service, stack_of};
 use swarm_core::store::View;
 
 fn read(mut body: Object, view: &View) -> Result<OneOffRequest, ApiError> {
@@ -33,9 +34,17 @@ pub async fn create(mut call: Call, name: &str) -> Outcome {
     if super::dry_run::is_wanted(&call) {
         return Err(ApiError::bad("dryRun is not supported for a one-off task"));
     }
-    let (body, view) = (call.object().await?, call.view().await?);
+    let (mut body, view) = (call.object().await?, call.view().await?);
     let (id, now) = (ServiceId(call.ports.cluster.random()), call.ports.cluster.now());
-    let mut spec = control::one_off_spec(&view, lookup::service(&view, name)?, read(body, &view)?, id)?;
+    let service = match body.object("Spec")?.map(|spec| read_service_spec(spec, &view)).transpose()? {
+        None => Service::clone(lookup::service(&view, name)?),
+        Some(read) if read.spec.name != name => return Err(ApiError::bad("Spec.Name: must be the name in the path")),
+        Some(read) if !call.scope.has(stack_of(&read.spec.labels)) => {
+            return Err(call.scope.outside(&format!("service {name}")).into());
+        }
+        Some(read) => control::as_if_deployed(&call.unscoped.cluster.read().await?, read.spec, id)?,
+    };
+    let mut spec = control::one_off_spec(&view, &service, read(body, &view)?, id)?;
     if let Some(auth) = call.registry_auth() {
         spec.task.container.pull_auth = Some(auth);
     }

@@ -52,7 +52,11 @@ pub fn claims(view: &View, task: &Task) -> Vec<Claim> {
     if task.slot == 0 || task.spec.container.mounts.is_empty() {
         return Vec::new();
     }
-    let Some(service) = view.service(task.service) else { return Vec::new() };
+    view.service(task.service).map_or_else(Vec::new, |service| claims_in(view, service, task))
+}
+
+/// As [`claims`], for a service that need not be stored.
+pub fn claims_in(view: &View, service: &Service, task: &Task) -> Vec<Claim> {
     spec::local_volumes(task).into_iter().filter_map(|volume| claim(view, service, task, volume)).collect()
 }
 

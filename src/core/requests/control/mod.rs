@@ -43,7 +43,7 @@ pub use network::{
     without_containers,
 };
 pub use node::{check_demotion, only_manager, remove_node, update_node};
-pub use one_off::{OneOffRequest, create_one_off, one_off_spec};
+pub use one_off::{OneOffRequest, as_if_deployed, create_one_off, one_off_spec};
 pub use pause::pause_service;
 pub use quota::set_quota;
 pub use rollback::{promote_service, rollback_service, rollback_service_to};

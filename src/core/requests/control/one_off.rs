@@ -74,6 +74,24 @@ pub fn one_off_spec(
     Ok(ServiceSpec { task, ..spec })
 }
 
+/// The service for [`one_off_spec`] as a deploy of `spec` would leave it, so that a command can use a version that is not
+/// deployed yet. `view` is the whole state: network policies know a one-off task by its service's name, which must
+/// therefore not be another stack's.
+pub fn as_if_deployed(view: &View, mut spec: ServiceSpec, id: ServiceId) -> Result<Service, Refusal> {
+    let old = view.service_by_name(&spec.name);
+    let stack = stack_of(&spec.labels).filter(|stack| spec.name.starts_with(&format!("{stack}_")));
+    if stack.is_none() || old.is_some_and(|old| stack_of(&old.spec.labels) != stack) {
+        return invalid(format!("Spec: {} is not the name of a service of its stack", spec.name));
+    }
+    // The caller starts the dependencies, if it wants them.
+    spec.depends_on.clear();
+    let Some(old) = old else { return Ok(Service::new(id, spec)) };
+    super::stack::keep(old, &mut spec);
+    // The deployed count decides which volumes bind the service, and a command must not change that.
+    let spec = ServiceSpec { task: spec.task, depends_on: Vec::new(), ..(*old.spec).clone() };
+    Ok(Service { spec: Arc::new(spec), ..(**old).clone() })
+}
+
 /// Creates the job of [`one_off_spec`].
 pub fn create_one_off(view: &View, spec: ServiceSpec, id: ServiceId, now: WallTime) -> Result<Txn, Refusal> {
     let parent = spec.task.one_off.as_ref().and_then(|one_off| view.service_by_name(&one_off.service));
@@ -137,7 +155,8 @@ fn share_data(view: &View, service: &Service, spec: &mut TaskSpec) {
         service_labels: service.spec.labels.clone(),
         ..Task::new(TaskId(0), service.id, first.map_or(1, |task| task.slot), Arc::new(spec.clone()))
     };
-    let (claims, volumes) = (volume::claims(view, &model), spec::local_volumes(&model));
+    let claims = if model.slot == 0 { Vec::new() } else { volume::claims_in(view, service, &model) };
+    let volumes = spec::local_volumes(&model);
     let mut is_local = false;
     for mount in &mut spec.container.mounts {
         match &mut mount.source {
@@ -154,6 +173,14 @@ fn share_data(view: &View, service: &Service, spec: &mut TaskSpec) {
         }
     }
     let node = service.host_node.filter(|_| first.is_none()).or(first.and_then(|task| task.node));
-    let node = node.filter(|_| is_local && spec.network_of.is_empty());
+    let node = node.or_else(|| node_of_host_paths(view, service)).filter(|_| is_local && spec.network_of.is_empty());
     spec.placement.constraints.extend(node.map(|node| format!("node.id=={node}")));
+}
+
+/// The node on which another service of the stack writes to one of the service's host paths.
+fn node_of_host_paths(view: &View, service: &Service) -> Option<crate::NodeId> {
+    let paths = |of: &Service| Vec::from_iter(spec::host_paths(&of.spec.task.container).map(|(_, path)| path));
+    let (stack, own) = (stack_of(&service.spec.labels)?, paths(service));
+    let others = view.services().filter(|other| stack_of(&other.spec.labels) == Some(stack));
+    others.filter(|other| paths(other).iter().any(|path| own.contains(path))).find_map(|other| other.host_node)
 }

@@ -514,7 +514,7 @@ fn leaves(old: &Service, update: &Txn) -> bool {
 
 /// What a deployment does not decide is kept of the old specification: how often the tasks were replaced by force, the
 /// credentials for its image, and the digest of an image whose name has not changed.
-fn keep(old: &Service, spec: &mut ServiceSpec) {
+pub(super) fn keep(old: &Service, spec: &mut ServiceSpec) {
     let kept = &old.spec.task;
     // What runs is not what the files say, since it was rolled back from a content: that is tried again.
     spec.task.force_update = kept.force_update + u64::from(!old.held.is_empty());
