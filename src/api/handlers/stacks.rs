@@ -74,6 +74,8 @@ struct Wish {
     services: Vec<Object>,
     /// Credentials for images, by the name of the service.
     auths: BTreeMap<String, Sensitive<String>>,
+    /// By service and slot.
+    hostnames: BTreeMap<String, BTreeMap<String, String>>,
 }
 
 impl Wish {
@@ -94,7 +96,10 @@ impl Wish {
         for (service, text) in body.map("RegistryAuth")? {
             auths.extend(credentials(&text).map(|auth| (service, auth)));
         }
+        let hostnames: Option<_> = serde_json::from_value(body.take("Hostnames")?)
+            .map_err(|error| ApiError::bad(format!("Hostnames: {error}")))?;
         let wish = Self {
+            hostnames: hostnames.unwrap_or_default(),
             author: body.string("Author")?,
             expected: body.opt_u64("Version")?,
             prune: body.bool("Prune")?,
@@ -113,6 +118,9 @@ impl Wish {
         // Copied one at a time: all at once would double the memory of a large stack.
         let services = || self.services.iter().cloned();
         deployment.expire_after(self.ttl)?;
+        for (service, by_slot) in &self.hostnames {
+            deployment.adopt_hostnames(service, by_slot.clone())?;
+        }
         if self.prune {
             let names = services().map(|mut service| service.string("Name"));
             let names = names.collect::<Result<Vec<String>, _>>()?;

@@ -75,9 +75,11 @@ pub async fn list(call: Call) -> Outcome {
     let bound = view.tasks().filter(|task| task.is_wanted() && !task.status.state.is_terminal());
     let bound: BTreeMap<_, _> =
         bound.filter_map(|task| Some((task.id.to_string(), volume::host_anchor(&view, task)?.to_string()))).collect();
-    ok(
-        json!({ "Volumes": volumes.into_values().collect::<Vec<_>>(), "HostDirectoryTasks": bound, "Warnings": warnings }),
-    )
+    let mut response = json!({ "Volumes": volumes.into_values().collect::<Vec<_>>(), "HostDirectoryTasks": bound, "Warnings": warnings });
+    if let Some(inventories) = inventories {
+        response["FreeBytes"] = inventories.iter().map(|(node, found)| (node.to_string(), found.free_bytes)).collect();
+    }
+    ok(response)
 }
 
 async fn inventories(call: &Call, view: &View, warnings: &mut Vec<String>) -> BTreeMap<NodeId, Inventory> {
@@ -86,7 +88,7 @@ async fn inventories(call: &Call, view: &View, warnings: &mut Vec<String>) -> BT
         match state {
             NodeState::Down => (node, Err(Failure::Unavailable("it is down".to_owned()))),
             NodeState::Ready | NodeState::Unknown | NodeState::Disconnected => {
-                (node, inventory(call, node, None, true).await)
+                (node, inventory(call, node, None, !call.query.flag("brief")).await)
             }
         }
     });

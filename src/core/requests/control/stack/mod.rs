@@ -28,7 +28,7 @@ use crate::model::*;
 use crate::spec;
 use crate::store::{Change, Conflict, Object, ObjectRef, Precondition, Store, Txn, View};
 use crate::{ConfigId, NetworkId, SecretId, Sensitive, ServiceId, WallTime};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -110,6 +110,8 @@ pub struct Deployment {
     /// See [`Self::inheriting_backups`].
     inherited_backups: Vec<BackupPolicy>,
     is_by_token: bool,
+    /// See [`Self::adopt_hostnames`].
+    hostnames: BTreeMap<String, BTreeMap<String, String>>,
     caller: String,
     commit: String,
     expires: Option<WallTime>,
@@ -136,6 +138,7 @@ impl Deployment {
             awaited: BTreeSet::new(),
             inherited_backups: Vec::new(),
             is_by_token: false,
+            hostnames: BTreeMap::new(),
             caller: String::new(),
             commit: String::new(),
             expires: view.stack_by_name(name).and_then(|stack| stack.expires),
@@ -170,6 +173,23 @@ impl Deployment {
             }
         }
         self.expires = ttl.map(|ttl| self.now + ttl);
+        Ok(())
+    }
+
+    /// If the service is new, its slots get these default hostnames, after which data from elsewhere may be named.
+    pub fn adopt_hostnames(&mut self, service: &str, by_slot: BTreeMap<String, String>) -> Result<(), Refusal> {
+        crate::feature::require_level(&self.start, 4, "Hostnames")?;
+        let is_valid = |(slot, name): (&String, &String)| {
+            slot.parse::<u16>().is_ok_and(|it| it <= 1000 && it.to_string() == *slot)
+                && name.len() == HOSTNAME_DIGITS
+                && name.bytes().all(|it| it.is_ascii_hexdigit())
+        };
+        if !by_slot.iter().all(is_valid) {
+            return spec::invalid(format!(
+                "Hostnames: each must be {HOSTNAME_DIGITS} hexadecimal digits, for a slot up to 1000"
+            ));
+        }
+        self.hostnames.insert(service.to_owned(), by_slot);
         Ok(())
     }
 
@@ -394,7 +414,10 @@ impl Deployment {
         let name = spec.name.clone();
         let Some(old) = view.service_by_name(&name) else {
             let done = Done { object: ObjectRef::Service(id), name: name.clone(), deed: Deed::Create };
-            let made = create_service(&view, spec, id, self.now).and_then(|txn| self.take(txn, done));
+            let hostnames = self.hostnames.get(&name).cloned().unwrap_or_default();
+            let made = create_service(&view, spec, id, self.now)
+                .map(|txn| with_service(txn, |it| it.hostnames.clone_from(&hostnames)));
+            let made = made.and_then(|txn| self.take(txn, done));
             return made.map_err(|refusal| of("create", "service", &name, refusal));
         };
         self.check_own("service", &name, &old.spec.labels)?;
