@@ -727,6 +727,24 @@ paths:
       responses:
         "200": {description: "Stored, or already so. Nodes confirm it in each task's `Status.Pause`."}
         default: {$ref: "#/responses/error"}
+  /services/{id}/stop:
+    post:
+      operationId: ServiceStop
+      summary: "[Stops](compose-commands.md#stop-and-start) all tasks of a service until it is started or deployed."
+      x-access: stack write
+      parameters: [{$ref: "#/parameters/id"}, {$ref: "#/parameters/dryRun"}]
+      responses:
+        "200": {description: "Stored, or already so. A one-shot that has completed is left as it is."}
+        default: {$ref: "#/responses/error"}
+  /services/{id}/start:
+    post:
+      operationId: ServiceStart
+      summary: "Starts a stopped service."
+      x-access: stack write
+      parameters: [{$ref: "#/parameters/id"}, {$ref: "#/parameters/dryRun"}]
+      responses:
+        "200": {description: "Stored, or already so."}
+        default: {$ref: "#/responses/error"}
   /services/{id}/release:
     post:
       operationId: ServiceRelease
@@ -765,6 +783,7 @@ paths:
             properties:
               Cmd: {type: array, items: {type: string}}
               Entrypoint: {type: array, items: {type: string}, description: One empty string removes the entrypoint}
+              Spec: {type: object, description: "A `ServiceSpec` to use in place of the deployed one. The service need not exist."}
               Env: {type: array, items: {type: string}}
               User: {type: string}
               WorkingDir: {type: string}
@@ -838,6 +857,7 @@ paths:
       produces: [application/vnd.docker.multiplexed-stream]
       parameters:
         - {$ref: "#/parameters/id"}
+        - {name: services, in: query, type: string, description: "Only these services, by name and with commas between them"}
         - {name: stdout, in: query, type: boolean}
         - {name: stderr, in: query, type: boolean}
         - {name: follow, in: query, type: boolean}
@@ -884,6 +904,9 @@ paths:
                 properties:
                   Prune: {type: boolean, description: Remove the stack's services that are not listed}
                   TTL: {type: integer, description: "Nanoseconds until the stack is [removed](deploy.md#previews)"}
+                  Untouched: {type: array, items: {type: string}, description: "Services of the files that this deploy leaves out. `Prune` keeps them."}
+                  Recreate: {type: array, items: {type: string}, description: Services whose tasks are replaced even if nothing has changed}
+                  Hostnames: {type: object, description: "The default hostnames of new services, by service name and slot"}
                   RegistryAuth:
                     type: object
                     description: A value of `X-Registry-Auth` for each service name
@@ -1300,6 +1323,7 @@ paths:
       x-access: cluster read
       parameters:
         - {name: copies, in: query, type: boolean}
+        - {name: brief, in: query, type: boolean, description: Do not measure the copies}
         - {name: filters, in: query, type: string, description: "Docker's JSON filters, with the key name"}
       responses:
         "200":
@@ -1309,6 +1333,7 @@ paths:
             required: [Volumes, Warnings]
             properties:
               Volumes: {type: array, items: {$ref: "#/definitions/ClusterVolume"}}
+              FreeBytes: {type: object, description: "With `copies`, the free space for volumes by node ID"}
               HostDirectoryTasks: {type: object, description: "For each task that needs a host directory, the ID of the node that has it"}
               Warnings: {type: array, items: {type: string}}
         default: {$ref: "#/responses/error"}
@@ -2187,6 +2212,7 @@ definitions:
       Severity: {type: string}
       Since: {type: integer, description: Absent if it has only just been found}
       Remedy: {type: string}
+      Runbook: {type: string}
       Recovering: {type: boolean}
       MutedUntil: {type: integer}
   WatchNode:

@@ -28,7 +28,7 @@ pub(crate) struct Context<'a> {
 
 /// Compose allows dots, any last character and any length in a service's key. A service's name does not; the key stays
 /// its alias.
-pub(crate) fn compose_service_name(stack: &str, key: &str) -> String {
+pub fn compose_service_name(stack: &str, key: &str) -> String {
     const NAME_BYTES_MAX: usize = 63;
     let name = format!("{stack}_{}", key.replace('.', "-").trim_end_matches(['-', '_']));
     if name.len() <= NAME_BYTES_MAX {

@@ -70,6 +70,7 @@ mod words;
 pub use backup::{ProjectBackup, VolumeBackup};
 pub use builds::{Build, BuildSecret, Dockerfile, SecretSource, ServiceBuild, is_remote_context};
 pub use container::image as image_name;
+pub use context::compose_service_name;
 pub use dotenv::{Variables, variables, variables_in};
 pub use fields::Places;
 pub use local_mounts::{LocalMount, MountChoice};
@@ -169,6 +170,21 @@ pub fn load_for_build(
     reader: &dyn Files,
 ) -> Result<Loaded, Vec<ComposeError>> {
     read_stack(name, files, env, reader, false)
+}
+
+/// The keys of the services that [`load`] leaves out, each with its profiles. Errors in the files are left to that.
+pub fn disabled_services(
+    name: &str,
+    files: &[SourceFile],
+    env: &BTreeMap<String, String>,
+    reader: &dyn Files,
+) -> BTreeMap<String, Vec<String>> {
+    let Some(first) = files.first().filter(|_| files.len() <= FILES_MAX) else { return BTreeMap::new() };
+    let (env, mut report) = (project::with_name(Some(name), files, env, reader), Report::new(reader.dialect()));
+    let mut reader = Reader::new(first, &env, reader, true, &mut report);
+    let around = reader.origins.first.clone();
+    reader.set(files, &around, &Trail::default());
+    reader.profiles.off
 }
 
 fn read_stack(

@@ -21,7 +21,7 @@ pub(crate) struct Profiles {
     /// Of any service.
     known: BTreeSet<String>,
     /// Services that are left out, with their profiles.
-    off: BTreeMap<String, Vec<String>>,
+    pub off: BTreeMap<String, Vec<String>>,
 }
 
 impl Profiles {

@@ -8,7 +8,8 @@ use crate::server::logs;
 use crate::server::request::{Call, Outcome};
 use swarm_core::model::{LABEL_NAMESPACE, LogDriver};
 
-/// Covers the services that the caller can see now. Records are framed even if a service has a terminal.
+/// Covers the services that the caller can see now, or those of them in `services`. Records are framed even if a service
+/// has a terminal.
 pub async fn logs(call: Call, name: &str) -> Outcome {
     let options = logs::options(&call.query)?;
     let view = call.view().await?;
@@ -19,8 +20,10 @@ pub async fn logs(call: Call, name: &str) -> Outcome {
     if services.is_empty() {
         return Err(ApiError::not_found(format!("stack {name} not found")));
     }
+    let only = call.query.text("services");
+    let chosen = services.iter().filter(|it| only.is_empty() || only.split(',').any(|name| name == it.spec.name));
     let readable =
-        services.iter().filter(|service| !service.spec.task.log_driver.as_ref().is_some_and(LogDriver::keeps_nothing));
+        chosen.filter(|service| !service.spec.task.log_driver.as_ref().is_some_and(LogDriver::keeps_nothing));
     let selector = LogSelector::Services(readable.map(|service| service.id).collect());
     let records = call.ports.cluster.logs(selector, options).await?;
     Ok(logs::respond(&call, records, false))

@@ -65,6 +65,8 @@ struct Wish {
     /// The version of the stack that it is based on; `None`: whatever there is.
     expected: Option<u64>,
     prune: bool,
+    untouched: Vec<String>,
+    recreated: Vec<String>,
     /// The time after which the stack is removed.
     ttl: Option<std::time::Duration>,
     networks: Vec<NetworkSpec>,
@@ -103,6 +105,8 @@ impl Wish {
             author: body.string("Author")?,
             expected: body.opt_u64("Version")?,
             prune: body.bool("Prune")?,
+            untouched: body.strings("Untouched")?,
+            recreated: body.strings("Recreate")?,
             ttl: body.duration("TTL")?,
             networks,
             secrets: body.objects("Secrets")?.into_iter().map(secret).collect::<Result<_, ApiError>>()?,
@@ -118,6 +122,8 @@ impl Wish {
         // Copied one at a time: all at once would double the memory of a large stack.
         let services = || self.services.iter().cloned();
         deployment.expire_after(self.ttl)?;
+        deployment.untouched.extend(self.untouched.clone());
+        deployment.recreated.extend(self.recreated.clone());
         for (service, by_slot) in &self.hostnames {
             deployment.adopt_hostnames(service, by_slot.clone())?;
         }

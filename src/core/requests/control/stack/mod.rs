@@ -110,6 +110,10 @@ pub struct Deployment {
     /// See [`Self::inheriting_backups`].
     inherited_backups: Vec<BackupPolicy>,
     is_by_token: bool,
+    /// Services that are in the files, but no part of this deployment.
+    pub untouched: BTreeSet<String>,
+    /// Services whose tasks are replaced even if they are unchanged.
+    pub recreated: BTreeSet<String>,
     /// See [`Self::adopt_hostnames`].
     hostnames: BTreeMap<String, BTreeMap<String, String>>,
     caller: String,
@@ -138,6 +142,8 @@ impl Deployment {
             awaited: BTreeSet::new(),
             inherited_backups: Vec::new(),
             is_by_token: false,
+            untouched: BTreeSet::new(),
+            recreated: BTreeSet::new(),
             hostnames: BTreeMap::new(),
             caller: String::new(),
             commit: String::new(),
@@ -279,7 +285,7 @@ impl Deployment {
     pub fn prune(&mut self, wanted: &BTreeSet<&str>) -> Result<(), Refused> {
         let view = self.view();
         for service in history::services(&view, &self.name) {
-            if !wanted.contains(service.spec.name.as_str()) {
+            if !wanted.contains(service.spec.name.as_str()) && !self.untouched.contains(&service.spec.name) {
                 self.remove(&view, &service)?;
             }
         }
@@ -372,7 +378,9 @@ impl Deployment {
         self.inherit_backups(wanted.iter_mut().collect());
         let view = self.view();
         let mut left = history::services(&view, &self.name);
-        left.retain(|old| wanted.iter().all(|spec| spec.name != old.spec.name));
+        left.retain(|old| {
+            !self.untouched.contains(&old.spec.name) && wanted.iter().all(|spec| spec.name != old.spec.name)
+        });
         for spec in wanted.iter().filter(|spec| view.service_by_name(&spec.name).is_none()) {
             super::hazards::check_rename(spec, &left)
                 .map_err(|refusal| of("create", "service", &spec.name, refusal))?;
@@ -428,7 +436,9 @@ impl Deployment {
         }
         // The deploy could not succeed without another attempt.
         let must_run = self.awaited.contains(&name) || spec.compose.is_some() && !spec.mode.is_job();
-        if must_run && crate::dependency::release::has_failed(&view, old) || crate::plan::is_stopped_server(&view, old)
+        if must_run && crate::dependency::release::has_failed(&view, old)
+            || crate::plan::is_stopped_server(&view, old)
+            || self.recreated.contains(&name)
         {
             spec.task.force_update = old.spec.task.force_update + 1;
         }
