@@ -90,6 +90,8 @@ pub struct Endpoint {
     /// An access token, where the user gave one: it restricts, also at the unix socket.
     pub token: Option<Sensitive<String>>,
     pub(super) pool: Arc<Pool>,
+    /// Only `DOCKER_HOST` has selected it, which is often exported for a builder.
+    pub(crate) is_from_docker_host: bool,
 }
 
 pub trait Io: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -98,7 +100,7 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Io for T {}
 impl Endpoint {
     /// Without a token.
     pub fn new(host: Host, tls: Option<ClientTls>) -> Self {
-        Self { host, tls, token: None, pool: Arc::default() }
+        Self { host, tls, token: None, pool: Arc::default(), is_from_docker_host: false }
     }
 
     /// The same credentials for `host`, without any connection of this one.
@@ -244,14 +246,19 @@ impl EndpointArgs {
             Host::Tcp(_) if wanted => Some(self.client_tls(verifies)?),
             Host::Tcp(_) | Host::Unix(_) | Host::Ssh(_) => None,
         };
-        Ok(Endpoint::new(host, tls))
+        let is_from_docker_host = text.is_some() && self.host.is_none() && env("SWARM_HOST").is_none();
+        Ok(Endpoint { is_from_docker_host, ..Endpoint::new(host, tls) })
     }
 
     fn client_tls(&self, verifies: bool) -> Result<ClientTls> {
         let folder = env("DOCKER_CERT_PATH").map(PathBuf::from).or_else(config_file::folder).unwrap_or_default();
+        // Docker-in-Docker puts a certificate there that only its own daemon knows.
+        let host = self.host.clone().or_else(|| env("SWARM_HOST"));
+        let has_own_credentials = self.tlscacert.is_some() && env("SWARM_TOKEN").is_some() && self.tlscert.is_none();
+        let is_for_docker = has_own_credentials && host.is_some() && host != env("DOCKER_HOST");
         let given = |given: &Option<PathBuf>, name| match given {
             Some(path) => Some(path.clone()),
-            None => Some(folder.join(name)).filter(|path| path.exists()),
+            None => Some(folder.join(name)).filter(|path| path.exists() && !is_for_docker),
         };
         let own = match (given(&self.tlscert, "cert.pem"), given(&self.tlskey, "key.pem")) {
             (Some(certificate), Some(key)) => Some(Pair { certificate, key }),

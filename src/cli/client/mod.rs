@@ -85,6 +85,11 @@ impl Client {
                 head.headers
             }
         };
+        let software = headers.get("server").and_then(|value| value.to_str().ok()).unwrap_or_default();
+        if client.endpoint.is_from_docker_host && ["Docker/", "Libpod/"].iter().any(|name| software.starts_with(name)) {
+            static WARNED: std::sync::Once = std::sync::Once::new();
+            WARNED.call_once(|| eprintln!("warning: DOCKER_HOST leads to {software}, not to a swarm cluster; set SWARM_HOST, pass --context, or unset DOCKER_HOST"));
+        }
         let header = headers.get("api-version").and_then(|value| value.to_str().ok());
         let server = header.and_then(|text| {
             let (major, minor) = text.split_once('.')?;
