@@ -2,7 +2,12 @@
 
 use crate::error::{CliError, Result};
 use crate::platform::{self, Input, InputMode};
-use std::io::{BufRead as _, Read as _};
+use std::io::{BufRead as _, IsTerminal as _, Read as _};
+
+/// Whether a person can see a question and answer it.
+pub fn is_possible() -> bool {
+    std::io::stdin().is_terminal() && std::io::stderr().is_terminal()
+}
 
 /// Asks on standard error, so that standard output stays data; only `y` is yes. What answers may be no terminal.
 pub fn confirm(question: &str) -> Result<bool> {

@@ -57,6 +57,15 @@ pub fn to_build(stack: &Stack, all: bool) -> Vec<&StackService> {
     stack.services.iter().filter(|service| service.build.as_ref().is_some_and(|build| all || build.always)).collect()
 }
 
+/// Those of `services` whose image has not been built for this cluster.
+pub async fn never_built<'a>(client: &Client, services: Vec<&'a StackService>) -> Result<Vec<&'a StackService>> {
+    let mut found = Vec::new();
+    for service in services {
+        found.extend(cluster::lookup(client, image(service)).await?.is_none().then_some(service));
+    }
+    Ok(found)
+}
+
 /// Builds and uploads the images of `services`.
 pub async fn build(
     client: &Client,
@@ -114,8 +123,14 @@ fn jobs(stack: &Stack, services: &[&StackService], nodes: &[Node]) -> Result<Vec
 
 /// Pins each image with a `build:` to its last build. Those of `building` keep their bare names until they are built.
 /// With `dry_run`, an image that was never built is only a warning.
-pub async fn last_built(client: &Client, stack: &Stack, building: &[&StackService], dry_run: bool) -> Result<Pins> {
-    let mut pins = Pins::new();
+/// `pins` are those that are decided already.
+pub async fn last_built(
+    client: &Client,
+    stack: &Stack,
+    building: &[&StackService],
+    dry_run: bool,
+    mut pins: Pins,
+) -> Result<Pins> {
     for service in building {
         let tags = service.build.iter().flat_map(|build| &build.tags).map(|tag| compose::image_name(tag));
         pins.extend(tags.chain([image(service).clone()]).map(|name| (name.clone(), name)));

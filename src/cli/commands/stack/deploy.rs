@@ -16,14 +16,16 @@ use crate::commands::build::process::interruptible;
 use crate::commands::dry_run;
 use crate::commands::image::cluster;
 use crate::commands::service::converge::{self, Waited};
+use crate::commands::service::pin;
 use crate::commands::service::stall::TimeoutOption;
 use crate::error::{CliError, Result};
-use crate::json::{int, list, set, set_some, text, texts};
+use crate::json::{int, list, list_mut, object_mut, set, set_some, text, texts};
 use crate::output::table::write_out;
 use clap::Args;
 use compose::{Canonical, Loaded, Places, Stack, StackService};
 use futures_util::future::try_join_all;
 use serde_json::{Map, Value};
+use std::collections::BTreeMap;
 
 #[derive(Debug, Args)]
 pub struct DeployArgs {
@@ -56,6 +58,22 @@ pub struct DeployArgs {
     /// Nanoseconds after which the stack is removed.
     #[arg(skip)]
     pub(super) ttl: Option<i64>,
+    #[arg(skip)]
+    pub(super) extras: Extras,
+}
+
+/// What only the deploy of a project can ask for. Empty fields are left out of the request, for earlier managers.
+#[derive(Debug, Default, serde::Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub(super) struct Extras {
+    #[serde(skip)]
+    pub pins: Pins,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub untouched: Vec<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub recreate: Vec<String>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub hostnames: BTreeMap<String, BTreeMap<u64, String>>,
 }
 
 #[derive(Debug, Args)]
@@ -99,6 +117,7 @@ impl DeployArgs {
             images,
             stack,
             ttl: None,
+            extras: Extras::default(),
         }
     }
 
@@ -142,7 +161,8 @@ pub(super) async fn prepare<'a>(
     building: &[&StackService],
 ) -> Result<Request<'a>> {
     let commit = args.files.compose_files.first().and_then(|file| git::commit_of(file));
-    let mut body = args.body(client, stack, &build::last_built(client, stack, building, false).await?).await?;
+    let pins = build::last_built(client, stack, building, false, args.extras.pins.clone()).await?;
+    let mut body = args.body(client, stack, &pins).await?;
     if args.with_registry_auth {
         set(&mut body, "/RegistryAuth", credentials(stack).await);
     }
@@ -170,6 +190,12 @@ impl Request<'_> {
         Ok(if changes.is_empty() { "No changes\n".to_owned() } else { changes })
     }
 
+    /// The API spec of its only service, in place of a deploy. What was built becomes the last build.
+    pub(super) async fn into_spec(mut self, client: &Client) -> Result<Value> {
+        try_join_all(self.uploads.iter().map(|upload| cluster::publish(client, &upload.image))).await?;
+        Ok(self.body["Services"][0].take())
+    }
+
     pub(super) async fn submit(&self, client: &Client) -> Result<Value> {
         let response = self.post(client, None).await?;
         // Names move last, so that a rejected deploy leaves them as they were.
@@ -188,7 +214,12 @@ impl Request<'_> {
 
 /// Waits until what the deploy with this response has asked for is running.
 pub(super) async fn wait(client: &Client, args: &DeployArgs, stack: &Stack, response: &Value) -> Result<()> {
-    converge::wait_all(client, &waited(response, false), args.quiet, args.timeout).await?;
+    converge::wait_all(client, &waited(response, false), args.quiet, args.timeout).await.map_err(|error| {
+        match !args.with_registry_auth && error.to_string().contains("log in first") {
+            true => CliError::hinted(error.to_string(), "nodes get your registry login only with --with-registry-auth"),
+            false => error,
+        }
+    })?;
     let has_routes = stack.services.iter().any(|service| !service.spec.endpoint.routes.is_empty());
     if has_routes { crate::commands::route::check_proxies(client, "/Stack", &stack.name).await } else { Ok(()) }
 }
@@ -196,7 +227,7 @@ pub(super) async fn wait(client: &Client, args: &DeployArgs, stack: &Stack, resp
 impl DeployArgs {
     /// The request of a dry run. It builds nothing, and stands for a deploy of the last builds.
     pub(super) async fn planned_body(&self, client: &Client, stack: &Stack) -> Result<Value> {
-        self.body(client, stack, &build::last_built(client, stack, &[], true).await?).await
+        self.body(client, stack, &build::last_built(client, stack, &[], true, Pins::new()).await?).await
     }
 
     /// What is asked for. What must exist already is looked for before, and what exists and stays as it is is told.
@@ -216,9 +247,22 @@ impl DeployArgs {
         )?;
         set_some(&mut body, "/TTL", self.ttl);
         build::pin(&mut body, built);
+        // A digest from earlier needs its platforms too. Without the registry, a node that has the image can still run it.
+        for reference in self.extras.pins.iter().filter(|(name, reference)| name != reference).map(|(_, it)| it) {
+            let is_user = |spec: &&mut Value| text(spec, "/TaskTemplate/ContainerSpec/Image") == reference;
+            let users: Vec<&mut Value> = list_mut(&mut body, "/Services").iter_mut().filter(is_user).collect();
+            if !users.is_empty()
+                && let Ok(pinned) = pin::resolve(client, reference, false, "").await?
+            {
+                users.into_iter().for_each(|spec| pinned.put_in_stack(spec));
+            }
+        }
         set(&mut body, "/Author", author());
         set(&mut body, "/Prune", self.prune);
         set(&mut body, "/Version", version);
+        if let Value::Object(extras) = serde_json::json!(self.extras) {
+            object_mut(&mut body, "").extend(extras);
+        }
         Ok(body)
     }
 }

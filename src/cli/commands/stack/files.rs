@@ -13,7 +13,7 @@ use std::sync::{Mutex, PoisonError};
 const FILE_BYTES_MAX: u64 = 16 << 20;
 
 /// Where the stack is described.
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 pub struct FileArgs {
     /// Compose file, or - for standard input; later files override earlier ones (repeatable or comma-separated)
     #[arg(short, long = "compose-file", value_name = "FILE", required = true, value_delimiter = ',')]
@@ -36,7 +36,7 @@ const ENV_FILES: &str = "COMPOSE_ENV_FILES";
 /// Set to a true value: `.env` beside the compose file is not read.
 const ENV_FILE_OFF: &str = "COMPOSE_DISABLE_ENV_FILE";
 /// Which profiles are on when `--profile` is not given; commas between them.
-const PROFILES: &str = "COMPOSE_PROFILES";
+pub const PROFILES: &str = "COMPOSE_PROFILES";
 
 /// Files below the directory of the first compose file.
 pub struct Disk {

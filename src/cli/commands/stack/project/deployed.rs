@@ -16,7 +16,8 @@ pub struct Deployed {
     pub services: Vec<Value>,
     /// Also those that no service mounts any more. True if one has data, which nodes report with a delay.
     pub volumes: BTreeMap<String, bool>,
-    pub is_preview: bool,
+    /// Of a preview.
+    pub expires: Option<time::OffsetDateTime>,
     /// The manager would reject `Swarm.Compose`.
     pub is_older_release: bool,
 }
@@ -35,23 +36,36 @@ impl Deployed {
                 other => other,
             })
         };
-        // It serves only a warning, and a new stack has no record.
-        let record = async { Ok(client.get(&path(stack, "?brief=1")).await.unwrap_or_default()) };
+        let record = async {
+            match client.get(&path(stack, "?brief=1")).await {
+                Err(error) if error.is_not_found() => Ok(Value::Null),
+                other => other,
+            }
+        };
         let (mut services, volumes, record, version) =
             tokio::try_join!(images::services(client, stack), volumes, record, client.get("/version"))?;
         // Releases before feature level 4 do not report their level.
         let is_older_release = list(&version, "/Components").iter().all(|it| it["Details"]["FeatureLevel"].is_null());
         services.retain(|service| service["Spec"]["Labels"][LABEL_ONE_OFF].is_null());
         let volumes = volumes.iter().map(|volume| (text(volume, "/Name").to_owned(), flag(volume, "/HasData")));
-        Ok(Self { services, volumes: volumes.collect(), is_preview: record["ExpiresAt"].is_string(), is_older_release })
+        Ok(Self {
+            services,
+            volumes: volumes.collect(),
+            expires: crate::units::parse_time(text(&record, "/ExpiresAt")),
+            is_older_release,
+        })
     }
 
-    pub fn warn_of_orphans(&self, stack: &Stack) {
+    pub fn warn_of_orphans(&self, stack: &Stack, untouched: &[String]) {
         for name in self.services.iter().map(|service| text(service, "/Spec/Name")) {
-            if stack.services.iter().all(|service| service.spec.name != name) {
+            if stack.services.iter().all(|service| service.spec.name != name) && untouched.iter().all(|it| it != name) {
                 eprintln!("warning: service {name} is not in the files and keeps running; --prune removes it");
             }
         }
+    }
+
+    pub fn service(&self, name: &str) -> Option<&Value> {
+        self.services.iter().find(|it| text(it, "/Spec/Name") == name)
     }
 
     pub fn has_data(&self, volume: &str) -> bool {
@@ -79,7 +93,7 @@ impl Deployed {
 
     /// Whether the service mounts something at `target`. `None` if it does not exist.
     pub fn has_target(&self, service: &str, target: &str) -> Option<bool> {
-        let service = self.services.iter().find(|it| text(it, "/Spec/Name") == service)?;
+        let service = self.service(service)?;
         let mut all = list(service, MOUNTS).iter().chain(list(service, FILES));
         Some(all.any(|mount| clean_path(text(mount, "/Target")) == clean_path(target)))
     }

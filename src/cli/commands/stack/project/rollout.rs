@@ -1,0 +1,152 @@
+//! A project that is adapted to one cluster, and the steps of its deploy.
+
+use super::super::deploy::{self, DeployArgs, Request};
+use super::super::{build, path};
+use super::checkout::Checkout;
+use super::commands::images::Remembered;
+use super::deployed::Deployed;
+use super::location::Project;
+use super::mounts::{self, Plan};
+use super::{defaults, summary, urls, warnings};
+use crate::client::Client;
+use crate::commands::dry_run::DRY_RUN;
+use crate::error::Result;
+use crate::output::prompt::{confirm, is_possible};
+use crate::output::table::write_out;
+use compose::{Stack, StackService};
+use futures_util::future::try_join_all;
+use serde_json::Value;
+use std::collections::BTreeSet;
+
+/// Of ignored paths in one deploy. The rest draw a warning.
+const QUESTIONS_MAX: usize = 10;
+
+pub struct Rollout<'a> {
+    pub client: &'a Client,
+    pub project: &'a Project,
+    pub options: DeployArgs,
+    pub deployed: Deployed,
+    pub checkout: Checkout,
+    /// The results of [`Self::adapt`].
+    pub stack: Stack,
+    pub plan: Plan,
+}
+
+impl<'a> Rollout<'a> {
+    pub async fn new(client: &'a Client, project: &'a Project, options: DeployArgs) -> Result<Self> {
+        let deployed = Deployed::fetch(client, &project.stack.name).await?;
+        let mut checkout = Checkout::new(project.files.sources.disk.root());
+        checkout.work_tree.clone_from(&project.files.sources.disk.fallback);
+        Ok(Self { client, project, options, deployed, checkout, stack: project.stack.clone(), plan: Plan::default() })
+    }
+
+    /// Decides the mounts, packs their files and adds the defaults. If it `may_ask`, no signal handler must be installed
+    /// yet, because Ctrl-C has to end a question at once.
+    pub fn adapt(&mut self, may_ask: bool) -> Result<()> {
+        let Self { stack, plan, deployed, checkout, project, .. } = self;
+        stack.clone_from(&project.stack);
+        *plan = mounts::plan(stack, checkout, deployed)?;
+        if may_ask && is_possible() {
+            checkout.accepted = ask_for_ignored(&plan.undecided)?;
+            if !checkout.accepted.is_empty() {
+                return self.adapt(false);
+            }
+        }
+        if deployed.is_older_release {
+            stack.services.iter_mut().for_each(|service| service.spec.compose = None);
+            eprintln!("{}", swarm_core::model::ComposeService::UNSUPPORTED);
+        }
+        defaults::apply(stack);
+        defaults::attach_backups(stack)?;
+        if let Some(backup) = stack.project_backup.take() {
+            backup.attach(&mut stack.services, !deployed.is_older_release);
+        }
+        plan.warnings.extend(warnings::unreachable_addresses(stack));
+        Ok(())
+    }
+
+    pub fn describe(&self, verbose: bool) -> Result<()> {
+        let Self { stack, plan, deployed, options, .. } = self;
+        plan.warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
+        if !options.prune {
+            deployed.warn_of_orphans(stack, &options.extras.untouched);
+        }
+        if deployed.expires.is_some() && options.ttl.is_none() {
+            eprintln!("warning: stack {} is a preview, and a deploy without --ttl makes it permanent", stack.name);
+        }
+        write_out(&summary::page(self.project.files.sources.disk.opened(), stack, plan, deployed));
+        if verbose {
+            write_out(&plan.table(stack)?);
+        }
+        Ok(())
+    }
+
+    /// Asks what a deploy of `stack` with the last builds would do. It builds and uploads nothing.
+    pub async fn dry_run(&self, stack: &Stack) -> Result<Value> {
+        let Self { client, options, .. } = self;
+        let mut building = build::to_build(stack, options.build);
+        building.retain(|service| !options.extras.pins.contains_key(&service.spec.task.container.image));
+        if let Some((first, others)) = building.split_first() {
+            let more = if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
+            write_out(&format!(
+                "{}{more} would be built; a dry run does not show changes to the sources\n",
+                first.spec.name
+            ));
+        }
+        let never_built = build::never_built(client, building).await?;
+        let pins = build::last_built(client, stack, &never_built, true, options.extras.pins.clone()).await?;
+        let body = options.body(client, stack, &pins).await?;
+        let report = client.post(&path(&stack.name, "/deploy"), &[DRY_RUN], Some(&body)).await;
+        report.map_err(|error| deploy::explained(&self.project.places, error))
+    }
+
+    /// Builds images, and uploads the files that the stack mounts.
+    pub async fn prepare(&self, building: &[&StackService]) -> Result<Request<'a>> {
+        let Self { client, stack, .. } = self;
+        let mounted = stack.services.iter().flat_map(|service| &service.spec.task.container.files);
+        let mounted: BTreeSet<&String> = mounted.map(|files| &files.image).collect();
+        let bundles = self.plan.bundles.iter().filter(|bundle| mounted.contains(&bundle.reference()));
+        let uploads = try_join_all(bundles.map(|bundle| bundle.upload(client, &stack.name)));
+        Ok(tokio::try_join!(deploy::prepare(client, &self.options, stack, &self.project.places, building), uploads)?.0)
+    }
+
+    /// Prints the changes, makes them, and returns the manager's response.
+    pub async fn submit(&self, building: &[&StackService]) -> Result<Value> {
+        let request = self.prepare(building).await?;
+        write_out(&request.changes(self.client).await?);
+        let response = request.submit(self.client).await?;
+        // The image that `compose down` has noted may be too old for the data from now on.
+        let created = self.stack.services.iter().filter(|it| self.deployed.service(&it.spec.name).is_none());
+        if let Err(error) = Remembered::forget(self.client, &self.stack.name, created) {
+            eprintln!("warning: {error}");
+        }
+        Ok(response)
+    }
+
+    /// Waits unless told otherwise, and says where the application is.
+    pub async fn finish(&self, response: &Value) -> Result<()> {
+        let Self { client, stack, options, .. } = self;
+        if !options.detach {
+            deploy::wait(client, options, stack, response).await?;
+            match summary::hosts(client, stack, &Value::Null).await {
+                Ok(hosts) => write_out(&hosts),
+                Err(error) => eprintln!("warning: the stack is deployed, but its hosts cannot be listed: {error}"),
+            }
+        }
+        write_out(&urls::page(client, stack).await);
+        if let Some(expires) = response["ExpiresAt"].as_str() {
+            write_out(&format!("Stack {} will be removed at {expires}\n", stack.name));
+        }
+        Ok(())
+    }
+}
+
+/// Returns the paths that the user wants uploaded.
+fn ask_for_ignored(paths: &BTreeSet<String>) -> Result<Vec<String>> {
+    let mut accepted = Vec::new();
+    for path in paths.iter().take(QUESTIONS_MAX) {
+        let question = format!("git ignores {}, which is inside a mount. Upload it?", path.escape_debug());
+        accepted.extend(confirm(&question)?.then(|| path.clone()));
+    }
+    Ok(accepted)
+}
