@@ -78,6 +78,7 @@ pub use project::project_name;
 pub use report::{ComposeError, Note, Warning};
 pub use stack::{Attachment, FileUse, Lookup, Stack, StackService, UnknownName};
 pub use text::{NotText, decode, lookalike};
+pub use words::split_like_compose;
 
 use differences::Cached;
 use include::Trail;

@@ -69,7 +69,7 @@ fn double_quoted(chars: &mut std::str::Chars<'_>, word: &mut String, docker: boo
 
 /// Splits a command as Compose does. `\t` and `\n` are escapes, and `$(…)` and backquotes group words. An unquoted
 /// `; & | < >` ends the command, and is returned with the words before it.
-pub(crate) fn split_like_compose(text: &str) -> Result<(Vec<String>, Option<char>), &'static str> {
+pub fn split_like_compose(text: &str) -> Result<(Vec<String>, Option<char>), &'static str> {
     let (mut words, mut word) = (Vec::new(), None::<String>);
     // What closes the open quote, and whether the text is inside backquotes.
     let (mut closer, mut in_backquotes) = (None, false);

@@ -11,7 +11,7 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 use time::OffsetDateTime;
 
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Default, Args)]
 pub struct LogOptions {
     /// Keep streaming new log lines
     #[arg(short, long)]
@@ -69,7 +69,7 @@ impl LogOptions {
 }
 
 /// Options of the logs of services and tasks.
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Default, Args)]
 pub struct TaskLogOptions {
     #[command(flatten)]
     log: LogOptions,
@@ -80,7 +80,7 @@ pub struct TaskLogOptions {
     #[arg(long, value_name = "PATTERN")]
     grep: Option<String>,
     /// Print lines without the task prefix
-    #[arg(long)]
+    #[arg(long, alias = "no-log-prefix")]
     raw: bool,
     /// Show IDs instead of names
     #[arg(long)]
@@ -91,16 +91,34 @@ pub struct TaskLogOptions {
     /// Omit task IDs
     #[arg(long)]
     no_task_ids: bool,
+    /// See [`Self::as_compose`].
+    #[arg(skip)]
+    services: Option<String>,
 }
 
 impl TaskLogOptions {
+    pub(crate) fn following(since: &str) -> Self {
+        let log =
+            LogOptions { follow: true, since: Some(since.to_owned()), tail: "all".to_owned(), ..LogOptions::default() };
+        Self { log, ..Self::default() }
+    }
+
+    /// For these services of a stack, with commas between them. As under Compose, all lines go to standard output.
+    pub(crate) fn as_compose(&self, services: String) -> Self {
+        Self { no_task_ids: true, services: Some(services), ..self.clone() }
+    }
+
     /// Prints the log of a service or of one task; `slots` is the highest slot, for the width of names.
     pub async fn print(&self, client: &Client, path: &str, slots: i64, tty: bool) -> Result<()> {
         if tty && !self.raw {
             return Err(CliError::usage("tty service logs only supported with --raw"));
         }
         // `--tail` counts for each task, and there may be many removed ones.
-        let more = [("grep", self.grep.as_deref()), ("removedTasks", (self.log.tail == "all").then_some("1"))];
+        let more = [
+            ("services", self.services.as_deref()),
+            ("grep", self.grep.as_deref()),
+            ("removedTasks", (self.log.tail == "all").then_some("1")),
+        ];
         let details = !self.raw || self.log.details;
         let mut reader = Reader::new(self.log.stream(client, path, details, self.until.as_deref(), &more).await?, tty);
         let names = if self.no_resolve || self.raw { Names::default() } else { Names::fetch(client).await? };
@@ -108,10 +126,8 @@ impl TaskLogOptions {
         let mut lines = Lines { options: self, client, names, width, tasks: BTreeMap::new() };
         while let Some(record) = reader.next().await? {
             let prefixed = if tty { None } else { lines.prefixed(&record.bytes).await? };
-            match prefixed {
-                Some(line) => logs::write(record.output, &[&line]),
-                None => logs::write(record.output, &[&record.bytes]),
-            }
+            let output = if self.services.is_some() { logs::Output::Stdout } else { record.output };
+            logs::write(output, &[prefixed.as_deref().unwrap_or(&record.bytes)]);
         }
         Ok(())
     }

@@ -7,11 +7,10 @@ use clap::Args;
 const NO_BUILDER: &str = "use \"swarm build\", which runs docker buildx, podman or buildah on this machine";
 
 /// What to do instead, by the command without its group.
-const INSTEAD: [(&str, &str); 8] = [
+const INSTEAD: [(&str, &str); 7] = [
     ("builder", NO_BUILDER),
     ("buildx", NO_BUILDER),
     ("checkpoint", "checkpoint and restore are not supported"),
-    ("compose", "use \"swarm stack deploy\" to run compose files"),
     ("manifest", "create manifest lists with the tool that builds your images"),
     ("plugin", "plugins are not supported"),
     ("search", "registry search is not supported"),

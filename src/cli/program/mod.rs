@@ -13,7 +13,7 @@ use crate::Context;
 use crate::client::config_file;
 use crate::client::endpoint::{DEFAULT_HOST, Endpoint, EndpointArgs, Host};
 use crate::commands::doctor;
-use crate::commands::stack::project::git;
+use crate::commands::stack::project::{current, git};
 use crate::error::{CliError, EXIT_USAGE, Result};
 use crate::output::table::write_out;
 use api_types::browser::Page;
@@ -145,18 +145,20 @@ impl Program {
     }
 
     fn tree(&self) -> clap::Command {
-        Cli::command().mut_subcommands(|command| {
-            let about = command.get_about().cloned().unwrap_or_default();
-            match (command.get_name(), &self.node) {
-                (name @ ("daemon" | "dev"), Some(node)) => (node.get(name).arguments)(command).about(about),
-                // Whatever follows, the error is that the command is not available.
-                ("daemon" | "dev", None) => {
-                    let rest = Arg::new("rest").num_args(0..).allow_hyphen_values(true).hide(true);
-                    command.about(format!("{about} (Linux only)")).disable_help_flag(true).arg(rest)
+        Cli::command()
+            .mut_subcommand("compose", crate::commands::stack::project::commands::rejected::add_to)
+            .mut_subcommands(|command| {
+                let about = command.get_about().cloned().unwrap_or_default();
+                match (command.get_name(), &self.node) {
+                    (name @ ("daemon" | "dev"), Some(node)) => (node.get(name).arguments)(command).about(about),
+                    // Whatever follows, the error is that the command is not available.
+                    ("daemon" | "dev", None) => {
+                        let rest = Arg::new("rest").num_args(0..).allow_hyphen_values(true).hide(true);
+                        command.about(format!("{about} (Linux only)")).disable_help_flag(true).arg(rest)
+                    }
+                    _ => command,
                 }
-                _ => command,
-            }
-        })
+            })
     }
 }
 
@@ -189,7 +191,8 @@ fn as_docker_reads(command: clap::Command, truth: fn(Arg) -> Arg) -> clap::Comma
 /// A truth that may say which: `--quiet`, `--quiet=true`, `--quiet=0`.
 fn with_value(arg: Arg) -> Arg {
     let arg = arg.action(ArgAction::Set).num_args(0..=1).require_equals(true);
-    arg.default_value("false").default_missing_value("true").value_parser(truth_parser())
+    let arg = if arg.get_default_values().is_empty() { arg.default_value("false") } else { arg };
+    arg.default_missing_value("true").value_parser(truth_parser())
 }
 
 fn is_truth(arg: &Arg) -> bool {
@@ -233,7 +236,12 @@ fn open(program: &'static Program, asked: &Command, command: String, args: &Endp
 fn block_on(command: Command, context: Context) -> Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| CliError::usage(format!("cannot start the async runtime: {error}")))?;
-    let result = runtime.block_on(tree::dispatch(command, &context));
+    let result = runtime.block_on(async {
+        match tree::dispatch(command, &context).await {
+            Ok(()) => Ok(()),
+            Err(error) => Err(current::suggest(&context, error).await),
+        }
+    });
     // A read of the terminal cannot be cancelled; nothing waits for it.
     runtime.shutdown_background();
     result

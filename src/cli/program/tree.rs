@@ -33,6 +33,8 @@ pub enum Command {
     Service(service::ServiceCommand),
     /// Build and deploy the Compose project in this directory
     Deploy(stack::project::ProjectArgs),
+    /// Use the commands of Docker Compose on the project in this directory
+    Compose(Box<stack::project::commands::ComposeArgs>),
     /// Set up deploys by "git push"
     #[command(subcommand)]
     GitRemote(stack::project::git::GitRemoteCommand),
@@ -77,7 +79,7 @@ pub enum Command {
     #[command(subcommand)]
     System(SystemCommand),
     /// Manage contexts (named daemon endpoints)
-    #[command(subcommand, hide = true)]
+    #[command(subcommand)]
     Context(ContextCommand),
     /// List containers (on a manager, those of all nodes)
     Ps(containers::list::PsArgs),
@@ -134,7 +136,7 @@ pub enum Elsewhere {
     Builder(Unserved),
     Buildx(Unserved),
     Checkpoint(Unserved),
-    Compose(Unserved),
+
     Manifest(Unserved),
     Plugin(Unserved),
     Search(Unserved),
@@ -148,6 +150,7 @@ pub async fn dispatch(command: Command, context: &Context) -> Result<()> {
         Command::Machine(command) => crate::commands::machine::run(context, command).await,
         Command::Service(command) => service::run(context, command).await,
         Command::Deploy(args) => stack::project::run(context, args).await,
+        Command::Compose(args) => Box::pin(stack::project::commands::run(context, *args)).await,
         Command::GitRemote(command) => stack::project::git::run(context, command),
         Command::PortForward(args) => service::forward::run(&context.client().await?, args).await,
         Command::Debug(args) => service::one_off::debug(&context.client().await?, args).await,
@@ -194,7 +197,6 @@ fn elsewhere(context: &Context, command: Elsewhere) -> Result<()> {
         Elsewhere::Builder(args)
         | Elsewhere::Buildx(args)
         | Elsewhere::Checkpoint(args)
-        | Elsewhere::Compose(args)
         | Elsewhere::Manifest(args)
         | Elsewhere::Plugin(args)
         | Elsewhere::Search(args)

@@ -11,6 +11,7 @@ use crate::output::terminal::{self, Size};
 use crate::units::short_id;
 use clap::Args;
 use serde_json::{Value, json};
+use std::io::IsTerminal as _;
 use std::path::PathBuf;
 
 #[derive(Debug, Args)]
@@ -36,6 +37,9 @@ pub struct ExecOptions {
     /// Allocate a terminal (TTY)
     #[arg(short, long)]
     tty: bool,
+    /// Do not allocate a terminal
+    #[arg(short = 'T', long, alias = "no-TTY", overrides_with = "tty")]
+    no_tty: bool,
     /// User to run as, NAME|UID[:GROUP|GID]
     #[arg(short, long, value_name = "USER")]
     user: Option<String>,
@@ -81,6 +85,10 @@ pub async fn in_service(client: &Client, args: ServiceExecArgs) -> Result<()> {
     let (name, command) = parted(&args.words)?;
     let (task, description) = running_task(client, name).await?;
     eprintln!("{description}");
+    let input = crate::platform::duplicate(&std::io::stdin()).and_then(|file| file.metadata());
+    if !args.options.interactive && input.is_ok_and(|it| it.is_file() && it.len() > 0) {
+        eprintln!("warning: the command does not get the file on standard input; add -i to pass it");
+    }
     args.options.run(client, container_of(&task)?, command).await
 }
 
@@ -113,7 +121,7 @@ pub async fn in_task(client: &Client, args: TaskExecArgs) -> Result<()> {
     args.options.run(client, container_of(&task)?, command).await
 }
 
-fn parted(words: &[String]) -> Result<(&str, &[String])> {
+pub(crate) fn parted(words: &[String]) -> Result<(&str, &[String])> {
     match words {
         [name, command @ ..] if !command.is_empty() => Ok((name, command)),
         [..] => Err(CliError::usage("no command specified")),
@@ -145,8 +153,14 @@ fn container_of(task: &Value) -> Result<&str> {
 }
 
 impl ExecOptions {
+    /// Compose's default.
+    pub(crate) fn with_terminal_if_in_one(self) -> Self {
+        let is_terminal = std::io::stdin().is_terminal() && std::io::stdout().is_terminal();
+        Self { tty: is_terminal && !self.no_tty && !self.detach, ..self }
+    }
+
     /// Runs it to its end; its exit code becomes ours.
-    async fn run(&self, client: &Client, container: &str, command: &[String]) -> Result<()> {
+    pub(crate) async fn run(&self, client: &Client, container: &str, command: &[String]) -> Result<()> {
         let (keys_text, keys) = stdio::keys(self.detach_keys.as_deref())?;
         let path = format!("/containers/{}", segment(container));
         let request = self.request(command, &keys_text)?;

@@ -2,7 +2,7 @@
 
 pub mod attach;
 mod commit;
-mod copy;
+pub(crate) mod copy;
 mod create;
 mod details;
 pub mod exec;

@@ -30,13 +30,13 @@ pub struct CommandOptions {
     #[arg(short, long, value_name = "VARIABLE")]
     env: Vec<String>,
     /// Forward standard input, which is the default
-    #[arg(short, long)]
+    #[arg(short, long, default_value = "true")]
     interactive: bool,
     /// Allocate a terminal, which is the default if the command runs in one
     #[arg(short, long, conflicts_with = "no_tty")]
     tty: bool,
     /// Do not allocate a terminal
-    #[arg(short = 'T', long)]
+    #[arg(short = 'T', long, alias = "no-TTY")]
     no_tty: bool,
     /// User to run as, NAME|UID[:GROUP|GID]
     #[arg(short, long, value_name = "USER")]
@@ -85,13 +85,27 @@ pub async fn run(
     timeout: TimeoutOption,
 ) -> Result<()> {
     let request = options.request(command, detach)?;
-    let job = Job::create(client, service, &request, &[], timeout).await?;
-    if !detach {
-        return job.attend(&request).await;
+    Job::create(client, service, &request, &[], timeout).await?.launch(&request, detach).await
+}
+
+/// `swarm compose run`, for the API spec of a service that need not be deployed.
+pub(crate) async fn run_spec(
+    client: &Client,
+    spec: Value,
+    (options, command): (&CommandOptions, &[String]),
+    headers: &[(&str, String)],
+    detach: bool,
+) -> Result<()> {
+    let (name, own) = (text(&spec, "/Name").to_owned(), texts(&spec, "/TaskTemplate/ContainerSpec/Args"));
+    let mut request =
+        options.request(if command.is_empty() && !options.has_entrypoint() { &own } else { command }, detach)?;
+    if let Some(line) = options.entrypoint.as_ref().filter(|line| !line.is_empty()) {
+        let (words, _) =
+            compose::split_like_compose(line).map_err(|why| CliError::flag(format!("invalid --entrypoint: {why}")))?;
+        set(&mut request, "/Entrypoint", words);
     }
-    job.start().await?;
-    write_out(&format!("{}\n", job.name));
-    Ok(())
+    set(&mut request, "/Spec", spec);
+    Job::create(client, &name, &request, headers, TimeoutOption::default()).await?.launch(&request, detach).await
 }
 
 impl CommandOptions {
@@ -115,7 +129,7 @@ impl CommandOptions {
             "User": self.user,
             "WorkingDir": self.workdir,
             "Tty": tty,
-            "OpenStdin": !detach,
+            "OpenStdin": !detach && self.interactive,
         }))
     }
 }
@@ -128,7 +142,7 @@ struct Job<'a> {
     is_started: Cell<bool>,
 }
 
-fn has_ended(task: &Value) -> bool {
+pub(crate) fn has_ended(task: &Value) -> bool {
     matches!(text(task, "/Status/State"), "complete" | "failed" | "rejected" | "shutdown" | "orphaned" | "remove")
 }
 
@@ -157,9 +171,18 @@ impl<'a> Job<'a> {
         self.client.post(&format!("{}/run", path(&self.id)), &[], None).await.map(drop)
     }
 
+    async fn launch(&self, request: &Value, detach: bool) -> Result<()> {
+        if !detach {
+            return self.attend(request).await;
+        }
+        self.start().await?;
+        write_out(&format!("{}\n", self.name));
+        Ok(())
+    }
+
     /// Runs it to its end, and removes it. Its exit code becomes ours.
     async fn attend(&self, request: &Value) -> Result<()> {
-        let result = self.run(request["Tty"] == true).await;
+        let result = self.run(request["Tty"] == true, request["OpenStdin"] == true).await;
         // A migration should not die with a laptop's connection, or with that between two nodes.
         let is_over = matches!(result, Ok(Ended::Output) | Err(CliError::Exit(_) | CliError::Coded { .. }));
         if self.is_started.get() && !is_over {
@@ -170,7 +193,7 @@ impl<'a> Job<'a> {
         result.map(drop)
     }
 
-    async fn run(&self, tty: bool) -> Result<Ended> {
+    async fn run(&self, tty: bool, stdin: bool) -> Result<Ended> {
         let mut interrupts = Signals::listen(&[Signal::Int, Signal::Term])?;
         let task = tokio::select! {
             task = self.until(|task| text(task, "/Status/State") == "ready") => task?,
@@ -179,7 +202,7 @@ impl<'a> Job<'a> {
         if !has_ended(&task) {
             let container = text(&task, "/Status/ContainerStatus/ContainerID");
             let (keys_text, keys) = stdio::keys(None)?;
-            let wanted = Wanted { stdin: true, stdout: true, stderr: true };
+            let wanted = Wanted { stdin, stdout: true, stderr: true };
             let streams = attach::open(self.client, container, wanted, &keys_text).await?;
             let attached = async {
                 self.start().await?;
@@ -187,7 +210,7 @@ impl<'a> Job<'a> {
                 if tty {
                     self.until(|task| text(task, "/Status/State") == "running").await?;
                 }
-                let how = How { stdin: true, tty, keys, is_proxied: !tty };
+                let how = How { stdin, tty, keys, is_proxied: !tty };
                 stdio::join_sized(self.client, &format!("/containers/{}", segment(container)), streams, how).await
             };
             if signals::proxied(self.client, container, !tty, attached).await? == Ended::Detached {

@@ -19,6 +19,9 @@ pub struct RunArgs {
     wait: WaitOptions,
     #[command(flatten)]
     options: one_off::CommandOptions,
+    /// Remove a one-off task when it has ended, which is the default
+    #[arg(long)]
+    rm: bool,
     #[arg(value_name = "SERVICE")]
     service: String,
     /// Command and its arguments, in place of the service's own

@@ -18,6 +18,12 @@ pub struct TimeoutOption {
     timeout: Option<i64>,
 }
 
+impl TimeoutOption {
+    pub(crate) fn of_seconds(seconds: Option<u32>) -> Self {
+        Self { timeout: seconds.map(|seconds| i64::from(seconds) * 1_000_000_000) }
+    }
+}
+
 /// The time since the last progress, shared by the services of one command: one of them may wait for another.
 pub struct Stall {
     limit: Duration,

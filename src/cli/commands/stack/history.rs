@@ -40,12 +40,12 @@ pub struct HistoryArgs {
     /// Do not truncate changes
     #[arg(long)]
     no_trunc: bool,
-    #[arg(value_name = "STACK")]
-    stack: String,
+    #[command(flatten)]
+    stack: super::StackName,
 }
 
 pub async fn run(client: &Client, args: HistoryArgs) -> Result<()> {
-    let stack = client.get(&path(&args.stack, "")).await?;
+    let stack = client.get(&path(&args.stack.get()?, "")).await?;
     let rows = rows(list(&stack, "/Revisions"), args.no_trunc, OffsetDateTime::now_utc());
     REVISIONS.print(&rows, &Output { quiet: args.quiet, format: args.format.as_deref() })
 }

@@ -36,16 +36,16 @@ pub struct LsArgs {
 pub struct PsArgs {
     #[command(flatten)]
     list: TaskListArgs,
-    #[arg(value_name = "STACK")]
-    stack: String,
+    #[command(flatten)]
+    stack: super::StackName,
 }
 
 #[derive(Debug, Args)]
 pub struct ServicesArgs {
     #[command(flatten)]
     list: ListArgs,
-    #[arg(value_name = "STACK")]
-    stack: String,
+    #[command(flatten)]
+    stack: super::StackName,
 }
 
 #[derive(Debug, Args)]
@@ -76,22 +76,24 @@ pub async fn ls(client: &Client, args: LsArgs) -> Result<()> {
 }
 
 pub async fn ps(client: &Client, args: PsArgs) -> Result<()> {
-    let label = of_stack(&args.stack);
+    let stack = args.stack.get()?;
+    let label = of_stack(&stack);
     let filters = filter::with(&args.list.filters, &[("label", label.as_str())])?;
     let found = client.list("/tasks", &[("filters", filters.as_deref())]).await?;
     if found.is_empty() {
-        return Err(CliError::usage(format!("nothing found in stack: {}", args.stack)));
+        return Err(CliError::usage(format!("nothing found in stack: {stack}")));
     }
     tasks::print(client, found, &args.list).await
 }
 
 pub async fn services(client: &Client, args: ServicesArgs) -> Result<()> {
-    let label = of_stack(&args.stack);
+    let stack = args.stack.get()?;
+    let label = of_stack(&stack);
     let filters = filter::with(&args.list.filters, &[("label", label.as_str())])?;
     let found = service_list::fetch(client, filters.as_deref()).await?;
     if found.is_empty() {
         // As docker: no error.
-        eprintln!("Nothing found in stack: {}", args.stack);
+        eprintln!("Nothing found in stack: {stack}");
         return Ok(());
     }
     service_list::print(found, &args.list.output())
@@ -125,7 +127,7 @@ pub async fn remove(client: &Client, args: RemoveArgs) -> Result<()> {
     tell(failures)
 }
 
-async fn remove_one(client: &Client, stack: &str, detach: bool) -> Result<()> {
+pub(super) async fn remove_one(client: &Client, stack: &str, detach: bool) -> Result<()> {
     let label = of_stack(stack);
     let filters = filter::with(&[], &[("label", label.as_str())])?;
     let mut found = Vec::new();

@@ -21,6 +21,7 @@ use crate::commands::log_options::TaskLogOptions;
 use crate::error::Result;
 use clap::{Args, Subcommand};
 use compose::{Canonical, Loaded};
+use project::current::StackName;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use swarm_core::model::LABEL_NAMESPACE;
@@ -48,13 +49,15 @@ pub enum StackCommand {
         /// Start the backup and do not wait
         #[arg(short, long)]
         detach: bool,
-        stack: String,
+        #[command(flatten)]
+        stack: StackName,
     },
     /// List a stack's complete backups
     Snapshots {
         #[command(flatten)]
         format: backup::target::FormatArgs,
-        stack: String,
+        #[command(flatten)]
+        stack: StackName,
     },
     /// Replace a stack's data with a backup, and wait until its services run on it
     Restore(backup::runs::StackArgs),
@@ -79,8 +82,8 @@ pub enum StackCommand {
 pub struct LogsArgs {
     #[command(flatten)]
     options: TaskLogOptions,
-    #[arg(value_name = "STACK")]
-    name: String,
+    #[command(flatten)]
+    stack: StackName,
 }
 
 pub async fn run(context: &Context, command: StackCommand) -> Result<()> {
@@ -92,17 +95,17 @@ pub async fn run(context: &Context, command: StackCommand) -> Result<()> {
         StackCommand::History(args) => history::run(&context.client().await?, args).await,
         StackCommand::Rollback(args) => rollback::run(&context.client().await?, args).await,
         StackCommand::Backup { detach, stack } => {
-            backup::scheduled::run(&context.client().await?, &path(&stack, "/backup"), "Backup", detach).await
+            backup::scheduled::run(&context.client().await?, &path(&stack.get()?, "/backup"), "Backup", detach).await
         }
         StackCommand::Snapshots { format, stack } => {
-            backup::runs::snapshots(&context.client().await?, &stack, &format).await
+            backup::runs::snapshots(&context.client().await?, &stack.get()?, &format).await
         }
         StackCommand::Restore(args) => backup::runs::stack(&context.client().await?, args).await,
         StackCommand::Ls(args) => list::ls(&context.client().await?, args).await,
         StackCommand::Ps(args) => list::ps(&context.client().await?, args).await,
         StackCommand::Services(args) => list::services(&context.client().await?, args).await,
         StackCommand::Logs(args) => {
-            args.options.print(&context.client().await?, &path(&args.name, "/logs"), 1, false).await
+            args.options.print(&context.client().await?, &path(&args.stack.get()?, "/logs"), 1, false).await
         }
         StackCommand::Quota(command) => quota::run(&context.client().await?, command).await,
         StackCommand::Rm(args) => list::remove(&context.client().await?, args).await,

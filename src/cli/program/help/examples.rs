@@ -39,6 +39,7 @@ pub const EXAMPLES: &[(&str, &str)] = &[
          # On the new host\n\
          swarm join --token SWMTKN-1-... 192.0.2.1:2377",
     ),
+    ("compose", "swarm compose up -d\nswarm compose logs -f web\nswarm compose run --rm web ./manage.py migrate"),
     ("update", "swarm update --autolock\nswarm update --placement binpack --task-history-limit 2"),
     ("ui", "swarm ui\n# A remote cluster, on a fixed port\nswarm -H ssh://root@192.0.2.1 ui --port 8080 --no-open"),
     (

@@ -249,7 +249,7 @@ fn who_may_not_open_the_socket_is_told_what_to_do() {
 #[test]
 fn what_is_not_served_says_so_by_its_name_whatever_its_flags_are() {
     let daemon = Daemon::start();
-    for line in ["buildx build -t x .", "volume update data", "compose up"] {
+    for line in ["buildx build -t x .", "volume update data", "plugin ls"] {
         let printed = run(&daemon, &swarm(), &transcript::split(line));
         let name = line.split(" -").next().unwrap_or(line);
         let said = printed.err.split(':').next().unwrap_or("");

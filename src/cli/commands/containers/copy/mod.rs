@@ -36,27 +36,27 @@ const GO_SYMLINK: i64 = 1 << 27;
 /// Devices, pipes, sockets and what has no name.
 const GO_SPECIAL: i64 = 1 << 26 | 1 << 25 | 1 << 24 | 1 << 21 | 1 << 19;
 
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 pub struct CopyArgs {
     /// Make the container's user the owner of files copied into it
     #[arg(short, long)]
-    archive: bool,
+    pub(crate) archive: bool,
     /// If the source is a symbolic link, copy its target
     #[arg(short = 'L', long)]
-    follow_link: bool,
+    pub(crate) follow_link: bool,
     /// Do not print the amount copied [default: print it only on a terminal]
     #[arg(short, long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
-    quiet: Option<bool>,
+    pub(crate) quiet: Option<bool>,
     /// Source: CONTAINER:PATH, a local path, or - to read a tar archive from standard input
     #[arg(value_name = "FROM")]
-    from: String,
+    pub(crate) from: String,
     /// Destination: CONTAINER:PATH, a local path, or - to write a tar archive to standard output
     #[arg(value_name = "TO")]
-    to: String,
+    pub(crate) to: String,
 }
 
 /// `CONTAINER:PATH`. A path here with a colon in it is absolute or begins with a dot.
-fn in_container(word: &str) -> Option<(&str, &str)> {
+pub(crate) fn in_container(word: &str) -> Option<(&str, &str)> {
     let (container, path) = word.split_once(':').filter(|_| !Path::new(word).has_root())?;
     (!container.starts_with('.')).then_some((container, path))
 }
@@ -142,7 +142,12 @@ async fn send(client: &Client, container: &str, path: &str, args: &CopyArgs, cou
         (destination.path, ReaderStream::with_capacity(terminal::own(&std::io::stdin())?, CHUNK_BYTES).boxed(), None)
     } else {
         let (source, from) = destination::source(&args.from, args.follow_link)?;
-        let put = destination::put(&source, &destination)?;
+        let put = destination::put(&source, &destination);
+        if put.is_err() && destination.is_dir.is_none() {
+            // The directory also seems to be missing if the container is.
+            client.get(&format!("/containers/{}/json", segment(container))).await?;
+        }
+        let put = put?;
         let (upload, packing) = pack::pack(from, put.name);
         (put.folder, upload, Some(packing))
     };

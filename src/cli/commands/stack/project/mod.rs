@@ -5,12 +5,16 @@
 
 mod attributes;
 mod checkout;
+pub mod commands;
+mod copies;
+pub mod current;
 mod defaults;
 mod deployed;
 mod discover;
 pub mod git;
 mod ignored;
 mod location;
+mod memory;
 mod mounts;
 mod rollout;
 mod summary;

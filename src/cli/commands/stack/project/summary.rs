@@ -33,7 +33,7 @@ fn section(title: &str, items: impl IntoIterator<Item = String>) -> String {
     lines.into_iter().map(|line| line + "\n").collect()
 }
 
-fn key(spec: &ServiceSpec) -> &str {
+pub fn key(spec: &ServiceSpec) -> &str {
     spec.compose.as_ref().map_or(&spec.name, |compose| &compose.name)
 }
 

@@ -1,0 +1,96 @@
+//! `swarm compose logs`, `exec` and `cp`.
+
+use super::services::{self, Services};
+use crate::commands::containers::{copy, exec};
+use crate::commands::log_options::TaskLogOptions;
+use crate::commands::{stack, tasks};
+use crate::error::{CliError, Result};
+use crate::json::text;
+use clap::Args;
+use serde_json::Value;
+
+#[derive(Debug, Args)]
+pub struct LogsArgs {
+    #[command(flatten)]
+    options: TaskLogOptions,
+    /// Services [default: all]
+    #[arg(value_name = "SERVICE")]
+    services: Vec<String>,
+}
+
+#[derive(Debug, Args)]
+#[command(mut_arg("interactive", |arg| arg.help("Forward standard input, which is the default").default_value("true")))]
+pub struct ExecArgs {
+    #[command(flatten)]
+    options: exec::ExecOptions,
+    /// Number of the replica [default: the first that runs]
+    #[arg(long, value_name = "NUMBER")]
+    index: Option<i64>,
+    /// Service, followed by the command and its arguments
+    #[arg(required = true, num_args = 2.., trailing_var_arg = true, value_names = ["SERVICE", "COMMAND"])]
+    words: Vec<String>,
+}
+
+#[derive(Debug, Args)]
+#[group(skip)]
+pub struct CopyArgs {
+    /// Number of the replica [default: from the first that runs, or into all]
+    #[arg(long, value_name = "NUMBER")]
+    index: Option<i64>,
+    #[command(flatten)]
+    copy: copy::CopyArgs,
+}
+
+pub async fn logs(services: &Services, args: LogsArgs) -> Result<()> {
+    print_logs(services, &services.select(&args.services)?, &args.options).await
+}
+
+pub async fn print_logs(services: &Services, chosen: &[&Value], options: &TaskLogOptions) -> Result<()> {
+    if chosen.is_empty() {
+        return Ok(());
+    }
+    let names = Vec::from_iter(chosen.iter().map(|service| services::name(service))).join(",");
+    options.as_compose(names).print(&services.client, &stack::path(&services.project, "/logs"), 1, false).await
+}
+
+/// The IDs of the service's containers by slot; at least one. A container that is not healthy yet counts.
+async fn containers(services: &Services, key: &str, index: Option<i64>) -> Result<Vec<String>> {
+    let tasks = services.tasks(&[services.get(key)?]).await?;
+    let runs = |task: &&Value| {
+        text(task, "/DesiredState") == "running" && matches!(text(task, "/Status/State"), "starting" | "running")
+    };
+    let chosen = tasks.iter().filter(runs).filter(|task| index.is_none_or(|index| tasks::slot(task) == index));
+    let ids = Vec::from_iter(
+        chosen.filter_map(|task| task["Status"]["ContainerStatus"]["ContainerID"].as_str()).map(str::to_owned),
+    );
+    if ids.is_empty() {
+        let replica = index.map(|index| format!("replica {index} of ")).unwrap_or_default();
+        return Err(CliError::hinted(
+            format!("{replica}service {key} is not running"),
+            "see \"swarm compose ps --all\"",
+        ));
+    }
+    Ok(ids)
+}
+
+pub async fn exec(services: &Services, args: ExecArgs) -> Result<()> {
+    let (key, command) = exec::parted(&args.words)?;
+    let containers = containers(services, key, args.index).await?;
+    args.options.with_terminal_if_in_one().run(&services.client, &containers[0], command).await
+}
+
+pub async fn copy(services: &Services, CopyArgs { index, copy: args }: CopyArgs) -> Result<()> {
+    if let Some((key, path)) = copy::in_container(&args.from) {
+        let from = format!("{}:{path}", containers(services, key, index).await?[0]);
+        return copy::run(&services.client, copy::CopyArgs { from, ..args }).await;
+    }
+    let (key, path) = copy::in_container(&args.to).ok_or_else(|| CliError::usage("one side must be SERVICE:PATH"))?;
+    let containers = containers(services, key, index).await?;
+    if args.from == "-" && containers.len() > 1 {
+        return Err(CliError::hinted("standard input can be copied only once", "choose a replica with --index"));
+    }
+    for container in containers {
+        copy::run(&services.client, copy::CopyArgs { to: format!("{container}:{path}"), ..args.clone() }).await?;
+    }
+    Ok(())
+}

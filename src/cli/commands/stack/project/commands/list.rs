@@ -1,0 +1,183 @@
+//! `swarm compose ps`, `ls` and `config`.
+
+use super::super::location::Location;
+use super::super::summary;
+use super::services::{Services, key};
+use crate::client::Client;
+use crate::commands::common::image_name;
+use crate::commands::service::{self, one_off::has_ended};
+use crate::commands::stack::{deploy, files};
+use crate::commands::{node, tasks};
+use crate::error::Result;
+use crate::json::{int, list, text};
+use crate::output::table::{Output, Table, write_out};
+use clap::Args;
+use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
+use swarm_core::model::LABEL_NAMESPACE;
+
+const CONTAINERS: Table = Table {
+    headers: &[
+        ("ID", "ID"),
+        ("Name", "NAME"),
+        ("Image", "IMAGE"),
+        ("Project", "PROJECT"),
+        ("Service", "SERVICE"),
+        ("Node", "NODE"),
+        ("State", "STATE"),
+        ("ExitCode", "EXIT CODE"),
+        ("Status", "STATUS"),
+        ("Ports", "PORTS"),
+    ],
+    template: "{{.Name}}\t{{.Image}}\t{{.Service}}\t{{.Node}}\t{{.Status}}\t{{.Ports}}",
+    ..Table::OURS
+};
+const PROJECTS: Table = Table {
+    headers: &[("Name", "NAME"), ("Status", "STATUS")],
+    template: "{{.Name}}\t{{.Status}}",
+    quiet: "Name",
+    ..Table::OURS
+};
+
+#[derive(Debug, Args)]
+pub struct LsArgs {
+    /// Also list what is stopped or has exited
+    #[arg(short, long)]
+    all: bool,
+    /// Print only the IDs of containers, or the names of projects
+    #[arg(short, long)]
+    quiet: bool,
+    /// Output format: table, "table TEMPLATE", json, or a Go template
+    #[arg(long, value_name = "TEMPLATE")]
+    format: Option<String>,
+}
+
+#[derive(Debug, Args)]
+pub struct PsArgs {
+    #[command(flatten)]
+    list: LsArgs,
+    /// Print only the services
+    #[arg(long = "services")]
+    only_services: bool,
+    /// List only containers in this state (repeatable)
+    #[arg(long, value_name = "STATE", value_parser = ["created", "running", "paused", "exited", "unknown"])]
+    status: Vec<String>,
+    /// Services [default: all]
+    #[arg(value_name = "SERVICE")]
+    services: Vec<String>,
+}
+
+#[derive(Debug, Args)]
+pub struct ConfigArgs {
+    /// Only check the files
+    #[arg(short, long)]
+    quiet: bool,
+    /// Print the services
+    #[arg(long)]
+    services: bool,
+    /// Print the images
+    #[arg(long)]
+    images: bool,
+    /// Do not substitute variables
+    #[arg(long)]
+    no_interpolate: bool,
+}
+
+fn print_lines<'a>(lines: impl Iterator<Item = &'a str>) {
+    BTreeSet::from_iter(lines).iter().for_each(|line| write_out(&format!("{line}\n")));
+}
+
+/// Compose's state and a description. `task` is null for a service without one.
+fn state(service: &Value, task: &Value, alive: &BTreeSet<String>) -> (&'static str, String) {
+    let since = crate::units::ago(text(task, "/Status/Timestamp"), time::OffsetDateTime::now_utc());
+    let error = task["Status"]["Err"].as_str().map(|error| format!(": {error}")).unwrap_or_default();
+    match text(task, "/Status/State") {
+        "" => ("exited", if service::is_stopped(service) { "Stopped" } else { "No task" }.to_owned()),
+        _ if has_ended(task) => {
+            ("exited", format!("Exited ({}) {since}{error}", int(task, "/Status/ContainerStatus/ExitCode")))
+        }
+        _ if task["NodeID"].as_str().is_some_and(|node| !alive.contains(node)) => {
+            ("unknown", "Unknown: its node is down".to_owned())
+        }
+        _ if text(task, "/Status/Pause") == "paused" => ("paused", "Paused".to_owned()),
+        "running" => ("running", format!("Up {}{error}", since.trim_end_matches(" ago"))),
+        "starting" => ("running", format!("Starting{error}")),
+        other => ("created", format!("Waiting ({other}){error}")),
+    }
+}
+
+pub async fn ps(services: &Services, location: &Location, args: PsArgs) -> Result<()> {
+    let (chosen, client, mut rows) =
+        (services.select_declared(&args.services, location)?, &services.client, Vec::new());
+    let (all, names, alive) =
+        tokio::try_join!(services.tasks(&chosen), tasks::Names::fetch(client), node::alive(client))?;
+    for service in chosen {
+        let mut seen = BTreeSet::new();
+        let own = all.iter().filter(|task| task["ServiceID"] == service["ID"]);
+        let mut own: Vec<&Value> = own.filter(|task| seen.insert(names.task(task)) || !has_ended(task)).collect();
+        own.extend(own.is_empty().then_some(&Value::Null));
+        for task in own {
+            let (state, status) = state(service, task, &alive);
+            let is_wanted = if args.status.is_empty() {
+                args.list.all || state != "exited"
+            } else {
+                args.status.iter().any(|it| it == state)
+            };
+            let numbered = format!("{}-{}-{}", services.project, key(service), tasks::slot(task).max(1));
+            let template = if task.is_null() { &service["Spec"]["TaskTemplate"] } else { &task["Spec"] };
+            rows.extend(is_wanted.then(|| {
+                json!({
+                    "ID": text(task, "/Status/ContainerStatus/ContainerID"),
+                    "Name": service["Spec"]["Swarm"]["Compose"]["ContainerName"].as_str().unwrap_or(&numbered),
+                    "Image": image_name(text(template, "/ContainerSpec/Image")),
+                    "Project": services.project,
+                    "Service": key(service),
+                    "Node": names.node(text(task, "/NodeID")),
+                    "State": state,
+                    "ExitCode": int(task, "/Status/ContainerStatus/ExitCode"),
+                    "Status": status,
+                    "Ports": service::list::ports(list(service, "/Endpoint/Ports")),
+                })
+            }));
+        }
+    }
+    if args.only_services {
+        print_lines(rows.iter().map(|row| text(row, "/Service")));
+        return Ok(());
+    }
+    rows.retain(|row| !args.list.quiet || row["ID"] != "");
+    CONTAINERS.print(&rows, &Output { quiet: args.list.quiet, format: args.list.format.as_deref() })
+}
+
+pub async fn ls(client: &Client, args: LsArgs) -> Result<()> {
+    let (services, mut running) = (service::list::fetch(client, None).await?, BTreeMap::<&str, i64>::new());
+    for service in &services {
+        if let Some(project) = service["Spec"]["Labels"][LABEL_NAMESPACE].as_str() {
+            *running.entry(project).or_default() += int(service, "/ServiceStatus/RunningTasks");
+        }
+    }
+    let status = |count: i64| if count > 0 { format!("running({count})") } else { "exited".to_owned() };
+    let listed = running.into_iter().filter(|(_, count)| args.all || *count > 0);
+    let rows = Vec::from_iter(listed.map(|(name, count)| json!({ "Name": name, "Status": status(count) })));
+    // Here Compose prints one array, and not a line for each row.
+    if args.format.as_deref() == Some("json") {
+        write_out(&format!("{}\n", Value::from(rows)));
+        return Ok(());
+    }
+    PROJECTS.print(&rows, &Output { quiet: args.quiet, format: args.format.as_deref() })
+}
+
+pub fn config(location: &Location, args: &ConfigArgs) -> Result<()> {
+    let mut project = location.open()?;
+    if args.quiet || args.services || args.images {
+        let stack = project.outline()?;
+        let specs = stack.services.iter().map(|service| &service.spec).filter(|_| !args.quiet);
+        print_lines(specs.map(|spec| if args.services { summary::key(spec) } else { &spec.task.container.image }));
+        return Ok(());
+    }
+    project.sources.env.insert("COMPOSE_PROJECT_NAME".to_owned(), project.name);
+    let canonical = deploy::canonical(&project.sources, !args.no_interpolate)?;
+    files::warn(&canonical.warnings);
+    write_out(&canonical.yaml);
+    Ok(())
+}

@@ -1,0 +1,100 @@
+//! `swarm compose`: the commands of Docker Compose, as layers over a deploy and the commands for services.
+
+mod down;
+mod images;
+mod inside;
+mod lifecycle;
+mod list;
+pub(crate) mod rejected;
+mod run;
+mod select;
+pub(super) mod services;
+mod up;
+
+use super::location::Location;
+use crate::Context;
+use crate::client::Client;
+use crate::error::Result;
+use crate::output::table::write_out;
+use clap::{Args, Subcommand};
+use services::Services;
+
+#[derive(Debug, Args)]
+pub struct ComposeArgs {
+    #[command(flatten)]
+    location: Location,
+    #[command(subcommand)]
+    command: ComposeCommand,
+}
+
+#[derive(Debug, Subcommand)]
+enum ComposeCommand {
+    /// Deploy services with their dependencies, and follow their logs; Ctrl-C leaves them running
+    Up(up::UpArgs),
+    /// Remove the project's services and networks
+    Down(down::DownArgs),
+    /// List the project's containers
+    Ps(list::PsArgs),
+    /// Show the logs of services
+    Logs(inside::LogsArgs),
+    /// Run a command in a running container of a service
+    Exec(inside::ExecArgs),
+    /// Run a command in a new container, with the settings that the files give a service
+    Run(run::RunArgs),
+    /// Replace the containers of services, without applying changes of the files
+    Restart(lifecycle::Names),
+    /// Stop services, and keep their data and settings
+    Stop(lifecycle::Names),
+    /// Start stopped services with their dependencies
+    Start(lifecycle::Names),
+    /// Build images and upload them to the cluster
+    Build(images::BuildArgs),
+    /// Look up the newest image of each tag, for the next "up" or "run"
+    Pull(images::PullArgs),
+    /// Copy files between a service and this machine; write SERVICE:PATH
+    Cp(inside::CopyArgs),
+    /// Check and print the merged compose files
+    Config(list::ConfigArgs),
+    /// List the cluster's projects
+    Ls(list::LsArgs),
+    /// Print the version
+    Version,
+}
+
+pub async fn run(context: &Context, ComposeArgs { location, command }: ComposeArgs) -> Result<()> {
+    let to_read = async || {
+        let name = location.name()?;
+        Services::fetch(&context.client().await?, &name).await
+    };
+    let to_change = async || {
+        let name = location.name()?;
+        Services::fetch(&announced(context, &name).await?, &name).await
+    };
+    match command {
+        ComposeCommand::Up(args) => up::run(context, &location, args).await,
+        ComposeCommand::Down(args) => down::run(context, &location, args).await,
+        ComposeCommand::Ps(args) => list::ps(&to_read().await?, &location, args).await,
+        ComposeCommand::Logs(args) => inside::logs(&to_read().await?, args).await,
+        ComposeCommand::Exec(args) => inside::exec(&to_change().await?, args).await,
+        ComposeCommand::Run(args) => run::run(context, &location, args).await,
+        ComposeCommand::Restart(args) => lifecycle::restart(&to_change().await?, &args).await,
+        ComposeCommand::Stop(args) => lifecycle::stop(&to_change().await?, &location, &args).await,
+        ComposeCommand::Start(args) => lifecycle::start(&to_change().await?, &args).await,
+        ComposeCommand::Build(args) => images::build(context, &location, args).await,
+        ComposeCommand::Pull(args) => images::pull(context, &location, args).await,
+        ComposeCommand::Cp(args) => inside::copy(&to_change().await?, args).await,
+        ComposeCommand::Config(args) => list::config(&location, &args),
+        ComposeCommand::Ls(args) => list::ls(&context.client().await?, args).await,
+        ComposeCommand::Version => {
+            write_out(concat!("swarm compose version ", env!("CARGO_PKG_VERSION"), "\n"));
+            Ok(())
+        }
+    }
+}
+
+/// Connects and names the cluster, because habit says that these commands act on one's own machine.
+pub(super) async fn announced(context: &Context, project: &str) -> Result<Client> {
+    let client = context.client().await?;
+    eprintln!("Project {project} on the cluster at {} (context {})", client.host(), context.name);
+    Ok(client)
+}

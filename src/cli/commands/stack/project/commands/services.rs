@@ -1,0 +1,150 @@
+//! A project's deployed services, by their keys in the compose files.
+
+use super::super::location::Location;
+use crate::client::{Client, filter};
+use crate::commands::service::converge::{self, Waited};
+use crate::commands::service::stall::TimeoutOption;
+use crate::commands::stack::of_stack;
+use crate::commands::{node, service, tasks};
+use crate::error::{CliError, Result};
+use crate::json::{list, text};
+use serde_json::Value;
+use std::collections::BTreeSet;
+use swarm_core::model::{LABEL_NAMESPACE, LABEL_ONE_OFF};
+
+pub struct Services {
+    pub client: Client,
+    pub project: String,
+    /// API `Service`s in the order of their names, without one-off jobs.
+    pub all: Vec<Value>,
+}
+
+pub fn name(service: &Value) -> &str {
+    text(service, "/Spec/Name")
+}
+
+/// `swarm stack deploy` does not record it.
+pub fn key(service: &Value) -> &str {
+    let stack = service["Spec"]["Labels"][LABEL_NAMESPACE].as_str().unwrap_or_default();
+    let recorded = service["Spec"]["Swarm"]["Compose"]["Service"].as_str();
+    recorded.or_else(|| name(service).strip_prefix(stack)?.strip_prefix('_')).unwrap_or(name(service))
+}
+
+pub fn dependencies(service: &Value) -> Vec<&str> {
+    list(service, "/Spec/Swarm/DependsOn").iter().map(|it| text(it, "/Service")).collect()
+}
+
+/// Groups in which to stop services, so that each outlasts those that depend on it.
+pub fn stop_order<T: Copy>(mut left: Vec<T>, depends: impl Fn(T, T) -> bool) -> Vec<Vec<T>> {
+    let mut groups = Vec::new();
+    while !left.is_empty() {
+        let (needed, free): (Vec<T>, Vec<T>) =
+            left.iter().partition(|it| left.iter().any(|other| depends(*other, **it)));
+        // A cycle stops together.
+        let (group, rest) = if free.is_empty() { (needed, free) } else { (free, needed) };
+        groups.push(group);
+        left = rest;
+    }
+    groups
+}
+
+/// `names` and all that they depend on.
+pub fn with_dependencies<'a>(mut names: Vec<&'a str>, of: impl Fn(&str) -> Vec<&'a str>) -> BTreeSet<&'a str> {
+    let mut found = BTreeSet::new();
+    while let Some(name) = names.pop() {
+        if found.insert(name) {
+            names.extend(of(name));
+        }
+    }
+    found
+}
+
+impl Services {
+    pub async fn fetch(client: &Client, project: &str) -> Result<Self> {
+        let filters = filter::with(&[], &[("label", &of_stack(project))])?;
+        let mut all = service::list::fetch(client, filters.as_deref()).await?;
+        all.retain(|service| service["Spec"]["Labels"][LABEL_ONE_OFF].is_null());
+        all.sort_by(|one, other| name(one).cmp(name(other)));
+        Ok(Self { client: client.clone(), project: project.to_owned(), all })
+    }
+
+    pub fn get(&self, wanted: &str) -> Result<&Value> {
+        self.all.iter().find(|service| key(service) == wanted).ok_or_else(|| {
+            let hint = match Vec::from_iter(self.all.iter().map(key)).join(", ") {
+                keys if keys.is_empty() => "nothing of it is deployed; run \"swarm compose up -d\"".to_owned(),
+                keys => format!("its deployed services are {keys}"),
+            };
+            CliError::hinted(format!("no such service in project {}: {wanted}", self.project), hint)
+        })
+    }
+
+    /// Those with these keys, or all if there are no keys.
+    pub fn select(&self, keys: &[String]) -> Result<Vec<&Value>> {
+        keys.iter().try_for_each(|key| self.get(key).map(drop))?;
+        Ok(self.among(keys))
+    }
+
+    /// As [`Self::select`], but a key may also be that of a service which is only in the files.
+    pub fn select_declared(&self, keys: &[String], location: &Location) -> Result<Vec<&Value>> {
+        self.select(keys).or_else(|error| {
+            let Ok(stack) = location.open().and_then(|files| files.enabling(keys).outline()) else { return Err(error) };
+            super::select::names(&stack, keys).map(|_| self.among(keys))
+        })
+    }
+
+    fn among(&self, keys: &[String]) -> Vec<&Value> {
+        self.all.iter().filter(|service| keys.is_empty() || keys.iter().any(|it| it == key(service))).collect()
+    }
+
+    /// The tasks of these services by slot, the newest first.
+    pub async fn tasks(&self, services: &[&Value]) -> Result<Vec<Value>> {
+        let filters = filter::with(&[], &[("label", &of_stack(&self.project))])?;
+        let mut found = self.client.list("/tasks", &[("filters", filters.as_deref())]).await?;
+        found.retain(|task| services.iter().any(|service| service["ID"] == task["ServiceID"]));
+        found.sort_by_key(|task| {
+            (tasks::slot(task), std::cmp::Reverse(crate::units::parse_time(text(task, "/CreatedAt"))))
+        });
+        Ok(found)
+    }
+
+    /// Whether the service has run to its end, and has nothing left to do.
+    pub async fn has_completed(&self, service: &Value) -> Result<bool> {
+        let tasks = self.tasks(&[service]).await?;
+        Ok(tasks.iter().all(service::one_off::has_ended)
+            && tasks.first().is_some_and(|it| text(it, "/Status/State") == "complete"))
+    }
+
+    pub async fn wait_until_up(&self, services: &[&Value], timeout: TimeoutOption) -> Result<()> {
+        let waited = |it: &&Value| Waited {
+            id: text(it, "/ID").to_owned(),
+            name: name(it).to_owned(),
+            asked: false,
+            kept: true,
+            time: String::new(),
+        };
+        converge::wait_all(&self.client, &Vec::from_iter(services.iter().map(waited)), false, timeout).await
+    }
+
+    /// Returns false if tasks are left on nodes that are down, which cannot say whether they still run.
+    pub async fn wait_until_ended(&self, services: &[&Value]) -> Result<bool> {
+        loop {
+            let (mut left, alive) = tokio::try_join!(self.tasks(services), node::alive(&self.client))?;
+            left.retain(|task| !service::one_off::has_ended(task));
+            if left.iter().all(|task| task["NodeID"].as_str().is_some_and(|node| !alive.contains(node))) {
+                return Ok(left.is_empty());
+            }
+            tokio::time::sleep(std::time::Duration::from_millis(250)).await;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_dependency_stops_after_its_dependants() {
+        let edges = [("web", "api"), ("api", "db"), ("web", "db"), ("a", "b"), ("b", "a")];
+        let order =
+            super::stop_order(vec!["db", "api", "web", "cron", "a", "b"], |one, other| edges.contains(&(one, other)));
+        assert_eq!(order, [vec!["web", "cron"], vec!["api"], vec!["db"], vec!["a", "b"]]);
+    }
+}

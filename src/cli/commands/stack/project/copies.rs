@@ -1,0 +1,71 @@
+//! The copies of volumes on all nodes, for the commands that fill or delete a project's data.
+
+use crate::client::{Client, decode, segment};
+use crate::error::{CliError, Result};
+use serde::Deserialize;
+use std::collections::BTreeMap;
+
+/// The response to `GET /cluster-volumes?copies=1`.
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Inventory {
+    pub volumes: Vec<Volume>,
+    /// By node ID. A node that did not respond is absent.
+    #[serde(default)]
+    pub free_bytes: BTreeMap<String, u64>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Volume {
+    pub name: String,
+    pub copies: Vec<NodeCopy>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct NodeCopy {
+    #[serde(rename = "NodeID")]
+    pub node_id: String,
+    pub node: String,
+    pub state: String,
+    /// It rises when a task starts on the copy.
+    pub generation: Option<u64>,
+    /// Negative if unknown.
+    pub size: i64,
+    pub users: Vec<String>,
+}
+
+impl Inventory {
+    pub async fn fetch(client: &Client) -> Result<Self> {
+        let mut all: Self = decode(client.get_with("/cluster-volumes", &[("copies", Some("1"))]).await?)?;
+        all.volumes.iter_mut().for_each(|volume| volume.copies.retain(|copy| copy.state != "missing"));
+        Ok(all)
+    }
+
+    /// `None` if no node has a copy.
+    pub fn get(&self, name: &str) -> Option<&Volume> {
+        self.volumes.iter().find(|volume| volume.name == name && !volume.copies.is_empty())
+    }
+}
+
+impl Volume {
+    pub fn check_reachable(&self) -> Result<()> {
+        let Some(lost) = self.copies.iter().find(|copy| copy.state == "unreachable") else { return Ok(()) };
+        let message = format!("volume {} is on node {}, which does not respond", self.name, lost.node);
+        Err(CliError::hinted(message, "try again when \"swarm node ls\" shows it as ready"))
+    }
+
+    /// Deletes every copy, and the record that would make a task wait for them.
+    pub async fn delete(&self, client: &Client) -> Result<()> {
+        let path = format!("/cluster-volumes/{}", segment(&self.name));
+        for copy in &self.copies {
+            eprintln!("Removing volume {} on {}", self.name, copy.node);
+            client.delete(&format!("{path}/copy"), &[("node", Some(&copy.node_id))]).await?;
+        }
+        match client.post(&format!("{path}/release"), &[], None).await {
+            Err(error) if !error.is_not_found() => Err(error),
+            Ok(_) | Err(_) => Ok(()),
+        }
+    }
+}
