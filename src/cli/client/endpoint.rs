@@ -235,6 +235,12 @@ impl EndpointArgs {
         Ok(endpoint)
     }
 
+    /// Docker's daemon at `host`, with Docker's variables for TLS. It never gets the cluster's token.
+    pub(crate) fn docker(host: &str) -> Result<Endpoint> {
+        let endpoint = Self::at(host.to_owned()).direct()?;
+        Ok(if let Host::Ssh(target) = &endpoint.host { endpoint.at(Host::Ssh(target.of_docker())) } else { endpoint })
+    }
+
     fn direct(&self) -> Result<Endpoint> {
         let text = self.host.clone().or_else(|| env("SWARM_HOST")).or_else(|| env("DOCKER_HOST"));
         let verifies = self.tlsverify.unwrap_or(env("DOCKER_TLS_VERIFY").is_some());

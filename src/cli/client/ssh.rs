@@ -69,6 +69,11 @@ impl Target {
         Self { arguments: Some(arguments), ..self.clone() }
     }
 
+    /// Docker's daemon on that host.
+    pub(crate) fn of_docker(&self) -> Self {
+        self.with_arguments(self.command_of("docker"))
+    }
+
     /// The arguments of ssh that name the host. Only the remote command may follow them.
     pub(crate) fn destination(&self) -> Vec<String> {
         let user = self.user.iter().flat_map(|user| ["-l".to_owned(), user.clone()]);
@@ -79,13 +84,14 @@ impl Target {
     }
 
     fn command(&self) -> Vec<String> {
-        if let Some(arguments) = &self.arguments {
-            return arguments.clone();
-        }
+        self.arguments.clone().unwrap_or_else(|| self.command_of("swarm"))
+    }
+
+    fn command_of(&self, program: &str) -> Vec<String> {
         let mut words = ["-oConnectTimeout=30", "-oServerAliveInterval=15", "-T"].map(str::to_owned).to_vec();
         words.extend(self.unattended.then(|| "-oBatchMode=yes".to_owned()));
         words.extend(self.destination());
-        words.push("swarm".to_owned());
+        words.push(program.to_owned());
         // The shell over there reads it.
         words.extend(self.socket.iter().map(|socket| format!("--host='unix://{}'", socket.replace('\'', r"'\''"))));
         words.extend(["system".to_owned(), "dial-stdio".to_owned()]);

@@ -101,6 +101,11 @@ async fn stat_of(client: &Client, container: &str, path: &str) -> Result<Value> 
     stat(&client.head(&archive_of(container), &[("path", Some(path))]).await?)
 }
 
+/// Follows a symbolic link.
+pub(crate) async fn is_directory(client: &Client, container: &str, path: &str) -> Result<bool> {
+    Ok(is(&stat_of(client, container, &followed(client, container, path, true).await?.0).await?, GO_DIR))
+}
+
 fn is(stat: &Value, kind: i64) -> bool {
     int(stat, "/mode") & kind != 0
 }

@@ -61,6 +61,8 @@ pub struct Checkout {
     pub work_tree: Option<PathBuf>,
     /// Ignored paths that the user has just chosen to upload, such as `./conf/local.py`.
     pub accepted: Vec<String>,
+    /// The project's data is being copied from Docker.
+    pub is_moving_in: bool,
 }
 
 fn entries(directory: &Path) -> io::Result<Vec<(PathBuf, fs::Metadata)>> {
@@ -88,7 +90,7 @@ fn is_database(directory: &Path) -> bool {
 
 impl Checkout {
     pub fn new(project: &Path) -> Self {
-        Self { repository: Repository::of(project), work_tree: None, accepted: Vec::new() }
+        Self { repository: Repository::of(project), work_tree: None, accepted: Vec::new(), is_moving_in: false }
     }
 
     /// Whether a fresh clone has files to upload in this directory, although here it is ignored or holds a database.

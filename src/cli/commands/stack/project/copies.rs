@@ -37,8 +37,11 @@ pub struct NodeCopy {
 }
 
 impl Inventory {
-    pub async fn fetch(client: &Client) -> Result<Self> {
-        let mut all: Self = decode(client.get_with("/cluster-volumes", &[("copies", Some("1"))]).await?)?;
+    /// For `sizes`, each node walks all its volumes.
+    pub async fn fetch(client: &Client, sizes: bool) -> Result<Self> {
+        let mut all: Self = decode(
+            client.get_with("/cluster-volumes", &[("copies", Some("1")), ("brief", (!sizes).then_some("1"))]).await?,
+        )?;
         all.volumes.iter_mut().for_each(|volume| volume.copies.retain(|copy| copy.state != "missing"));
         Ok(all)
     }
@@ -50,6 +53,12 @@ impl Inventory {
 }
 
 impl Volume {
+    /// `None` unless it has exactly one copy, and nothing uses that.
+    pub fn idle_generation(&self) -> Option<u64> {
+        let [only] = &self.copies[..] else { return None };
+        only.generation.filter(|_| only.users.is_empty())
+    }
+
     pub fn check_reachable(&self) -> Result<()> {
         let Some(lost) = self.copies.iter().find(|copy| copy.state == "unreachable") else { return Ok(()) };
         let message = format!("volume {} is on node {}, which does not respond", self.name, lost.node);

@@ -16,6 +16,7 @@ mod ignored;
 mod location;
 mod memory;
 mod mounts;
+mod move_in;
 mod rollout;
 mod summary;
 mod table;
@@ -70,9 +71,14 @@ pub struct ProjectArgs {
     quiet: bool,
     #[command(flatten)]
     timeout: TimeoutOption,
+    #[command(flatten)]
+    move_in: move_in::MoveArgs,
 }
 
 pub async fn run(context: &Context, args: ProjectArgs) -> Result<()> {
+    if args.move_in.undo {
+        return move_in::undo(context, &args.location.name()?, &args.move_in).await;
+    }
     let project = args.location.open()?.load()?;
     let defaults = project.files.options(args.build_options.pulls());
     let options = DeployArgs {
@@ -86,7 +92,13 @@ pub async fn run(context: &Context, args: ProjectArgs) -> Result<()> {
         ttl: args.ttl,
         ..defaults
     };
+    if !args.move_in.from.is_empty() {
+        let client = &commands::announced(context, &project.stack.name).await?;
+        let rollout = Rollout::new(client, &project, options).await?;
+        return Box::pin(move_in::run(rollout, &args.move_in, args.dry_run.dry_run, args.verbose)).await;
+    }
     let client = &context.client().await?;
+    move_in::check_none_unfinished(client, &project.stack.name).await?;
     let mut rollout = Rollout::new(client, &project, options).await?;
     rollout.adapt(!args.dry_run.dry_run)?;
     interruptible(async {

@@ -76,7 +76,7 @@ impl Source<'_> {
     }
 
     /// What it becomes, and why.
-    fn choose(&self, deployed: &Deployed) -> Result<(MountChoice, &'static str)> {
+    fn choose(&self, deployed: &Deployed, checkout: &Checkout) -> Result<(MountChoice, &'static str)> {
         let earlier = self.earlier(deployed).filter(|earlier| {
             // A file that was forgotten at the first deploy. Nothing can have used the directory in its place.
             *earlier != MountChoice::Volume || self.found != Found::File || deployed.has_data(&self.data_volume)
@@ -84,6 +84,12 @@ impl Source<'_> {
         let (choice, reason) = match (self.first.choice, earlier, self.found) {
             (Some(choice), _, _) => (choice, "x-mounts"),
             (None, Some(choice), _) => (choice, "as deployed before"),
+            // Files from here must not get among the live data: an old write-ahead log would corrupt a database.
+            (None, None, Found::Directory)
+                if checkout.is_moving_in && self.is_mounted_writable && !checkout.has_tracked_files(&self.path) =>
+            {
+                (MountChoice::Volume, "copied from Docker")
+            }
             (None, None, Found::Absent) => (MountChoice::Volume, "absent here"),
             (None, None, Found::Empty) => (MountChoice::Volume, "empty here"),
             (None, None, Found::Database) => (MountChoice::Volume, "holds a database here"),
@@ -342,9 +348,10 @@ pub fn plan(stack: &mut Stack, checkout: &Checkout, deployed: &Deployed) -> Resu
         if is_data && checkout.has_tracked_files(&source.path) {
             (source.found, source.is_partly_tracked) = (Found::Directory, true);
         }
-        let (choice, reason) = source.choose(deployed)?;
+        let (choice, reason) = source.choose(deployed, checkout)?;
         plan.warnings.extend(source.check_tracked_files(choice, checkout, deployed)?);
-        plan.warnings.extend(source.warning(choice));
+        plan.warnings
+            .extend(source.warning(choice).filter(|_| !checkout.is_moving_in || source.found == Found::Directory));
         decided.push(Decision { source, choice, reason, mounts, enclosing });
     }
     let apart = decided.iter().filter(|decision| decision.choice != MountChoice::Files);

@@ -21,7 +21,7 @@ const COLUMNS: usize = 100;
 const INDENT: usize = 14;
 
 /// The items after a title, with as many on each line as fit. Nothing if there are none.
-fn section(title: &str, items: impl IntoIterator<Item = String>) -> String {
+pub fn section(title: &str, items: impl IntoIterator<Item = String>) -> String {
     let mut lines: Vec<String> = Vec::new();
     for item in items.into_iter().map(|item| item.replace(char::is_control, "?")) {
         match lines.last_mut() {

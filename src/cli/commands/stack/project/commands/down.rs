@@ -84,7 +84,7 @@ fn is_declared(spec: &ServiceSpec, volume: &str) -> bool {
 async fn confirmed_volumes(services: &Services, stack: &Stack, yes: bool) -> Result<Vec<Volume>> {
     let own = services.client.list(&stack::path(&stack.name, "/volumes"), &[]).await?;
     let mut volumes = Vec::new();
-    for volume in Inventory::fetch(&services.client).await?.volumes {
+    for volume in Inventory::fetch(&services.client, true).await?.volumes {
         let is_own = own.iter().any(|it| text(it, "/Name") == volume.name);
         let is_declared = stack.services.iter().any(|service| is_declared(&service.spec, &volume.name));
         let is_shared = volume

@@ -1,7 +1,7 @@
 //! `swarm compose`: the commands of Docker Compose, as layers over a deploy and the commands for services.
 
-mod down;
-mod images;
+pub(super) mod down;
+pub(super) mod images;
 mod inside;
 mod lifecycle;
 mod list;

@@ -70,6 +70,7 @@ pub struct UpArgs {
 
 impl StartOptions {
     pub async fn rollout<'a>(&self, client: &'a Client, project: &'a Project) -> Result<Rollout<'a>> {
+        super::super::move_in::check_none_unfinished(client, &project.stack.name).await?;
         let pulls = self.pull == "always";
         let mut rollout = Rollout::new(client, project, project.files.options(pulls)).await?;
         let Rollout { options, deployed, .. } = &mut rollout;

@@ -1,0 +1,168 @@
+//! The record of a move on the client. Each step is written before it is taken, so a move can resume or be undone.
+
+use super::super::copies::Volume;
+use super::super::memory;
+use super::docker::{Source, Survey};
+use crate::client::Client;
+use crate::error::{CliError, Result};
+use crate::json::text;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
+use std::path::PathBuf;
+
+const KIND: &str = "moves";
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Phase {
+    /// Docker runs the project as it did before.
+    #[default]
+    Idle,
+    /// Docker's containers may be stopped.
+    Copying,
+    /// The cluster may have services.
+    Deploying,
+    /// It has them, and they have not been seen to run yet.
+    Starting,
+    Done,
+    /// The cluster's side is gone, and Docker's may be starting.
+    Undoing,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct Journal {
+    pub from: Vec<String>,
+    pub cluster: String,
+    pub phase: Phase,
+    /// How the project ran before it was stopped.
+    pub before: Survey,
+    /// The keys of its services in the groups in which they stop.
+    pub order: Vec<Vec<String>>,
+    pub rest: Rest,
+    /// By volume. An entry is the only proof that a volume holds nothing but a copy of Docker's data.
+    pub transfers: BTreeMap<String, Transfer>,
+    /// By an image's name and its ID under Docker, the reference that the cluster runs.
+    pub images: BTreeMap<String, String>,
+}
+
+/// Docker's side once it had stopped. If that changes, the copies are outdated.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Rest {
+    pub marks: BTreeSet<String>,
+    /// The time of each host.
+    pub since: Vec<String>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Transfer {
+    pub source: Source,
+    /// If the source is a single file, its name in the volume.
+    pub file: String,
+    pub bytes: u64,
+    /// The ID of the node that gets it.
+    pub node: String,
+    pub stage: Stage,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Stage {
+    Planned,
+    /// The volume exists if the import has ended unnoticed.
+    Sending,
+    /// With the volume's generation at that time.
+    Done(u64),
+    /// As `Done`, but Docker's data may have changed since.
+    Outdated(u64),
+}
+
+impl Stage {
+    pub fn outdated(self) -> Self {
+        if let Self::Done(generation) = self { Self::Outdated(generation) } else { self }
+    }
+}
+
+impl Transfer {
+    pub fn is_done(&self) -> bool {
+        matches!(self.stage, Stage::Done(_))
+    }
+
+    /// Whether no task has started on the volume since this has filled it.
+    pub fn is_all_of(&self, volume: &Volume) -> bool {
+        volume.idle_generation().is_some_and(|now| match self.stage {
+            Stage::Planned => false,
+            Stage::Sending => true,
+            Stage::Done(then) | Stage::Outdated(then) => then == now,
+        })
+    }
+}
+
+/// The journal's file, which this process alone may write.
+pub struct Store {
+    pub path: PathBuf,
+    _lock: File,
+}
+
+impl Store {
+    pub fn open(project: &str, from: &[String]) -> Result<(Self, Journal)> {
+        let path = memory::file(project, KIND, &from.join(" "))?;
+        let lock = path.with_extension("lock");
+        let created =
+            path.parent().map_or(Ok(()), crate::platform::create_private_directory).and_then(|()| File::create(&lock));
+        let file = created.map_err(|error| CliError::file("create", &lock, &error))?;
+        file.try_lock()
+            .map_err(|error| CliError::usage(format!("another command may be moving {project}: {error}")))?;
+        let journal = memory::read(&path)?.unwrap_or_else(|| Journal { from: from.to_vec(), ..Journal::default() });
+        Ok((Self { path, _lock: file }, journal))
+    }
+
+    pub fn write(&self, journal: &Journal) -> Result<()> {
+        memory::write(&self.path, journal)
+    }
+}
+
+impl Journal {
+    pub fn remedy(&self) -> String {
+        format!(
+            "\"swarm deploy --from {}\" continues the move, and with --undo starts Docker's side again",
+            self.from.join(" --from ")
+        )
+    }
+
+    /// Fails if the move went to another cluster, whose stack and volumes of the same names are not ours to change.
+    pub async fn bind_to(&mut self, client: &Client) -> Result<()> {
+        let cluster = cluster_id(client).await?;
+        if self.phase != Phase::Idle && self.cluster != cluster {
+            let message = format!("this move goes to cluster {}, and {} is another", self.cluster, client.host());
+            return Err(CliError::hinted(message, "select that cluster, or end the move with --undo"));
+        }
+        self.cluster = cluster;
+        Ok(())
+    }
+}
+
+async fn cluster_id(client: &Client) -> Result<String> {
+    Ok(text(&client.get("/swarm").await?, "/ID").to_owned())
+}
+
+/// The project's moves that have begun and are not undone.
+pub fn all(project: &str) -> Result<Vec<Journal>> {
+    let entries = memory::directory(project, KIND).and_then(|directory| std::fs::read_dir(directory).ok());
+    let paths = entries.into_iter().flatten().flatten().map(|entry| entry.path());
+    let journals = paths.filter(|path| path.extension().is_some_and(|it| it == "json"));
+    journals.filter_map(|path| memory::read(&path).transpose()).collect()
+}
+
+/// A plain deploy would start the application on a part of its data, or with other images and hostnames.
+pub async fn check_none_unfinished(client: &Client, project: &str) -> Result<()> {
+    for journal in all(project)?.iter().filter(|it| matches!(it.phase, Phase::Copying | Phase::Deploying)) {
+        if journal.cluster == cluster_id(client).await?
+            && crate::commands::stack::images::services(client, project).await?.is_empty()
+        {
+            return Err(CliError::hinted(
+                format!("the move of {project} from Docker has not finished"),
+                journal.remedy(),
+            ));
+        }
+    }
+    Ok(())
+}
