@@ -43,6 +43,7 @@ pub const EVENTS: &[(&str, Act)] = &[
     ("rollback", Act::Project(roll_back)),
     ("scale", Act::Project(scale_up_and_down)),
     ("crash", Act::Project(crash)),
+    ("stop-start", Act::Project(stop_and_start)),
     ("redeploy", Act::Project(remove_and_deploy)),
     ("move-volume", Act::Project(|site, project, _| move_data(site, project, project.data_host % 3 + 1))),
     ("prune", Act::Cluster(prune)),
@@ -131,6 +132,14 @@ fn crash(site: &Site, project: &mut Project, _: u64) {
         wait_until("the crash is noticed", SOON, || !site.tasks(&service).contains(&task));
     }
     serves_after(site, project, "has restarted the tasks");
+}
+
+fn stop_and_start(site: &Site, project: &mut Project, _: u64) {
+    succeeds(site, &project.developer, &format!("compose -p {} stop", project.name));
+    if ["db", "web"].iter().any(|role| !site.tasks(&format!("{}_{role}", project.name)).is_empty()) {
+        site.journal.fail(&project.name, Check::Truth, "a task runs after compose stop".into());
+    }
+    waits(site, project, &project.developer.clone(), &format!("compose -p {} start", project.name));
 }
 
 fn remove_and_deploy(site: &Site, project: &mut Project, _: u64) {

@@ -26,7 +26,7 @@ use traits::TRAITS;
 
 /// Together they have every trait. Traits with known failures are apart, so that those hide few other pairs.
 const PROJECTS: [&str; 4] = [
-    "volume data-directory lockstep backups file read-only-file source-tree secret replicas health-check password token",
+    "volume data-directory lockstep backups file read-only-file source-tree secret secret-variable replicas health-check password token",
     "backups project-backup image-volume file migration worker scheduled-job env-file private-image published-port own-name",
     "image-volume shared-volume tracked-ignored-file sidecar init-container allow-list route-check",
     "shared-directory",

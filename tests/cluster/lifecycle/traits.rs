@@ -85,6 +85,14 @@ pub const TRAITS: &[Trait] = &[
         it.push("web", "secrets", "key");
         it.shows("web", "/run/secrets/key", content);
     }),
+    of("secret-variable", None, |it, _| {
+        if it.is_after_upgrade() {
+            let value = format!("password-{}", it.release.secret);
+            it.secret("password", &format!("{value}\n"));
+            it.push("web", "secrets", json!({ "source": "password", "x-env": "PASSWORD" }));
+            it.facts.insert("web password".into(), value);
+        }
+    }),
     of("env-file", None, |it, _| {
         let greeting = format!("hello {}", it.release.files);
         it.file("web.env", &format!("GREETING='{greeting}'\n"));
