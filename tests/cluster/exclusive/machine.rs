@@ -18,6 +18,7 @@ fn files(hosts: &BareHosts, host: usize) -> String {
 #[test]
 fn three_bare_hosts_become_a_cluster_by_one_command_and_one_leaves_again() {
     let Some(hosts) = BareHosts::boot(3) else { return };
+    hosts.sh(1, "ip address add 198.51.100.1/24 dev eth0");
     let began = Instant::now();
     let (output, saw_join) = std::thread::scope(|scope| {
         let add = scope.spawn(|| hosts.try_sh(0, ADD));
@@ -35,6 +36,7 @@ fn three_bare_hosts_become_a_cluster_by_one_command_and_one_leaves_again() {
     assert_success(ADD, &output);
     let printed = String::from_utf8_lossy(&[output.stderr, output.stdout].concat()).into_owned();
     println!("{printed}took {took:.1?}");
+    assert!(printed.contains("the cluster uses 192.0.2.1, which SSH reached"));
     assert!(saw_join, "the scan of processes missed every join");
     assert!(printed.contains("3 nodes, including 3 managers") && !printed.contains("SWMTKN"));
     assert_eq!(nodes(&hosts), "host1 Ready Active, host2 Ready Active, host3 Ready Active");

@@ -226,7 +226,18 @@ async fn init(context: &Context, machine: &Machine, args: &AddArgs, progress: &P
     words.extend(args.data_path_port.iter().map(|port| format!("--data-path-port={port}")));
     words.extend(args.default_addr_pool.iter().map(|pool| format!("--default-addr-pool={pool}")));
     grant_access(machine, progress).await;
-    args.enter(machine, words, "").await?;
+    match (args.enter(machine, words.clone(), "").await, machine.shell.address) {
+        // Hosts that join take the address that leads to this one.
+        (Err(error), Some(address)) if error.to_string().contains("could not choose an IP address") => {
+            words.push(format!("--advertise-addr={address}"));
+            args.enter(machine, words, "").await?;
+            let choice = format!(
+                "it has several addresses, and the cluster uses {address}, which SSH reached; --advertise-addr chooses another"
+            );
+            progress.warn(&machine.name, choice);
+        }
+        (result, _) => result?,
+    }
     let is_current = select::is_unselected(context) && matches!(select::current(context).await, Ok(None));
     select::save_context(&name, machine, is_current)?;
     progress.set(&machine.name, "created the cluster");

@@ -33,6 +33,8 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 pub struct Shell {
     pub target: Target,
     pub uses_sudo: bool,
+    /// The host's own address of this connection.
+    pub address: Option<std::net::IpAddr>,
     /// Holds the connection. It ends when its standard input closes, so also when this process is killed.
     _master: Child,
     /// Of the control socket, if there is one.
@@ -76,7 +78,7 @@ impl Shell {
         words.extend(["-oControlPersist=no", "-oConnectTimeout=15", "-oServerAliveInterval=15"].map(str::to_owned));
         words.extend((!may_prompt).then(|| "-oBatchMode=yes".to_owned()));
         words.extend(target.destination());
-        words.push(format!("sh -c 'echo {MARKER}$(id -u); exec cat'"));
+        words.push(format!("sh -c 'echo {MARKER}$(id -u) $SSH_CONNECTION; exec cat'"));
         let mut master = spawn(&words)?;
         let stderr = tokio::spawn(read_all(master.stderr.take()));
         let line = tokio::time::timeout(LOGIN_TIMEOUT, first_line(&mut master)).await;
@@ -86,12 +88,15 @@ impl Shell {
             return Err(CliError::hinted(failure.to_string(), format!("check that \"ssh {target}\" logs in")));
         };
         // Such output would corrupt the API connection of a context.
-        let uid = line.strip_prefix(MARKER).ok_or_else(|| {
+        let facts = line.strip_prefix(MARKER).ok_or_else(|| {
             let message = format!("the login printed {:?}", line.chars().take(80).collect::<String>());
             CliError::hinted(message, "log in as a user whose shell prints nothing when it is not interactive")
         })?;
+        let mut facts = facts.split_whitespace();
+        let uses_sudo = facts.next() != Some("0");
+        let address = facts.nth(2).and_then(|it| it.parse().ok()).filter(|it: &std::net::IpAddr| !it.is_loopback());
         let steps_prompt = may_prompt && directory.is_none();
-        Ok(Self { target: target.clone(), uses_sudo: uid != "0", _master: master, directory, steps_prompt })
+        Ok(Self { target: target.clone(), uses_sudo, address, _master: master, directory, steps_prompt })
     }
 
     /// Runs a step of `host.sh`. Fails only if it cannot be run or does not end.
