@@ -319,7 +319,9 @@ fn judge(problem: &Problem, is_server_error: bool) -> (FaultKind, &'static str) 
     match problem.r#type.as_deref().and_then(|urn| urn.strip_prefix("urn:ietf:params:acme:error:")).unwrap_or("") {
         "accountDoesNotExist" => (FaultKind::AccountGone, "a new account will be created"),
         "unauthorized" if says("account is not valid") => (FaultKind::AccountGone, "a new account will be created"),
-        "rateLimited" if says("paused") => (FaultKind::Rejected, "open the CA's link, then run \"swarm route renew\""),
+        "rateLimited" if says("paused") || says("/unpause") => {
+            (FaultKind::Rejected, "open the CA's link, then run \"swarm route renew\"")
+        }
         "badNonce" | "orderNotReady" => (FaultKind::Outage, AUTOMATIC),
         _ if is_server_error => (FaultKind::Outage, AUTOMATIC),
         "rateLimited" => (FaultKind::Rejected, "it will be repeated when the CA's rate limit allows"),
