@@ -10,6 +10,7 @@ mod forms;
 mod host;
 mod include;
 mod interpolation;
+mod json_schema;
 mod limits;
 mod local_mounts;
 mod marks;
@@ -22,6 +23,7 @@ mod properties;
 mod reference;
 mod routes;
 mod saved;
+mod secrets;
 mod specs;
 
 use super::*;

@@ -10,6 +10,9 @@ const HEAD: &str = "\
 Every key that `swarm deploy` and the `swarm stack` commands know. See [the guide](deploy.md#compose-files) for merging,
 variables and examples. An unknown key is an error, unless its name starts with `x-`. Those are ignored, with a
 warning if they resemble one of the extensions below or are at the wrong level.
+
+An editor can complete and check these keys with [compose.schema.json](compose.schema.json). Copy that file into your
+project, and begin a compose file with `# yaml-language-server: $schema=compose.schema.json`.
 ";
 
 /// Paths are relative to a service, unless they start with `<volume>` or `<network>`.
@@ -77,6 +80,8 @@ const EXTENSIONS: &[(&str, &str)] = &[
         "ports[].x-proxy-protocol",
         "`true`: sends the client's address in a [PROXY header](networking.md#proxy-protocol).",
     ),
+    ("secrets[].x-env", "Also delivers the secret [as this variable](deploy.md#a-secret-as-a-variable)."),
+    ("<secret>.x-command", "Takes the secret [from a program](deploy.md#a-secret-from-a-program)."),
     ("x-policy", "[Network policy](networking.md#policies): which connections the service accepts."),
     ("<file>.x-backup", "[Backs up](data.md#backups) every volume that has no `x-backup` of its own."),
     (
@@ -141,7 +146,7 @@ const NO_EFFECT: &str = "No effect, as with `docker compose up -d`.";
 const CPU_LIMIT: &str = "Set the CPU limit, unless `cpus` does: the quota divided by the period, or else the count.";
 
 /// The keys of the mappings inside a value, and what their path adds to the value's.
-fn nested(kind: &Kind) -> Option<(String, &'static [Key])> {
+pub(super) fn nested(kind: &Kind) -> Option<(String, &'static [Key])> {
     let (suffix, keys) = match kind {
         Kind::Object(keys) | Kind::TextOr(keys) | Kind::ObjectOrNull(keys) => ("", *keys),
         Kind::TextOrList(keys) => ("[]", *keys),
@@ -232,7 +237,8 @@ fn page() -> String {
     let mut compose_only = Vec::new();
     for (parent, keys) in all {
         let mut names = Vec::new();
-        for key in keys {
+        // References to configs and to the secrets of a build share their table with those to secrets.
+        for key in keys.iter().filter(|key| key.name != "x-env" || parent == "secrets[]") {
             let path = join(&parent, key.name);
             match key.in_compose {
                 None => harmless.extend(key.fine.iter().map(|value| format!("{path}: {value}"))),
@@ -284,13 +290,17 @@ fn page() -> String {
     .concat()
 }
 
-#[test]
 #[allow(clippy::disallowed_methods, reason = "the page is read, and regenerated on demand")]
-fn the_compose_reference_is_up_to_date() {
-    let (path, page) = (concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/compose.md"), page());
+pub(super) fn assert_up_to_date(name: &str, content: &str) {
+    let path = format!("{}/../../docs/{name}", env!("CARGO_MANIFEST_DIR"));
     if std::env::var_os("REGENERATE").is_some() {
-        std::fs::write(path, &page).expect("the page is written");
+        std::fs::write(&path, content).expect("the page is written");
     }
     let stored = std::fs::read_to_string(path).unwrap_or_default();
-    assert!(stored == page, "docs/compose.md is stale: run this test with REGENERATE=1");
+    assert!(stored == content, "docs/{name} is stale: run this test with REGENERATE=1");
+}
+
+#[test]
+fn the_compose_reference_is_up_to_date() {
+    assert_up_to_date("compose.md", &page());
 }
