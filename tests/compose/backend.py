@@ -23,6 +23,8 @@ class Backend(Protocol):
     def up(self, checkout: Path, prune: bool) -> list[str]: ...
     def down(self, project: str) -> list[str]: ...
     def run(self, project: str, service: str) -> list[str]: ...
+    def compose(self) -> tuple[list[str], str]:
+        """The command, and its flag that confirms a deletion."""
 
 
 def cgroups(directory: Path) -> list[str]:
@@ -46,6 +48,9 @@ class Compose:
 
     def run(self, project: str, service: str) -> list[str]:
         return [*self.cli, "run", "--rm", "-T", service]
+
+    def compose(self) -> tuple[list[str], str]:
+        return self.cli, ""
 
 
 class Swarm:
@@ -75,3 +80,6 @@ class Swarm:
 
     def run(self, project: str, service: str) -> list[str]:
         return [*self.cli, "service", "run", f"{project}_{service}"]
+
+    def compose(self) -> tuple[list[str], str]:
+        return [*self.cli, "compose"], "--yes"

@@ -4,6 +4,11 @@ from harness.compare import ABSENT, Expected
 
 # By row: (project, path, our value).
 BY_ROW: dict[str, list[tuple[str, str, object]]] = {
+    "`down -v`": [
+        ("commands.everyday", "/line 43/status", 1),
+        ("commands.everyday", "/line 43/running", "db"),
+        ("commands.everyday", "/line 43/kept", 1),
+    ],
     "Hostname": [
         ("names.hostname", "/is the container's ID", False),
         ("names.hostname", "/kept in a redeploy", True),

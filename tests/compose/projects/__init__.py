@@ -2,6 +2,6 @@
 
 from catalogue import PROJECTS
 
-from . import api, files, health, names, network, order, process, redeploy, restart, stop, volumes  # noqa: F401
+from . import api, commands, files, health, names, network, order, process, redeploy, restart, stop, volumes  # noqa: F401
 
 __all__ = ["PROJECTS"]
