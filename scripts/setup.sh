@@ -119,7 +119,7 @@ take_conda() {
     say "fetching $1 into target/tools"
     work=$(mktemp -d)
     micromamba create --quiet --yes --root-prefix "$work/root" --prefix "$work/env" --override-channels --channel conda-forge "$2" >&2 \
-        && install -m 755 "$work/env/bin/${3:-$1}" "$tools/$1"
+        && install -m 755 "$(compgen -G "$work/env/bin/${3:-$1}" || find "$work/env/plugins" -name "$1_v*")" "$tools/$1"
     rm -rf "$work"
     [ -x "$tools/$1" ]
 }
@@ -365,6 +365,9 @@ for part in "$@"; do
             for package in traefik=3 docker-compose=5 restic=0.18; do
                 take_conda "${package%=*}" $package || skips "cannot get ${package%=*} without micromamba" "its test"
             done
+            take_conda sops go-sops=3 && take_conda age-keygen age=1 || skips "cannot get sops without micromamba" "its test"
+            take_conda tofu opentofu=1 && take_conda terraform-provider-docker terraform-provider-docker=4 \
+                || skips "cannot get OpenTofu without micromamba" "its test"
             for package in 2.6 3.0; do
                 take_conda "cosign-$package" "cosign=$package" cosign || skips "cannot get cosign without micromamba" "its test"
             done

@@ -17,6 +17,7 @@ mod compose;
 mod conditions;
 mod contents;
 mod daemon_log;
+mod daily;
 mod data_path;
 mod deploy;
 mod dev;

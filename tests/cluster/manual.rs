@@ -113,6 +113,7 @@ fn the_guides_to_compose_and_debugging_work() {
     laptop.sh(&format!("swarm load --cluster -t busybox:stable -i {}; swarm deploy", tools.display()));
     let said = follow(&laptop, "debug", &["# Debug", "A service keeps crashing", "Run a command", "Reach a private"]);
     assert!(said.contains("migrated") && said.contains("127.0.0.1:15432"), "{said}");
-    assert!(follow(&laptop, "from-compose", &[""]).contains("PATH="));
+    follow(&laptop, "from-compose", &[""]);
+    assert!(follow(&laptop, "compose-commands", &[""]).contains("PATH="));
     assert_eq!(laptop.sh("swarm service ls -q"), "");
 }

@@ -64,7 +64,7 @@ impl<'a> Laptop<'a> {
 
     /// Returns the standard error of a script that must exit with `code`.
     #[track_caller]
-    fn fails(&self, script: &str, code: i32) -> String {
+    pub fn fails(&self, script: &str, code: i32) -> String {
         let output = self.try_sh(script);
         let errors = String::from_utf8_lossy(&output.stderr).into_owned();
         assert_eq!(output.status.code(), Some(code), "{script}: {errors}");
