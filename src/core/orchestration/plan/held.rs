@@ -2,13 +2,16 @@
 //! first deploy: it waits for its dependencies again, and a one-shot runs again.
 
 use super::task::desire;
-use super::{Phase, Plan, reap, volumes};
+use super::{Phase, Plan, contents, reap, volumes};
 use crate::model::{RestoreRun, Service, StackRestore, Task, TaskState};
 use crate::store::View;
 use crate::{WallTime, volume};
 
 pub(super) fn run(view: &View, service: &Service, phase: Phase, now: WallTime, plan: &mut Plan) {
-    if phase == Phase::Volumes {
+    if phase == Phase::Contents && view.holder(service.id).is_none() {
+        // A one-off task of a stopped service needs the current secrets.
+        contents::raise(view, service, plan);
+    } else if phase == Phase::Volumes {
         volumes::record(view, service, plan);
     } else if phase == Phase::Reap {
         reap::reap_service(view, service, now, plan);
