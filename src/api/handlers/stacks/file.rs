@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hasher as _};
 use std::time::Duration;
 use swarm_core::control::Deployment;
-use swarm_core::model::{LABEL_IMAGE, NetworkSpec, StackRevision};
+use swarm_core::model::{NetworkSpec, StackRevision};
 use swarm_core::store::View;
 use tokio::sync::Semaphore;
 
@@ -228,8 +228,7 @@ async fn look_up(call: &Call, view: &View, loaded: &Loaded, resolve: Resolve, wa
     let mut wanted = Vec::new();
     for spec in loaded.stack.services.iter().map(|service| &service.spec) {
         let image = &spec.task.container.image;
-        let is_same =
-            view.service_by_name(&spec.name).is_some_and(|old| old.spec.labels.get(LABEL_IMAGE) == Some(image));
+        let is_same = view.service_by_name(&spec.name).is_some_and(|old| old.spec.has_image_name(image));
         if resolve == Resolve::Always || (resolve == Resolve::Changed && !is_same) {
             wanted.push((&spec.name, image));
         }

@@ -12,7 +12,7 @@ use api_types::json::Pinned;
 use clap::{Args, ValueEnum};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
-use swarm_core::model::LABEL_IMAGE;
+use swarm_core::model::{LABEL_IMAGE, is_same_image_name};
 
 /// For which images registries are asked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -56,7 +56,11 @@ impl ImageArgs {
             }
         };
         let (running, uploaded) = &tokio::try_join!(services(client, stack), uploaded)?;
-        let mut known = if self.resolve_image == ResolveImage::Changed { present(running) } else { BTreeMap::new() };
+        let mut known = if self.resolve_image == ResolveImage::Changed {
+            unchanged(running, list(body, "/Services"))
+        } else {
+            BTreeMap::new()
+        };
         for spec in list(body, "/Services").iter().filter(|_| self.follows_policy) {
             let (name, image) = (text(spec, "/Name"), text(spec, &format!("{CONTAINER}/Image")));
             let is_uploaded = uploaded.iter().any(|it| flag(it, "/Current") && text(it, "/Name") == image);
@@ -106,19 +110,33 @@ pub async fn services(client: &Client, stack: &str) -> Result<Vec<Value>> {
     client.list("/services", &[("filters", filters.as_deref())]).await
 }
 
-/// The images of the stack's services as their files named them, by the names of the services.
-fn present(services: &[Value]) -> BTreeMap<String, String> {
-    let image = |service: &Value| {
-        let named = object(service, "/Spec/Labels")?.get(LABEL_IMAGE)?.as_str()?;
-        Some((text(service, "/Spec/Name").to_owned(), named.to_owned()))
+/// The images of `specs` that are deployed under the same name, by the names of the services.
+fn unchanged(services: &[Value], specs: &[Value]) -> BTreeMap<String, String> {
+    let path = format!("{CONTAINER}/Image");
+    let image = |spec: &Value| {
+        let old = services.iter().map(|service| &service["Spec"]).find(|old| old["Name"] == spec["Name"])?;
+        let (label, wanted) = (object(old, "/Labels")?.get(LABEL_IMAGE)?.as_str()?, text(spec, &path));
+        is_same_image_name(label, text(old, &path), wanted).then(|| (text(spec, "/Name").to_owned(), wanted.to_owned()))
     };
-    services.iter().filter_map(image).collect()
+    specs.iter().filter_map(image).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use serde_json::json;
+
+    #[test]
+    fn an_image_name_is_unchanged_however_it_is_written() {
+        for (label, running, wanted, expected) in [
+            ("db", "db:latest@sha256:a", "db", true),
+            ("docker.io/library/db:1", "db:1@sha256:a", "docker.io/library/db:1", true),
+            ("db:1", "db:1@sha256:a", "db", false),
+            ("db:1@sha256:a", "db:1@sha256:a", "db:1", false),
+        ] {
+            assert_eq!(is_same_image_name(label, running, &compose::image_name(wanted)), expected, "{label}");
+        }
+    }
 
     #[test]
     fn an_image_is_asked_for_unless_its_service_has_it_by_that_name() {

@@ -13,6 +13,19 @@ pub const LABEL_NAMESPACE: &str = "com.docker.stack.namespace";
 /// The image of a service as the file names it, without the digest that was found for it; docker's.
 pub const LABEL_IMAGE: &str = "com.docker.stack.image";
 
+/// Whether a deploy that names `wanted` leaves a service's image name as it is. `label` is its [`LABEL_IMAGE`], which has
+/// the name as written, such as `postgres` for `postgres:latest`.
+pub fn is_same_image_name(label: &str, running: &str, wanted: &str) -> bool {
+    label == wanted || !label.contains('@') && running.split('@').next() == Some(wanted)
+}
+
+impl super::ServiceSpec {
+    /// See [`is_same_image_name`].
+    pub fn has_image_name(&self, wanted: &str) -> bool {
+        self.labels.get(LABEL_IMAGE).is_some_and(|label| is_same_image_name(label, &self.task.container.image, wanted))
+    }
+}
+
 /// The stack that the labels of an object name.
 pub fn stack_of(labels: &Labels) -> Option<&str> {
     labels.get(LABEL_NAMESPACE).map(String::as_str)

@@ -554,7 +554,7 @@ pub(super) fn keep(old: &Service, spec: &mut ServiceSpec) {
     if spec.task.container.pull_auth.is_none() {
         spec.task.container.pull_auth.clone_from(&kept.container.pull_auth);
     }
-    if old.spec.labels.get(LABEL_IMAGE) == Some(&spec.task.container.image) {
+    if old.spec.has_image_name(&spec.task.container.image) {
         spec.task.container.image.clone_from(&kept.container.image);
         if spec.task.placement.platforms.is_empty() {
             spec.task.placement.platforms.clone_from(&kept.placement.platforms);

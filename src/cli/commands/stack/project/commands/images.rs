@@ -140,8 +140,10 @@ impl Remembered {
     pub async fn keep(services: &Services, removed: &[&Value]) -> Result<()> {
         let mut all = Self::read(&services.client, &services.project)?;
         for service in removed {
-            let (name, tag) =
-                (services::name(service), service["Spec"]["Labels"][LABEL_IMAGE].as_str().unwrap_or_default());
+            let (name, tag) = (
+                services::name(service),
+                &compose::image_name(service["Spec"]["Labels"][LABEL_IMAGE].as_str().unwrap_or_default()),
+            );
             let (tag, reference) = match (all.valid(name, &services.all), running(&services.all, name)) {
                 (Some(pulled), _) => (pulled.tag.clone(), pulled.reference.clone()),
                 (None, Some(image))
