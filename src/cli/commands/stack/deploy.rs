@@ -68,6 +68,9 @@ pub struct DeployArgs {
 pub(super) struct Extras {
     #[serde(skip)]
     pub pins: Pins,
+    /// Images with their digests, by the name of the service. Two services may run different versions of one tag.
+    #[serde(skip)]
+    pub noted: BTreeMap<String, String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub untouched: Vec<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -240,6 +243,11 @@ impl DeployArgs {
         };
         check_external(client, stack).await?;
         let mut body = api_types::json::stack_request(stack).map_err(|error| CliError::usage(error.to_string()))?;
+        let image = "/TaskTemplate/ContainerSpec/Image";
+        for spec in list_mut(&mut body, "/Services").iter_mut().filter(|it| !built.contains_key(text(it, image))) {
+            let noted = self.extras.noted.get(text(spec, "/Name"));
+            set_some(spec, image, noted.cloned());
+        }
         tokio::try_join!(
             existing::tell_networks(client, stack),
             existing::tell_volumes(client, stack),
@@ -249,7 +257,7 @@ impl DeployArgs {
         build::pin(&mut body, built);
         // A digest from earlier needs its platforms too. Without the registry, a node that has the image can still run it.
         for reference in self.extras.pins.iter().filter(|(name, reference)| name != reference).map(|(_, it)| it) {
-            let is_user = |spec: &&mut Value| text(spec, "/TaskTemplate/ContainerSpec/Image") == reference;
+            let is_user = |spec: &&mut Value| text(spec, image) == reference;
             let users: Vec<&mut Value> = list_mut(&mut body, "/Services").iter_mut().filter(is_user).collect();
             if !users.is_empty()
                 && let Ok(pinned) = pin::resolve(client, reference, false, "").await?

@@ -13,7 +13,7 @@ use crate::commands::build::process::interruptible;
 use crate::commands::build::{BuildOptions, images};
 use crate::commands::image::cluster;
 use crate::commands::service::pin;
-use crate::commands::stack::build::{self, Pins};
+use crate::commands::stack::build;
 use crate::error::{CliError, Result};
 use crate::json::text;
 use clap::Args;
@@ -130,10 +130,14 @@ impl Remembered {
         self.0.get(service).filter(|note| note.replaces.as_deref() == running(deployed, service))
     }
 
-    pub fn pins(&self, stack: &Stack, deployed: &[Value]) -> Pins {
+    /// By the name of the service.
+    pub fn images(&self, stack: &Stack, deployed: &[Value]) -> BTreeMap<String, String> {
         let pinnable = stack.services.iter().filter(|it| it.spec.task.container.pull_policy != PullPolicy::Always);
-        let notes = pinnable.filter_map(|service| self.valid(&service.spec.name, deployed));
-        notes.map(|note| (note.tag.clone(), note.reference.clone())).collect()
+        let noted = |StackService { spec, .. }: &StackService| {
+            let note = self.valid(&spec.name, deployed).filter(|note| note.tag == spec.task.container.image)?;
+            Some((spec.name.clone(), note.reference.clone()))
+        };
+        pinnable.filter_map(noted).collect()
     }
 
     /// Before `removed` are removed. A database could not open its data with whatever `latest` has become.

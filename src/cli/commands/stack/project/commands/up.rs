@@ -79,8 +79,8 @@ impl StartOptions {
         let left = deployed.expires.map(|at| (at - time::OffsetDateTime::now_utc()).whole_nanoseconds());
         options.ttl = left.map(|nanos| i64::try_from(nanos).unwrap_or(i64::MAX).max(1));
         if !pulls {
-            options.extras.pins =
-                Remembered::read(client, &project.stack.name)?.pins(&project.stack, &deployed.services);
+            options.extras.noted =
+                Remembered::read(client, &project.stack.name)?.images(&project.stack, &deployed.services);
         }
         if !deployed.is_older_release {
             options.extras.untouched = project.files.disabled();
