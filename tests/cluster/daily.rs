@@ -16,7 +16,7 @@ fn with_images(cluster: &Cluster) -> Laptop<'_> {
 fn compose_commands_keep_data_until_its_deletion_is_confirmed() {
     let cluster = Cluster::up("habits", 1);
     let laptop = with_images(&cluster);
-    let mounts = "volumes: ['data:/data', './files:/files', 'shop_kept:/kept']";
+    let mounts = "volumes: ['data:/data', './files:/files', 'shop_kept:/kept', /own]";
     let migrate = format!("image: 'app:1', command: [sh, -c, 'echo migrated >> /data/rows'], {mounts}");
     let web = format!("{COMMON}, {mounts}, depends_on: {{migrate: {{condition: service_completed_successfully}}}}");
     let services = format!("migrate: {{{migrate}}}, web: {{{web}}}, tool: {{{COMMON}, {mounts}, profiles: [tools]}}");
@@ -35,6 +35,8 @@ fn compose_commands_keep_data_until_its_deletion_is_confirmed() {
     assert!(laptop.fails("swarm compose run --service-ports web", 125).contains("--service-ports is not supported"));
     assert!(laptop.sh("swarm compose stop; swarm status; swarm stack services").contains("0/0 (stopped)"));
     assert_eq!(laptop.sh("swarm compose start; swarm compose exec web cat /data/rows"), "first\nmigrated");
+    laptop.sh("swarm compose exec web touch /own/live; swarm compose run web touch /own/other");
+    assert_eq!(laptop.sh("swarm compose exec web ls /own"), "live");
     assert!(laptop.fails("swarm compose down -v", 1).contains("Deletes: shop_data"));
     laptop.sh("swarm compose exec web true; swarm compose down -v --yes");
     assert_eq!(laptop.sh("swarm compose run web cat /data/rows /files/rows /kept/rows"), "migrated\nfirst\nfirst");

@@ -25,6 +25,7 @@ fn read(mut body: Object, view: &View) -> Result<OneOffRequest, ApiError> {
         dir: body.string("WorkingDir")?,
         tty: body.bool("Tty")?,
         stdin: body.bool("OpenStdin")?,
+        own_volumes: false,
         debug: body.object("Debug")?.map(debug).transpose()?,
     };
     body.finish().map(|()| request)
@@ -36,7 +37,9 @@ pub async fn create(mut call: Call, name: &str) -> Outcome {
     }
     let (mut body, view) = (call.object().await?, call.view().await?);
     let (id, now) = (ServiceId(call.ports.cluster.random()), call.ports.cluster.now());
-    let service = match body.object("Spec")?.map(|spec| read_service_spec(spec, &view)).transpose()? {
+    let given = body.object("Spec")?.map(|spec| read_service_spec(spec, &view)).transpose()?;
+    let request = OneOffRequest { own_volumes: given.is_some(), ..read(body, &view)? };
+    let service = match given {
         None => Service::clone(lookup::service(&view, name)?),
         Some(read) if read.spec.name != name => return Err(ApiError::bad("Spec.Name: must be the name in the path")),
         Some(read) if !call.scope.has(stack_of(&read.spec.labels)) => {
@@ -44,7 +47,7 @@ pub async fn create(mut call: Call, name: &str) -> Outcome {
         }
         Some(read) => control::as_if_deployed(&call.unscoped.cluster.read().await?, read.spec, id)?,
     };
-    let mut spec = control::one_off_spec(&view, &service, read(body, &view)?, id)?;
+    let mut spec = control::one_off_spec(&view, &service, request, id)?;
     if let Some(auth) = call.registry_auth() {
         spec.task.container.pull_auth = Some(auth);
     }

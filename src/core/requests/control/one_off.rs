@@ -25,6 +25,8 @@ pub struct OneOffRequest {
     pub dir: String,
     pub tty: bool,
     pub stdin: bool,
+    /// As under Compose, its anonymous volumes and those of its image are new, and not the first replica's.
+    pub own_volumes: bool,
     /// Runs this image beside this task, and takes nothing else from the service.
     pub debug: Option<(String, TaskId)>,
 }
@@ -43,7 +45,7 @@ pub fn one_off_spec(
     }
     let (kind, mut task) = match &request.debug {
         Some((image, beside)) => ("debug", debug_task(view, service, image, *beside)?),
-        None => ("run", run_task(view, service)),
+        None => ("run", run_task(view, service, request.own_volumes)),
     };
     task.one_off = Some(OneOff { service: name.clone(), beside: request.debug.map(|(_, beside)| beside) });
     task.restart = RestartPolicy { condition: RestartCondition::None, ..RestartPolicy::default() };
@@ -125,7 +127,7 @@ fn debug_task(view: &View, service: &Service, image: &str, beside: TaskId) -> Re
 }
 
 /// The service's present task spec, without what makes a task serve or counts against its replicas.
-fn run_task(view: &View, service: &Service) -> TaskSpec {
+fn run_task(view: &View, service: &Service, own_volumes: bool) -> TaskSpec {
     // A release that waits for its migration must not start, or put its files into a shared volume.
     let mut tasks = view.tasks_of_service(service.id).filter(|task| task.is_wanted());
     let serving = release::awaited(view, service).and_then(|_| tasks.find(|task| !is_current(view, service, task)));
@@ -138,11 +140,26 @@ fn run_task(view: &View, service: &Service) -> TaskSpec {
     for network in &mut task.networks {
         *network = NetworkTarget::on(network.target);
     }
+    if own_volumes {
+        detach_kept_volumes(&service.spec.name, &mut task.container);
+    }
     share_data(view, service, &mut task);
     let container = &mut task.container;
     (container.readiness, container.liveness, container.keep_data) = (None, None, false);
     (container.endpoints, container.post_start, container.pre_stop) = Default::default();
     task
+}
+
+/// A second database server on a replica's directory would corrupt it.
+fn detach_kept_volumes(service: &str, container: &mut ContainerSpec) {
+    container.mounts.retain(|mount| !mount.is_image_volume());
+    for mount in &mut container.mounts {
+        if let MountSource::Volume { name, .. } = &mut mount.source
+            && kept_volume_name(service, &mount.target).as_ref() == Some(name)
+        {
+            name.clear();
+        }
+    }
 }
 
 /// Gives `spec` the data of the service's first slot. A volume that does not bind that slot must not bind the job either:
