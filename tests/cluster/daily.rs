@@ -38,7 +38,7 @@ fn compose_commands_keep_data_until_its_deletion_is_confirmed() {
     laptop.sh("swarm compose exec web touch /own/live; swarm compose run web touch /own/other");
     assert_eq!(laptop.sh("swarm compose exec web ls /own"), "live");
     assert!(laptop.fails("swarm compose down -v", 1).contains("Deletes: shop_data"));
-    laptop.sh("swarm compose exec web true; swarm compose down -v --yes");
+    laptop.sh("swarm compose exec web true; swarm compose run -d web; swarm compose down -v --yes");
     assert_eq!(laptop.sh("swarm compose run web cat /data/rows /files/rows /kept/rows"), "migrated\nfirst\nfirst");
 }
 
