@@ -173,7 +173,7 @@ async fn write_certificate(client: &Client, token: &str, folder: &Path) -> Resul
     Ok(())
 }
 
-pub(crate) fn shell_word(path: &Path) -> String {
+fn shell_word(path: &Path) -> String {
     let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned()).display().to_string();
     let plain = |c: char| c.is_ascii_alphanumeric() || "/._-+@".contains(c);
     if path.chars().all(plain) { path } else { format!("'{}'", path.replace('\'', r"'\''")) }

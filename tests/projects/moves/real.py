@@ -65,7 +65,7 @@ def move(project: Project, site: Site) -> None:
     check_equal("running under Docker", site.docker("ps", "--quiet"), "")
     for name in project.volumes:
         volume = f"{project.name}_{name}"
-        original = server / name.removeprefix("dir-")
+        original = server / name.removeprefix("dir-").removeprefix("files-")
         if not original.exists():
             original = Path(json.loads(site.docker("volume", "inspect", volume))[0]["Mountpoint"])
         compare_files(site, volume, original)

@@ -77,7 +77,7 @@ def rejections(site: Site) -> None:
     rejected("no container of project other", "-p", "other")
     rejected("names no mount", "--no-copy", "web:/typo")
     write_project(site, MOUNTS)
-    rejected("web:/settings.txt from")
+    rejected("--no-copy 'web:/settings.txt'")
     site.write("compose.yaml", original.replace("small:1", "small:2"))
     rejected("runs small:1 under Docker")
     site.write(

@@ -389,6 +389,10 @@ pub fn plan(stack: &mut Stack, checkout: &Checkout, deployed: &Deployed) -> Resu
                     }));
                     (bundle, is_recorded) = (same, false);
                 }
+                // They come from the old host.
+                if checkout.is_moving_in && source.is_mounted_writable {
+                    (bundle.contents.missed, bundle.contents.optional) = Default::default();
+                }
                 let missed = &bundle.contents.missed;
                 let paths: Vec<String> = missed.iter().map(|name| format!("{prefix}{name}")).collect();
                 plan.left_out.extend((!paths.is_empty()).then(|| abridged(&paths)));

@@ -50,10 +50,7 @@ impl Move<'_> {
             .unmatched
             .iter()
             .map(|(place, why)| format!("\n  {}", escape::line(&format!("{place} from {why}"))));
-        let flags = matched
-            .unmatched
-            .keys()
-            .map(|place| format!(" --no-copy {}", crate::commands::token::shell_word(place.as_ref())));
+        let flags = matched.unmatched.keys().map(|place| format!(" --no-copy '{}'", place.replace('\'', r"'\''")));
         Err(CliError::hinted(
             format!("these mounts cannot be copied:{}", String::from_iter(lines)),
             format!("correct the files, or go on without copying them:{}", escape::line(&String::from_iter(flags))),

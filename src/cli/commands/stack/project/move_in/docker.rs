@@ -46,6 +46,7 @@ pub struct Container {
     pub slot: u64,
     pub is_task: bool,
     pub is_running: bool,
+    pub has_never_run: bool,
     pub restart_policy: Value,
     pub image: String,
     pub image_id: String,
@@ -169,7 +170,8 @@ impl Docker {
                 };
                 let inspected =
                     inspect(client, host, text(&listed, "/Id")).await.map_err(failed(client, "inspect a container"))?;
-                survey.containers.push(Container { key, slot, is_task, is_running: is_live(&listed), ..inspected });
+                let (is_running, has_never_run) = (is_live(&listed), listed["State"] == "created");
+                survey.containers.push(Container { key, slot, is_task, is_running, has_never_run, ..inspected });
             }
         }
         if self.manager.is_none() && survey.containers.iter().any(|it| it.is_task) {

@@ -160,7 +160,11 @@ pub async fn check_none_unfinished(client: &Client, project: &str) -> Result<()>
         {
             return Err(CliError::hinted(
                 format!("the move of {project} from Docker has not finished"),
-                journal.remedy(),
+                format!(
+                    "{}; to deploy without the rest of its data, delete {}",
+                    journal.remedy(),
+                    memory::file(project, KIND, &journal.from.join(" "))?.display()
+                ),
             ));
         }
     }

@@ -150,13 +150,19 @@ fn warnings(container: &Container, ours: Option<&StackService>) -> Vec<String> {
         .filter(|entry| container.env.as_ref().is_some_and(|env| !env.contains(entry)) && !entry.contains("{{"));
     let names = Vec::from_iter(differing.filter_map(|entry| Some(entry.split_once('=')?.0))).join(", ");
     let size = crate::units::human_size(container.layer_bytes, 3);
-    let has_anonymous = container.is_task && container.mounts.iter().any(|mount| mount.is_anonymous);
+    let has_anonymous = container.mounts.iter().any(|mount| mount.is_anonymous);
     [
         (!names.is_empty())
             .then(|| format!("{key} gets other values than it has under Docker for {names}; check your .env")),
         (container.layer_bytes > LAYER_BYTES_MAX)
             .then(|| format!("{key} has written {size} outside its mounts, which is not copied")),
-        has_anonymous.then(|| {
+        (has_anonymous && container.has_never_run).then(|| {
+            let search = "docker volume ls -f dangling=true";
+            format!(
+                "{key} has never run, so its anonymous volume may be new; look for its earlier data with {search:?}"
+            )
+        }),
+        (has_anonymous && container.is_task).then(|| {
             format!("{key} has an anonymous volume; after --undo, Docker Swarm would start it with an empty one")
         }),
     ]

@@ -137,7 +137,12 @@ impl Move<'_> {
             self.take_images().await?;
             contents.create(self.rollout.client).await?;
             // The images' platforms can rule nodes out, and the images have taken space.
+            let announced = self.destinations(&matched).await?;
             self.place(&self.rollout.stack.clone(), &matched).await?;
+            let destinations = self.destinations(&matched).await?;
+            if destinations != announced {
+                write_out(&format!("The placement has changed since the plan:\n{destinations}"));
+            }
             self.rollout.prepare(&[]).await?;
             self.copy(&matched).await?;
             self.deploy().await
@@ -190,18 +195,23 @@ impl Move<'_> {
         self.rollout.plan.warnings.extend(matched.warnings.iter().map(|warning| escape::line(warning).into_owned()));
         self.rollout.deployed.volumes.extend(matched.copies.keys().map(|name| (name.clone(), true)));
         self.rollout.describe(verbose)?;
-        let nodes = node::names(self.rollout.client).await?;
-        for (volume, wanted) in &matched.copies {
-            let transfer = &self.journal.transfers[volume];
-            let (size, node) = (data::size(transfer.bytes), nodes.get(&transfer.node).unwrap_or(&transfer.node));
-            write_out(&section("Copies", [format!("{} ({size}) to volume {volume} on {node}", wanted.place)]));
-        }
+        write_out(&self.destinations(matched).await?);
         let secrets = contents.secrets.iter().map(|it| format!("secret {}", it.name));
         write_out(&section("Copies", secrets.chain(contents.configs.iter().map(|it| format!("config {}", it.name)))));
         write_out(&section("From here", matched.from_checkout.clone()));
         write_out(&section("Not copied", self.args.no_copy.clone()));
         write_out(&section("Images", self.rollout.options.extras.pins.keys().cloned()));
         Ok(())
+    }
+
+    async fn destinations(&self, matched: &Matched) -> Result<String> {
+        let nodes = node::names(self.rollout.client).await?;
+        let lines = matched.copies.iter().map(|(volume, wanted)| {
+            let transfer = &self.journal.transfers[volume];
+            let (size, node) = (data::size(transfer.bytes), nodes.get(&transfer.node).unwrap_or(&transfer.node));
+            section("Copies", [format!("{} ({size}) to volume {volume} on {node}", wanted.place)])
+        });
+        Ok(lines.collect())
     }
 
     async fn take_images(&mut self) -> Result<()> {
