@@ -25,6 +25,7 @@ from moves.site import Site
 TESTS: dict[str, Callable[[Site], None]] = {
     **{name: partial(real.move, project) for name, project in PROJECTS.items()},
     "rejections": small.rejections,
+    "source-tree": small.source_tree,
     "interruptions": small.interruptions,
     "stack": small.stack,
 }

@@ -1,6 +1,7 @@
 """A small project with each kind of mount, whose server lists all its files."""
 
 import json
+import shutil
 from urllib.request import ProxyHandler, build_opener
 
 from harness.deployment import eventually
@@ -97,6 +98,27 @@ def rejections(site: Site) -> None:
     site.swarm("volume", "create", "shop_named")
     rejected("has these volumes already")
     check_equal("Docker's side", state(site), before)
+
+
+def source_tree(site: Site) -> None:
+    """The checkout and the old host have different files in a writable mount."""
+    site.start_docker()
+    site.import_busybox()
+    site.write("report", REPORT)
+    (site.checkout / "src").mkdir()
+    for name in ("same", "edited", "installer"):
+        site.write(f"src/{name}", "shipped")
+    write_project(site, [*MOUNTS, "./src:/src"])
+    server = shutil.copytree(site.checkout, site.work / "server" / site.checkout.name)
+    run("git", "-C", site.checkout, "init")
+    run("git", "-C", site.checkout, "add", ".")
+    site.docker.compose(server, "create")
+    check("web has never run" in site.move("--dry-run"), "no warning of a new anonymous volume")
+    site.docker.compose(server, "start")
+    site.docker("exec", "shop-web-1", "sh", "-ec", "rm /src/installer; printf changed > /src/edited")
+    said = site.move()
+    check("web:/src keeps Docker's version of edited;" in said and "web:/src gains installer;" in said, said)
+    check("changedshipped" in site.swarm("compose", "exec", "web", "cat", "/src/edited", "/src/installer"), said)
 
 
 def interruptions(site: Site) -> None:

@@ -201,7 +201,8 @@ pub struct Bundle {
     name: String,
     config: Vec<u8>,
     diff_id: String,
-    layer: File,
+    /// A tar archive.
+    pub layer: File,
     /// See [`swarm_core::model::FilesMount::file`].
     pub file: String,
     pub contents: Contents,

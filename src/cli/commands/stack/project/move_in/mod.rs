@@ -7,6 +7,7 @@
 mod checks;
 mod data;
 mod docker;
+mod drift;
 mod journal;
 mod matching;
 mod old_side;
@@ -192,7 +193,11 @@ impl Move<'_> {
     }
 
     async fn describe(&mut self, matched: &Matched, contents: &Contents, verbose: bool) -> Result<()> {
-        self.rollout.plan.warnings.extend(matched.warnings.iter().map(|warning| escape::line(warning).into_owned()));
+        let drift = self.drift_warnings(matched).await;
+        self.rollout
+            .plan
+            .warnings
+            .extend(matched.warnings.iter().chain(&drift).map(|warning| escape::line(warning).into_owned()));
         self.rollout.deployed.volumes.extend(matched.copies.keys().map(|name| (name.clone(), true)));
         self.rollout.describe(verbose)?;
         write_out(&self.destinations(matched).await?);
