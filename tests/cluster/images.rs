@@ -184,3 +184,31 @@ fn a_volume_moves_only_to_a_node_that_can_get_the_image() {
     assert_eq!(cluster.wait_running(1, "db", 1, SOON)[0].node, target);
     assert_eq!(cluster.swarm(1, &["service", "exec", "db", "cat", "/data/db"]), "rows\n");
 }
+
+#[test]
+fn each_service_of_a_project_keeps_its_image_until_it_is_pulled() {
+    prereq::require!("docker-registry");
+    let cluster = Cluster::up("tags", 1);
+    let (_registry, laptop) = (Registry::start(&cluster), crate::project::Laptop::new(&cluster));
+    laptop.sh(&format!("echo {PASSWORD} | swarm login -u {USER} --password-stdin {REGISTRY}"));
+    let push = |version| {
+        let archive = cluster.make_app(version, &format!("app {version}\n"));
+        let load = format!("swarm load -i {}", archive.display());
+        laptop.sh(&format!("{load}; swarm tag app:{version} {REGISTRY}/app; swarm push {REGISTRY}/app"));
+    };
+    let service =
+        format!("{{image: '{REGISTRY}/app', stop_grace_period: 0s, deploy: {{update_config: {{monitor: 1ms}}}}}}");
+    laptop.write("compose.yaml", &format!("services: {{a: {service}, b: {service}}}"));
+    let up_after = |command: &str| {
+        laptop.sh(&format!("swarm compose {command}; swarm compose up -d --with-registry-auth"));
+        let inspect = "swarm service inspect -f '{{.Spec.TaskTemplate.ContainerSpec.Image}}'";
+        ["a", "b"].map(|key| laptop.sh(&format!("{inspect} shop_{key}")))
+    };
+    push(1);
+    let first = up_after("ps");
+    push(2);
+    assert_eq!(up_after("ps"), first);
+    let mixed = up_after("pull a");
+    assert!(mixed[0] != first[0] && mixed[1] == first[1], "{mixed:?}");
+    assert_eq!(up_after("down"), mixed);
+}
