@@ -210,5 +210,5 @@ fn each_service_of_a_project_keeps_its_image_until_it_is_pulled() {
     assert_eq!(up_after("ps"), first);
     let mixed = up_after("pull a");
     assert!(mixed[0] != first[0] && mixed[1] == first[1], "{mixed:?}");
-    assert_eq!(up_after("down"), mixed);
+    assert_eq!(up_after("down; swarm deploy --with-registry-auth"), mixed);
 }

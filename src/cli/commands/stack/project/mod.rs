@@ -100,6 +100,9 @@ pub async fn run(context: &Context, args: ProjectArgs) -> Result<()> {
     let client = &context.client().await?;
     move_in::check_none_unfinished(client, &project.stack.name).await?;
     let mut rollout = Rollout::new(client, &project, options).await?;
+    if !rollout.options.build_options.pulls() {
+        rollout.recall_images()?;
+    }
     rollout.adapt(!args.dry_run.dry_run)?;
     interruptible(async {
         rollout.describe(args.verbose)?;

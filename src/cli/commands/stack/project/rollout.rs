@@ -40,6 +40,13 @@ impl<'a> Rollout<'a> {
         Ok(Self { client, project, options, deployed, checkout, stack: project.stack.clone(), plan: Plan::default() })
     }
 
+    /// Takes the digests that `compose pull` and `compose down` have noted.
+    pub fn recall_images(&mut self) -> Result<()> {
+        let remembered = Remembered::read(self.client, &self.stack.name)?;
+        self.options.extras.noted = remembered.images(&self.stack, &self.deployed.services);
+        Ok(())
+    }
+
     /// Decides the mounts, packs their files and adds the defaults. If it `may_ask`, no signal handler must be installed
     /// yet, because Ctrl-C has to end a question at once.
     pub fn adapt(&mut self, may_ask: bool) -> Result<()> {

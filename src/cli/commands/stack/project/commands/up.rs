@@ -78,13 +78,13 @@ impl StartOptions {
         // Compose has no flag for the time to live, and a preview must stay one.
         let left = deployed.expires.map(|at| (at - time::OffsetDateTime::now_utc()).whole_nanoseconds());
         options.ttl = left.map(|nanos| i64::try_from(nanos).unwrap_or(i64::MAX).max(1));
-        if !pulls {
-            options.extras.noted =
-                Remembered::read(client, &project.stack.name)?.images(&project.stack, &deployed.services);
-        }
+
         if !deployed.is_older_release {
             options.extras.untouched = project.files.disabled();
             options.extras.untouched.extend(select::names(&project.stack, &[])?);
+        }
+        if !pulls {
+            rollout.recall_images()?;
         }
         rollout.adapt(true)?;
         Ok(rollout)
