@@ -16,7 +16,7 @@ fn with_images(cluster: &Cluster) -> Laptop<'_> {
 fn compose_commands_keep_data_until_its_deletion_is_confirmed() {
     let cluster = Cluster::up("habits", 1);
     let laptop = with_images(&cluster);
-    let mounts = "volumes: ['data:/data', './files:/files', 'shop_kept:/kept', /own]";
+    let mounts = "volumes: ['data:/data', './files:/files', 'shop_kept:/kept', /own, './code:/code']";
     let migrate = format!("image: 'app:1', command: [sh, -c, 'echo migrated >> /data/rows'], {mounts}");
     let web = format!("{COMMON}, {mounts}, depends_on: {{migrate: {{condition: service_completed_successfully}}}}");
     let services = format!("migrate: {{{migrate}}}, web: {{{web}}}, tool: {{{COMMON}, {mounts}, profiles: [tools]}}");
@@ -24,6 +24,7 @@ fn compose_commands_keep_data_until_its_deletion_is_confirmed() {
         "compose.yaml",
         &format!("services: {{{services}}}\nvolumes: {{data: {{}}, shop_kept: {{external: true}}}}"),
     );
+    laptop.write("code/main", "1");
     laptop.sh("echo first | swarm compose run --rm tool tee /data/rows /files/rows /kept/rows");
     let said = laptop.fails(
         "timeout --preserve-status -s INT 1m swarm compose up > ../log & \
@@ -37,6 +38,8 @@ fn compose_commands_keep_data_until_its_deletion_is_confirmed() {
     assert_eq!(laptop.sh("swarm compose start; swarm compose exec web cat /data/rows"), "first\nmigrated");
     laptop.sh("swarm compose exec web touch /own/live; swarm compose run web touch /own/other");
     assert_eq!(laptop.sh("swarm compose exec web ls /own"), "live");
+    laptop.write("code/main", "2");
+    assert!(laptop.sh("swarm compose run web true 2>&1").contains("undeployed changes in ./code"));
     assert!(laptop.fails("swarm compose down -v", 1).contains("Deletes: shop_data"));
     laptop.sh("swarm compose exec web true; swarm compose run -d web; swarm compose down -v --yes");
     assert_eq!(laptop.sh("swarm compose run web cat /data/rows /files/rows /kept/rows"), "migrated\nfirst\nfirst");

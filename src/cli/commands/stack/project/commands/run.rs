@@ -47,6 +47,7 @@ pub async fn run(context: &Context, location: &Location, args: RunArgs) -> Resul
         if own.iter().any(|name| rollout.deployed.service(name).is_none()) {
             rollout.plan.warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
         }
+        warn_of_shared_files(&rollout, &own);
         let alone = select::part(&rollout.stack, &own);
         rollout.stack = select::part(&rollout.stack, &all);
         provide(&mut rollout, &(&all - &own), &args.start).await?;
@@ -58,6 +59,19 @@ pub async fn run(context: &Context, location: &Location, args: RunArgs) -> Resul
     let image = text(&spec, &format!("{CONTAINER}/Image"));
     let headers = if rollout.options.with_registry_auth { registry_auth::auth_header(image).await } else { Vec::new() };
     one_off::run_spec(client, spec, (&args.options, command), &headers, args.detach).await
+}
+
+/// A writable mount is one volume for all its containers, so it has one version of the files at a time.
+fn warn_of_shared_files(rollout: &Rollout<'_>, own: &BTreeSet<String>) {
+    for service in rollout.stack.services.iter().filter(|service| own.contains(&service.spec.name)) {
+        let container = &service.spec.task.container;
+        for files in container.mounts.iter().filter_map(|mount| container.files_at(&mount.target)) {
+            if rollout.deployed.files(&files.source).is_some_and(|it| text(it, "/Image") != files.image) {
+                let path = files.source.escape_debug();
+                eprintln!("warning: until the command ends, running containers see your undeployed changes in {path}");
+            }
+        }
+    }
 }
 
 /// Creates the networks, secrets, configs and `dependencies` that the cluster lacks, and waits for all dependencies.
