@@ -783,7 +783,7 @@ paths:
             properties:
               Cmd: {type: array, items: {type: string}}
               Entrypoint: {type: array, items: {type: string}, description: One empty string removes the entrypoint}
-              Spec: {type: object, description: "A `ServiceSpec` to use in place of the deployed one. The service need not exist."}
+              Spec: {type: object, description: "A `ServiceSpec` to use in place of the deployed one. The service need not exist, and the task gets new anonymous volumes."}
               Env: {type: array, items: {type: string}}
               User: {type: string}
               WorkingDir: {type: string}

@@ -128,7 +128,8 @@ pub trait Files {
     fn dialect(&self) -> Dialect {
         Dialect::Stack
     }
-    /// The standard output of a secret's command, run in `directory`. A file from a stranger must not run anything.
+    /// The standard output of a secret's command, run in `directory`. By default it fails, because a compose file may
+    /// be untrusted.
     fn run(&self, _command: &[String], _directory: &str) -> Result<Vec<u8>, String> {
         Err("only the command line can run commands; use \"swarm deploy --allow-commands\"".to_owned())
     }
