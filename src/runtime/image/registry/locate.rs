@@ -61,18 +61,21 @@ impl Pull {
         }
     }
 
+    /// As [`Self::head`], but a rejection is `None` too, because the response to a GET has a body with the reason.
+    pub(super) async fn current_digest(&self, client: &RegistryClient) -> Result<Option<Digest>> {
+        match self.head(client, self.inner.registries.policy()).await {
+            Err(ImageError::Unauthorized { .. } | ImageError::NotInRegistry { .. }) => Ok(None),
+            other => other,
+        }
+    }
+
     /// The local image with its digest, if it is complete and a HEAD request shows that the name has not moved.
     pub(super) async fn already_here(&self, client: &RegistryClient) -> Result<Option<(Image, Digest)>> {
         let local = self.inner.state().image_named(&self.reference);
         let Some(local) = local.filter(|image| self.platform.distance(&image.config.platform()).is_some()) else {
             return Ok(None);
         };
-        let digest = match self.head(client, self.inner.registries.policy()).await {
-            Ok(Some(digest)) => digest,
-            // The response to a GET has a body with the reason.
-            Ok(None) | Err(ImageError::Unauthorized { .. } | ImageError::NotInRegistry { .. }) => return Ok(None),
-            Err(error) => return Err(error),
-        };
+        let Some(digest) = self.current_digest(client).await? else { return Ok(None) };
         let remote = self.inner.state().image_named(&self.reference.pinned(digest.clone()));
         let chain = crate::image::digest::chain_ids(&local.diff_ids);
         let is_complete = chain.iter().all(|layer| self.inner.layers.get(layer).is_some());

@@ -58,6 +58,7 @@ pub(crate) struct Registries {
     /// Starts as `options` say, and can be replaced.
     settings: Mutex<RegistrySettings>,
     checks: Mutex<refresh::Checks>,
+    summaries: Mutex<resolve::Summaries>,
     /// Credentials are given to one client each: a client sends them to its registry only.
     clients: Mutex<HashMap<ClientKey, Arc<RegistryClient>>>,
     downloads: Semaphore,
@@ -80,6 +81,7 @@ impl Registries {
             settings: Mutex::new(RegistrySettings::lenient(&options.insecure_registries, &mirrors)?),
             options,
             checks: Mutex::default(),
+            summaries: Mutex::default(),
             clients: Mutex::default(),
             downloads: Semaphore::new(DOWNLOADS_MAX),
             unpacks: Semaphore::new(UNPACKS_MAX),

@@ -2,16 +2,18 @@
 
 use super::client::RegistryClient;
 use super::download::fetch_small;
+use super::lock;
 use super::progress::Reporter;
 use super::pull::Pull;
 use crate::image::auth::RegistryAuth;
 use crate::image::config::ConfigFile;
 use crate::image::digest::Digest;
 use crate::image::error::{ImageError, Result};
-use crate::image::manifest::{self, Document};
+use crate::image::manifest::{self, Descriptor, Document};
 use crate::image::platform::Platform;
 use crate::image::reference::Reference;
 use crate::image::store::ImageStore;
+use std::collections::HashMap;
 use std::sync::Arc;
 
 /// Tags asked for at a time, and of one repository in all: more are pulled by name.
@@ -19,6 +21,29 @@ const TAGS_PAGE: usize = 100;
 const TAGS_MAX: usize = 1000;
 /// Bytes of a page; a tag has at most 128.
 const TAGS_BYTES_MAX: u64 = 1 << 20;
+/// Cached manifests, and the size of the largest one.
+const SUMMARIES_MAX: usize = 512;
+const SUMMARY_BYTES_MAX: u64 = 64 << 10;
+
+/// The manifests that lookups have read, by repository and digest. A registry counts a GET as a pull, but not a HEAD.
+pub(super) type Summaries = HashMap<(String, Digest), Arc<Summary>>;
+
+pub(super) struct Summary {
+    resolved: Resolved,
+    /// Empty unless it is an index.
+    entries: Vec<Descriptor>,
+}
+
+impl Summary {
+    /// The manifest that a Linux host of this architecture would run.
+    fn manifest_for(&self, architecture: &str) -> Option<&Digest> {
+        if self.entries.is_empty() {
+            return Some(&self.resolved.digest);
+        }
+        let platform = Platform { os: "linux".into(), architecture: architecture.into(), variant: String::new() };
+        manifest::choose(&self.entries, &platform.normalised(), "").ok().map(|entry| &entry.digest)
+    }
+}
 
 /// The answer (Docker API `GET /distribution/{name}/json`).
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,6 +65,18 @@ impl ImageStore {
         pull.at_first_endpoint(auth, |client| pull.resolve(client)).await
     }
 
+    /// The digest that `tag` has moved to since it was `pinned`. `None` if it has not, or only for other architectures.
+    pub async fn moved_to(
+        &self,
+        tag: &Reference,
+        pinned: &Digest,
+        architectures: &[String],
+        auth: Option<&RegistryAuth>,
+    ) -> Result<Option<Digest>> {
+        let pull = self.lookup(tag);
+        pull.at_first_endpoint(auth, |client| pull.moved_to(client, pinned, architectures)).await
+    }
+
     /// The tags that a repository has (OCI distribution-spec, "Listing Tags").
     pub async fn tags(&self, reference: &Reference, auth: Option<&RegistryAuth>) -> Result<Vec<String>> {
         let pull = self.lookup(reference);
@@ -54,19 +91,68 @@ impl ImageStore {
 
 impl Pull {
     async fn resolve(&self, client: Arc<RegistryClient>) -> Result<Resolved> {
+        let name = self.reference.name();
+        let is_known = lock(&self.inner.registries.summaries).keys().any(|(known, _)| *known == name);
+        // The HEAD request also proves that this caller may read the cached manifest.
+        let current = if is_known { self.current_digest(&client).await? } else { None };
+        let summary = match current.filter(|found| self.reference.digest().is_none_or(|wanted| wanted == found)) {
+            Some(digest) => self.summary(&client, &digest).await?,
+            None => self.fetch_summary(&client, self.reference.digest()).await?,
+        };
+        Ok(summary.resolved.clone())
+    }
+
+    async fn moved_to(
+        &self,
+        client: Arc<RegistryClient>,
+        pinned: &Digest,
+        architectures: &[String],
+    ) -> Result<Option<Digest>> {
+        let current = match self.current_digest(&client).await? {
+            Some(digest) => digest,
+            None => self.fetch_summary(&client, None).await?.resolved.digest.clone(),
+        };
+        if current == *pinned {
+            return Ok(None);
+        }
+        // If either cannot be read, as after the registry's garbage collection, the tag has moved all the same.
+        let both = tokio::try_join!(self.summary(&client, pinned), self.summary(&client, &current));
+        let is_same = both.is_ok_and(|(old, new)| {
+            architectures.iter().any(|it| old.manifest_for(it).is_some())
+                && architectures.iter().all(|it| old.manifest_for(it) == new.manifest_for(it))
+        });
+        Ok((!is_same).then_some(current))
+    }
+
+    async fn summary(&self, client: &RegistryClient, digest: &Digest) -> Result<Arc<Summary>> {
+        let cached = lock(&self.inner.registries.summaries).get(&(self.reference.name(), digest.clone())).cloned();
+        match cached {
+            Some(summary) => Ok(summary),
+            None => self.fetch_summary(client, Some(digest)).await,
+        }
+    }
+
+    async fn fetch_summary(&self, client: &RegistryClient, digest: Option<&Digest>) -> Result<Arc<Summary>> {
         let shown = self.reference.familiar();
-        let (digest, bytes) = self.document(&client, self.reference.digest()).await?;
-        let platforms = match Document::parse(&bytes, &shown)? {
+        let (digest, bytes) = self.document(client, digest).await?;
+        let (platforms, entries) = match Document::parse(&bytes, &shown)? {
             Document::Index(entries) => {
                 let images = entries.iter().filter(|entry| entry.is_image());
-                images.filter_map(|entry| entry.platform.clone()).map(Platform::normalised).collect()
+                (images.filter_map(|entry| entry.platform.clone()).map(Platform::normalised).collect(), entries)
             }
             Document::Image(manifest) => {
-                let config = self.config(&client, &manifest.config).await?;
-                vec![ConfigFile::parse(&config, &shown)?.to_public().platform()]
+                let config = self.config(client, &manifest.config).await?;
+                (vec![ConfigFile::parse(&config, &shown)?.to_public().platform()], Vec::new())
             }
         };
-        Ok(Resolved { digest, media_type: manifest::media_type(&bytes), size: bytes.len() as u64, platforms })
+        let (key, size) = ((self.reference.name(), digest.clone()), bytes.len() as u64);
+        let resolved = Resolved { digest, media_type: manifest::media_type(&bytes), size, platforms };
+        let (summary, mut cache) = (Arc::new(Summary { resolved, entries }), lock(&self.inner.registries.summaries));
+        if cache.len() >= SUMMARIES_MAX {
+            cache.clear();
+        }
+        cache.extend((size <= SUMMARY_BYTES_MAX).then(|| (key, summary.clone())));
+        Ok(summary)
     }
 
     async fn tags(&self, client: Arc<RegistryClient>) -> Result<Vec<String>> {

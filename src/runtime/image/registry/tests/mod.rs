@@ -8,6 +8,7 @@ mod peers;
 mod push;
 mod real;
 mod refresh;
+mod resolve;
 mod servers;
 mod signatures;
 mod tls;
