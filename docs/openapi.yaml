@@ -1199,6 +1199,26 @@ paths:
       responses:
         "200": {description: The versions, schema: {type: array, items: {$ref: "#/definitions/ClusterImage"}}}
         default: {$ref: "#/responses/error"}
+  /outdated-images:
+    get:
+      operationId: OutdatedImages
+      summary: Asks registries whether the services' [tags have moved](images.md#outdated-images).
+      x-access: stack write
+      responses:
+        "200":
+          description: Each deployed version of a tag
+          schema:
+            type: array
+            items:
+              type: object
+              properties:
+                Image: {type: string}
+                Status: {type: string, enum: [current, outdated, unknown]}
+                Digest: {type: string}
+                NewDigest: {type: string}
+                Error: {type: string}
+                Services: {type: array, items: {type: string}}
+        default: {$ref: "#/responses/error"}
   /cluster-images/missing:
     post:
       operationId: ClusterImageMissing

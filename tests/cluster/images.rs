@@ -189,7 +189,7 @@ fn a_volume_moves_only_to_a_node_that_can_get_the_image() {
 fn each_service_of_a_project_keeps_its_image_until_it_is_pulled() {
     prereq::require!("docker-registry");
     let cluster = Cluster::up("tags", 1);
-    let (_registry, laptop) = (Registry::start(&cluster), crate::project::Laptop::new(&cluster));
+    let (registry, laptop) = (Registry::start(&cluster), crate::project::Laptop::new(&cluster));
     laptop.sh(&format!("echo {PASSWORD} | swarm login -u {USER} --password-stdin {REGISTRY}"));
     let push = |version| {
         let archive = cluster.make_app(version, &format!("app {version}\n"));
@@ -206,9 +206,14 @@ fn each_service_of_a_project_keeps_its_image_until_it_is_pulled() {
     };
     push(1);
     let first = up_after("ps");
+    let outdated = "swarm image outdated --format '{{.Status}} {{.Services}}'";
+    assert_eq!(laptop.sh(outdated).trim(), "current shop_a, shop_b");
     push(2);
     assert_eq!(up_after("ps"), first);
     let mixed = up_after("pull a");
     assert!(mixed[0] != first[0] && mixed[1] == first[1], "{mixed:?}");
     assert_eq!(up_after("down; swarm deploy --with-registry-auth"), mixed);
+    assert_eq!(laptop.sh(outdated).trim(), "current shop_a\noutdated shop_b");
+    drop(registry);
+    assert_eq!(laptop.sh(&format!("{outdated} || echo $?")).trim(), "unknown shop_a\nunknown shop_b\n1");
 }

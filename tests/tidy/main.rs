@@ -308,7 +308,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
             "volume",
         ],
     ),
-    ("image", &["access", "controller", "feature", "maintenance", "spec", "store"]),
+    ("image", &["access", "constraint", "controller", "feature", "maintenance", "monitor", "notify", "spec", "store"]),
     ("image_policy", &["distribution", "spec", "store"]),
     (
         "leader",

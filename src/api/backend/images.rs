@@ -177,4 +177,16 @@ pub trait Images: Send + Sync + 'static {
 
     /// Asks the registry what a reference names.
     fn distribution<'a>(&'a self, reference: &'a str, auth: Option<RegistryAuth>) -> Answer<'a, DistributionInfo>;
+
+    /// The digest that a tag has moved to in its registry, if that changes the image of one of these architectures.
+    /// The login is as a service stores it.
+    fn moved_tag<'a>(
+        &'a self,
+        _tag: &'a str,
+        _pinned: &'a str,
+        _architectures: &'a [String],
+        _auth: Option<&'a swarm_core::Sensitive<String>>,
+    ) -> Answer<'a, Option<String>> {
+        Box::pin(async { Err(Failure::Unavailable("this host cannot look up tags".to_owned())) })
+    }
 }

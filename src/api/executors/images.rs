@@ -8,11 +8,13 @@ use crate::peer::images::images_of;
 use std::time::Duration;
 use swarm_core::NodeId;
 use swarm_core::controller::CallError;
+use swarm_core::image::outdated::{Lookup, Verdict};
 use swarm_core::image::{replication, survey};
 use swarm_core::model::PlatformImage;
 
 const COPY_TIMEOUT: Duration = Duration::from_secs(3600);
 const COLLECT_TIMEOUT: Duration = Duration::from_secs(600);
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The executor of [`Repair`](swarm_core::image::repair::Repair) and [`Replication`](replication::Replication).
 pub async fn replicate(ports: Ports, request: replication::Request) -> Result<(), CallError> {
@@ -29,6 +31,20 @@ pub async fn survey(ports: Ports, request: survey::Request) -> Result<Option<Ima
     match request {
         survey::Request::Sync(node, holdings) => on(node, sync(&ports, node, holdings)).await.map(Some),
         survey::Request::Collect(node, garbage) => on(node, collect(&ports, node, garbage)).await.map(|_| None),
+    }
+}
+
+/// Asks a tag's registry from this manager.
+pub async fn look_up(ports: Ports, lookup: Lookup) -> Verdict {
+    let digest = match &lookup.digest {
+        Ok(digest) => digest,
+        Err(reason) => return Verdict::Unknown((*reason).to_owned()),
+    };
+    let moved = ports.local.moved_tag(&lookup.tag, digest, &lookup.architectures, lookup.auth.as_ref());
+    match tokio::time::timeout(LOOKUP_TIMEOUT, moved).await {
+        Ok(Ok(moved)) => moved.map_or(Verdict::Current, Verdict::Outdated),
+        Ok(Err(failure)) => Verdict::Unknown(failure.to_string()),
+        Err(_) => Verdict::Unknown(format!("the registry did not respond within {} s", LOOKUP_TIMEOUT.as_secs())),
     }
 }
 

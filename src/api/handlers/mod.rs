@@ -19,6 +19,7 @@ pub mod networks;
 pub mod nodes;
 pub mod notifications;
 pub mod one_off;
+pub mod outdated_images;
 pub mod plugins;
 pub mod quotas;
 pub mod rebalance;

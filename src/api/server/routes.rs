@@ -10,9 +10,9 @@ use crate::Server;
 use crate::handlers::image_policy;
 use crate::handlers::{
     audit, backup, certificates, cluster_images, configs, containers, disk_usage, doctor, dry_run, events, exec,
-    images, maintenance, metrics, networks, nodes, notifications, one_off, plugins, quotas, rebalance, registry,
-    route_logs, routes, schedulers, secrets, service_history, services, session, stack_logs, stacks, status, swarm,
-    system, tasks, tokens, unsupported, upgrade, usage, volumes, watch,
+    images, maintenance, metrics, networks, nodes, notifications, one_off, outdated_images, plugins, quotas, rebalance,
+    registry, route_logs, routes, schedulers, secrets, service_history, services, session, stack_logs, stacks, status,
+    swarm, system, tasks, tokens, unsupported, upgrade, usage, volumes, watch,
 };
 use futures_util::future::BoxFuture;
 use swarm_core::model::Duty;
@@ -334,6 +334,7 @@ pub static ROUTES: &[Route] = routes! { |call, server, name|
     POST   "cluster-images/publish"    Write(Stacks),  Never     => cluster_images::publish(call);
     POST   "cluster-images/prune"      Write(Cluster), Never     => cluster_images::remove::prune(call);
     DELETE "cluster-images/**"         Write(Stacks),  Never     => cluster_images::remove::remove(call, name);
+    GET    "outdated-images"           Write(Stacks),  Never     => outdated_images::list(call);
     POST   "image-data/*"              Full,           Internal  => cluster_images::peer::serve(call, name);
 
     GET    "volume-data"               Full,           Internal  => volumes::peer::inventory(call);

@@ -432,6 +432,26 @@ impl Images for BoundLocal {
     ) -> Answer<'a, DistributionInfo> {
         Box::pin(distribution(&self.engine.images, reference, auth))
     }
+
+    fn moved_tag<'a>(
+        &'a self,
+        tag: &'a str,
+        pinned: &'a str,
+        architectures: &'a [String],
+        auth: Option<&'a swarm_core::Sensitive<String>>,
+    ) -> Answer<'a, Option<String>> {
+        Box::pin(async move {
+            let (tag, pinned) =
+                (Reference::parse(tag).map_err(failure)?, runtime::image::Digest::parse(pinned).map_err(failure)?);
+            let auth = auth
+                .map(|it| runtime::image::RegistryAuth::from_auth_config(it.expose()))
+                .transpose()
+                .map_err(failure)?
+                .flatten();
+            let moved = self.engine.images.moved_to(&tag, &pinned, architectures, auth.as_ref()).await;
+            Ok(moved.map_err(failure)?.map(|digest| digest.to_string()))
+        })
+    }
 }
 
 impl BoundLocal {

@@ -3,6 +3,7 @@
 pub mod cluster;
 mod history;
 pub mod list;
+mod outdated;
 mod prune;
 mod save;
 pub mod transfer;
@@ -30,6 +31,8 @@ pub enum ImageCommand {
     Rm(RemoveArgs),
     /// Remove images that no container uses
     Prune(prune::PruneArgs),
+    /// List the tags of services that have moved in their registries; changes nothing
+    Outdated(outdated::OutdatedArgs),
     #[command(flatten)]
     Top(TopImageCommand),
 }
@@ -102,6 +105,7 @@ pub async fn run(context: &Context, command: ImageCommand) -> Result<()> {
         }
         ImageCommand::Rm(args) => remove(&context.client().await?, args).await,
         ImageCommand::Prune(args) => prune::run(context, args).await,
+        ImageCommand::Outdated(args) => outdated::run(&context.client().await?, &args).await,
         ImageCommand::Top(command) => run_top(context, command).await,
     }
 }
