@@ -81,7 +81,7 @@ paths:
   /notification-settings:
     get:
       operationId: NotificationSettings
-      summary: Returns the cluster's name and the link that messages have.
+      summary: Returns the name and the link in messages, and whether images are checked daily.
       x-access: cluster read
       responses:
         "200": {description: The settings, schema: {$ref: "#/definitions/NotificationSettings"}}
@@ -1938,6 +1938,7 @@ definitions:
     properties:
       ClusterName: {type: string}
       Link: {type: string}
+      OutdatedImages: {type: boolean, description: Whether tags are looked up daily}
   MuteRequest:
     type: object
     required: [Target]

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 pub struct Settings {
     pub cluster_name: Option<String>,
     pub link: Option<String>,
+    pub outdated_images: Option<bool>,
 }
 
 /// A message that the leader asks another manager to send. That one has the channel's address in its own store.

@@ -100,12 +100,16 @@ fn cluster_of(view: &View) -> Result<&Cluster, ApiError> {
 pub async fn settings(call: Call) -> Outcome {
     let view = call.view().await?;
     let alerting = &cluster_of(&view)?.alerting;
-    ok(to_json(&Settings { cluster_name: Some(alerting.cluster_name.clone()), link: Some(alerting.link.clone()) })?)
+    ok(to_json(&Settings {
+        cluster_name: Some(alerting.cluster_name.clone()),
+        link: Some(alerting.link.clone()),
+        outdated_images: Some(alerting.outdated_images),
+    })?)
 }
 
 pub async fn update_settings(mut call: Call) -> Outcome {
-    let Settings { cluster_name, link } = from_json(call.value().await?)?;
+    let Settings { cluster_name, link, outdated_images } = from_json(call.value().await?)?;
     let (name, link) = (cluster_name.as_deref(), link.as_deref());
-    decide_and_submit(&call, |view, now| Ok(alerting::set_signature(view, name, link, now)?)).await?;
+    decide_and_submit(&call, |view, now| Ok(alerting::set_settings(view, name, link, outdated_images, now)?)).await?;
     empty(StatusCode::NO_CONTENT)
 }

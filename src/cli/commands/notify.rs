@@ -43,7 +43,7 @@ pub enum NotifyCommand {
     /// Remove channels
     #[command(visible_alias = "remove")]
     Rm(NamesArgs),
-    /// Show or set the cluster's name and a link, which every message has
+    /// Show or set the cluster's name and a link in messages, and the daily check of images
     Settings {
         /// Name of the cluster in messages; empty to use its ID
         #[arg(long, value_name = "NAME")]
@@ -51,6 +51,9 @@ pub enum NotifyCommand {
         /// URL at the end of each message, such as the dashboard's; empty to remove it
         #[arg(long, value_name = "URL")]
         link: Option<String>,
+        /// Ask registries daily whether the services' tags have moved, and send a notice for each that has
+        #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+        outdated_images: Option<bool>,
     },
     /// Send a test message now, and report what the receiver responds
     Test(NamesArgs),
@@ -140,17 +143,23 @@ pub async fn run(context: &Context, command: NotifyCommand) -> Result<()> {
                 &Output { quiet: args.quiet, format: args.format.as_deref() },
             )
         }
-        NotifyCommand::Settings { cluster_name, link } => {
-            if cluster_name.is_some() || link.is_some() {
+        NotifyCommand::Settings { cluster_name, link, outdated_images } => {
+            if cluster_name.is_some() || link.is_some() || outdated_images.is_some() {
                 client
-                    .post(SETTINGS, &[], Some(&json!(Settings { cluster_name, link })))
+                    .post(SETTINGS, &[], Some(&json!(Settings { cluster_name, link, outdated_images })))
                     .await
                     .map_err(hint_upgrade)?;
             }
-            let Settings { cluster_name, link } = decode(client.get(SETTINGS).await.map_err(hint_upgrade)?)?;
+            let Settings { cluster_name, link, outdated_images } =
+                decode(client.get(SETTINGS).await.map_err(hint_upgrade)?)?;
             let [name, link] =
                 [cluster_name, link].map(|it| it.filter(|it| !it.is_empty()).unwrap_or_else(|| "(not set)".into()));
-            write_out(&format!("Cluster name: {}\nLink:         {}\n", escape::line(&name), escape::line(&link)));
+            let images = if outdated_images == Some(true) { "checked daily" } else { "not checked" };
+            write_out(&format!(
+                "Cluster name: {}\nLink:         {}\nImages:       {images}\n",
+                escape::line(&name),
+                escape::line(&link)
+            ));
             Ok(())
         }
         NotifyCommand::Rm(args) => {

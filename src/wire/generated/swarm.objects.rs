@@ -2605,6 +2605,21 @@ pub struct MonitorRecord {
     pub deployed_index: u64,
     #[prost(int64, tag = "8")]
     pub deployed_time: i64,
+    /// Feature level 4.
+    #[prost(message, optional, tag = "9")]
+    pub image_check: ::core::option::Option<ImageCheck>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ImageCheck {
+    #[prost(int64, tag = "1")]
+    pub time: i64,
+    #[prost(btree_map = "string, string", tag = "2")]
+    pub moved: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(string, repeated, tag = "3")]
+    pub failed: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Channel {
@@ -2646,6 +2661,8 @@ pub struct Alerting {
     pub cluster_name: ::prost::alloc::string::String,
     #[prost(string, tag = "4")]
     pub link: ::prost::alloc::string::String,
+    #[prost(bool, tag = "5")]
+    pub outdated_images: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StackQuota {
@@ -4242,6 +4259,8 @@ pub enum NoticeEvent {
     Test = 4,
     /// Feature level 4.
     Failed = 5,
+    /// Feature level 4.
+    Image = 6,
 }
 impl NoticeEvent {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -4256,6 +4275,7 @@ impl NoticeEvent {
             Self::Deployed => "NOTICE_EVENT_DEPLOYED",
             Self::Test => "NOTICE_EVENT_TEST",
             Self::Failed => "NOTICE_EVENT_FAILED",
+            Self::Image => "NOTICE_EVENT_IMAGE",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -4267,6 +4287,7 @@ impl NoticeEvent {
             "NOTICE_EVENT_DEPLOYED" => Some(Self::Deployed),
             "NOTICE_EVENT_TEST" => Some(Self::Test),
             "NOTICE_EVENT_FAILED" => Some(Self::Failed),
+            "NOTICE_EVENT_IMAGE" => Some(Self::Image),
             _ => None,
         }
     }

@@ -379,6 +379,7 @@ fn monitor(text: &str, number: u64) -> MonitorRecord {
         notices: vec![Notice { number, time, event, incident: 3, title: text.into(), problems, omitted: 4 }],
         deliveries: vec![delivery(None), delivery(Some(0))],
         last_notice: number,
+        image_check: Some(ImageCheck { time, moved: [(text.into(), "d".into())].into(), failed: vec![text.into()] }),
         ..MonitorRecord::default()
     }
 }
@@ -392,6 +393,7 @@ fn alerted(text: &str, number: u64) -> Cluster {
             mutes,
             cluster_name: text.into(),
             link: "link".into(),
+            outdated_images: true,
         }),
         quotas: vec![StackQuota { stack: text.into(), tasks: number, nano_cpus: 2, memory_bytes: 3 }],
         epochs: vec![WallTime(7)],

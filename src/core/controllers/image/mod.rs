@@ -5,6 +5,7 @@
 
 pub mod collect;
 pub mod copies;
+pub mod daily_check;
 pub mod outdated;
 mod pin;
 pub mod protocol;

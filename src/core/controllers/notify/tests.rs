@@ -151,7 +151,8 @@ fn a_full_queue_fits_each_receivers_limit() {
 #[test]
 fn every_format_has_the_clusters_name_and_link_however_long_the_message_is() {
     let mut harness = with_channel(Notifier::default(), ChannelKind::Webhook);
-    let set = |link| control::alerting::set_signature(&harness.store.view(), Some("prod"), Some(link), WallTime(0));
+    let set =
+        |link| control::alerting::set_settings(&harness.store.view(), Some("prod"), Some(link), None, WallTime(0));
     assert!(["a.test", "https://", "https://a.test/<!here>", "https://a b"].into_iter().all(|link| set(link).is_err()));
     harness.commit(&set("https://a.test/ui").unwrap());
     open(&mut harness, 1..=64);

@@ -83,9 +83,15 @@ pub fn remove_channel(view: &View, name: &str, now: WallTime) -> Result<Txn, Ref
     })
 }
 
-/// Sets what messages say of the cluster. `None` keeps a value, and an empty one removes it.
-pub fn set_signature(view: &View, name: Option<&str>, link: Option<&str>, now: WallTime) -> Result<Txn, Refusal> {
-    feature::require_level(view, 4, "a name or a link in notifications")?;
+/// `None` keeps a value, and an empty text removes it.
+pub fn set_settings(
+    view: &View,
+    name: Option<&str>,
+    link: Option<&str>,
+    outdated_images: Option<bool>,
+    now: WallTime,
+) -> Result<Txn, Refusal> {
+    feature::require_level(view, 4, "a notification setting")?;
     if name.is_some_and(|name| name.len() > NAME_BYTES_MAX || name.contains(char::is_control)) {
         return invalid(format!("ClusterName: must be one line of at most {NAME_BYTES_MAX} bytes"));
     }
@@ -103,6 +109,12 @@ pub fn set_signature(view: &View, name: Option<&str>, link: Option<&str>, now: W
     change(view, now, |alerting| {
         name.into_iter().for_each(|name| name.trim().clone_into(&mut alerting.cluster_name));
         link.into_iter().for_each(|link| link.clone_into(&mut alerting.link));
+        if outdated_images == Some(true) && !alerting.channels.iter().any(Channel::wants_images) {
+            return invalid(
+                "no channel would hear of outdated images; add one with \"swarm notify add\", without --critical-only",
+            );
+        }
+        alerting.outdated_images = outdated_images.unwrap_or(alerting.outdated_images);
         Ok(())
     })
 }

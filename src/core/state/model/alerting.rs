@@ -15,6 +15,9 @@ pub struct Alerting {
     pub cluster_name: String,
     #[serde(default)]
     pub link: String,
+    /// The leader looks for outdated images daily. Feature level 4.
+    #[serde(default)]
+    pub outdated_images: bool,
 }
 
 impl Alerting {
@@ -100,10 +103,15 @@ impl Channel {
         }
     }
 
+    pub fn wants_images(&self) -> bool {
+        !self.critical_only && !matches!(self.kind, ChannelKind::Heartbeat | ChannelKind::Alertmanager)
+    }
+
     pub fn wants(&self, notice: &Notice) -> bool {
         match notice.event {
             _ if self.kind == ChannelKind::Heartbeat => false,
             NoticeEvent::Test => true,
+            NoticeEvent::Image => self.wants_images(),
             NoticeEvent::Deployed => self.deploys,
             NoticeEvent::Failed => self.deploys || !self.critical_only,
             NoticeEvent::Opened | NoticeEvent::Resolved => {

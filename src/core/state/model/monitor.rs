@@ -183,6 +183,8 @@ pub enum NoticeEvent {
     Test,
     /// An update failed and was rolled back. Feature level 4.
     Failed,
+    /// An image is outdated, or cannot be checked. Feature level 4.
+    Image,
 }
 
 impl NoticeEvent {
@@ -194,6 +196,7 @@ impl NoticeEvent {
             Self::Deployed => "deployed",
             Self::Test => "test",
             Self::Failed => "failed",
+            Self::Image => "image",
         }
     }
 }
@@ -238,6 +241,19 @@ pub struct MonitorRecord {
     /// Deploys up to this log index and updates that ended up to this time have their notices.
     pub deployed_index: u64,
     pub deployed_time: WallTime,
+    /// Feature level 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub image_check: Option<ImageCheck>,
+}
+
+/// The last daily check for outdated images. All that it lists has been announced.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ImageCheck {
+    pub time: WallTime,
+    /// The digest that each outdated tag has moved to.
+    pub moved: std::collections::BTreeMap<String, String>,
+    /// The tags that could not be checked.
+    pub failed: Vec<String>,
 }
 
 impl MonitorRecord {
