@@ -19,6 +19,7 @@ mod builds;
 mod compose_rules;
 mod container;
 mod context;
+pub mod defaults;
 mod depends;
 mod differences;
 mod dotenv;

@@ -8,7 +8,6 @@ mod checkout;
 pub mod commands;
 mod copies;
 pub mod current;
-mod defaults;
 mod deployed;
 mod discover;
 pub mod git;

@@ -7,13 +7,13 @@ use super::commands::images::Remembered;
 use super::deployed::Deployed;
 use super::location::Project;
 use super::mounts::{self, Plan};
-use super::{defaults, summary, urls, warnings};
+use super::{summary, urls, warnings};
 use crate::client::Client;
 use crate::commands::dry_run::DRY_RUN;
-use crate::error::Result;
+use crate::error::{CliError, Result};
 use crate::output::prompt::{confirm, is_possible};
 use crate::output::table::write_out;
-use compose::{Stack, StackService};
+use compose::{Stack, StackService, defaults};
 use futures_util::future::try_join_all;
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -64,7 +64,7 @@ impl<'a> Rollout<'a> {
             eprintln!("{}", swarm_core::model::ComposeService::UNSUPPORTED);
         }
         defaults::apply(stack);
-        defaults::attach_backups(stack)?;
+        plan.warnings.extend(defaults::attach_backups(stack).map_err(CliError::usage)?);
         if let Some(backup) = stack.project_backup.take() {
             backup.attach(&mut stack.services, !deployed.is_older_release);
         }

@@ -1,9 +1,9 @@
 use super::super::super::deploy::loaded;
 use super::super::super::files::FileArgs;
-use super::super::defaults;
 use super::*;
 use crate::json::list;
 use compose::Dialect;
+use compose::defaults;
 use std::fs;
 
 struct Project(tempfile::TempDir);
@@ -32,7 +32,7 @@ impl Project {
         drop(file);
         let plan = plan(&mut stack, &Checkout::new(self.0.path()), deployed)?;
         defaults::apply(&mut stack);
-        defaults::attach_backups(&mut stack)?;
+        defaults::attach_backups(&mut stack).map_err(CliError::usage)?;
         Ok((stack, plan))
     }
 

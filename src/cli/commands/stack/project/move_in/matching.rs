@@ -173,7 +173,7 @@ fn warnings(container: &Container, ours: Option<&StackService>) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::super::{checkout::Checkout, defaults, deployed::Deployed, mounts};
+    use super::super::super::{checkout::Checkout, deployed::Deployed, mounts};
     use super::*;
     use crate::commands::stack::{deploy::loaded, files::FileArgs};
 
@@ -189,7 +189,7 @@ mod tests {
             loaded(&FileArgs::of(&[file]).read_as(compose::Dialect::Compose).unwrap(), Some("shop")).unwrap().stack;
         let checkout = Checkout { is_moving_in: true, ..Checkout::new(directory.path()) };
         mounts::plan(&mut stack, &checkout, &Deployed::default()).unwrap();
-        defaults::apply(&mut stack);
+        compose::defaults::apply(&mut stack);
         let source = Source { host: 0, name: source.into(), is_volume: !source.starts_with('/') };
         let mounts =
             vec![Mounted { target: "/data".into(), is_anonymous: source.name == "anonymous", source, is_file }];

@@ -1,7 +1,6 @@
 //! The settings that `swarm deploy` adds, so that services keep their data and update without losing requests.
 
-use crate::error::{CliError, Result};
-use compose::{Stack, StackService, VolumeBackup};
+use crate::{Stack, StackService, VolumeBackup};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use swarm_core::model::*;
@@ -103,13 +102,15 @@ fn can_run_twice(StackService { spec, networks, .. }: &StackService) -> bool {
 }
 
 /// Attaches the `x-backup` of the volumes that have only now got their names. `SLOT` in a name stands for every slot.
-pub fn attach_backups(stack: &mut Stack) -> Result<()> {
+/// Returns the warnings.
+pub fn attach_backups(stack: &mut Stack) -> Result<Vec<String>, String> {
+    let mut warnings = Vec::new();
     for mut backup in std::mem::take(&mut stack.unattached_backups) {
         backup.policy.volume = backup.policy.volume.replace(".SLOT-", ".{{.Task.Slot}}-");
-        let failed = |why: String| CliError::usage(format!("{}: x-backup: {why}", backup.place));
+        let failed = |why: String| format!("{}: x-backup: {why}", backup.place);
         if !backup.attach(&mut stack.services).map_err(failed)? {
-            eprintln!("warning: {}: {}", backup.place, VolumeBackup::NOT_MOUNTED);
+            warnings.push(format!("{}: {}", backup.place, VolumeBackup::NOT_MOUNTED));
         }
     }
-    Ok(())
+    Ok(warnings)
 }
