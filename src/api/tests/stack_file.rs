@@ -113,6 +113,14 @@ async fn a_plan_is_held_to_the_token_s_scope() {
     };
     assert!(plan("shop", "user: app").await.1["Ticket"].is_object());
     assert_eq!(plan("blog", "user: app").await.0, StatusCode::FORBIDDEN);
+    let mounts = json!([{ "Type": "volume", "Source": "books", "Target": "/data" }]);
+    let container = json!({ "Image": "db:1", "Mounts": mounts });
+    world
+        .create("/services/create", json!({ "Name": "payroll", "TaskTemplate": { "ContainerSpec": container } }))
+        .await;
+    let denied = plan("shop", "volumes: ['books:/data']}}\nvolumes: {books: {external: true").await.1;
+    assert!(denied["Errors"][0]["Message"].as_str().unwrap().contains("token"), "{denied}");
+    assert!(!denied.to_string().contains("payroll"), "{denied}");
     let planned = plan("shop", "privileged: true").await.1;
     assert!(planned["Errors"][0]["Message"].as_str().unwrap().contains("token") && planned["Ticket"].is_null());
 }

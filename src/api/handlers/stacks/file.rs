@@ -179,12 +179,13 @@ pub async fn plan(mut call: Call, name: &str) -> Outcome {
         warnings.extend(wish.networks.iter().filter_map(|network| unchanged_network(&view, &loaded, network)));
         let decide: &Decide = &|deployment, pins, id| wish.decide(deployment, pins, id);
         let (deployed, more, of_policy) = decide_and_admit(&call, &view, begin, decide).await?;
-        let plain = |warning: String| warning.strip_prefix("warning: ").map_or_else(|| warning.clone(), str::to_owned);
-        warnings.extend(more.into_iter().chain(of_policy).map(|warning| locate(&loaded, plain(warning))));
         // Of several transactions, the later ones can only be checked once the first is written.
         if let Some(txn) = deployed.txns.first().filter(|_| call.scope.stacks().is_some()) {
             swarm_core::access::check(&call.unscoped.cluster.read().await?, &call.scope, txn)?;
         }
+        // Only now, because a warning about a volume that the token may not use would name another stack's service.
+        let plain = |warning: String| warning.strip_prefix("warning: ").map_or_else(|| warning.clone(), str::to_owned);
+        warnings.extend(more.into_iter().chain(of_policy).map(|warning| locate(&loaded, plain(warning))));
         Ok::<_, ApiError>((dry_run::report(&call, &view, &deployed.txns).await?, fingerprint))
     };
     match planned.await {
