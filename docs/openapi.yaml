@@ -2174,7 +2174,8 @@ definitions:
       Variables: {type: object, description: "Names and values, which override EnvFile"}
       EnvFile: {type: string, description: "Variables in the syntax of .env"}
       Prune: {type: boolean}
-      ResolveImage: {type: string, description: "always (the default), changed or never"}
+      ResolveImage: {type: string, description: "always, changed or never. The default is always, and changed with the dialect compose."}
+      Dialect: {type: string, enum: [stack, compose], description: "Reads the file as swarm stack deploy does (the default), or as swarm deploy does"}
   StackFileNote:
     type: object
     properties:

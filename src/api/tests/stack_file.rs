@@ -92,10 +92,12 @@ async fn errors_have_lines_and_the_manager_s_files_and_environment_stay_unread()
         (format!("x-0: &a0 [a]\n{aliases}"), None, "alias"),
     ] {
         let file = format!("services:\n  web:\n    image: web:1\n{rest}\n");
-        let planned = plan(&world, &json!({ "File": file })).await;
-        let error = &planned["Errors"][0];
-        assert!(error["Message"].as_str().is_some_and(|message| message.contains(words)), "{rest}: {planned}");
-        assert!(line.is_none_or(|line| error["Line"] == line) && planned["Ticket"].is_null(), "{rest}: {planned}");
+        for dialect in ["stack", "compose"] {
+            let planned = plan(&world, &json!({ "File": file, "Dialect": dialect })).await;
+            let error = &planned["Errors"][usize::from(dialect == "compose" && rest.contains('~'))];
+            assert!(error["Message"].as_str().is_some_and(|message| message.contains(words)), "{rest}: {planned}");
+            assert!(line.is_none_or(|line| error["Line"] == line) && planned["Ticket"].is_null(), "{rest}: {planned}");
+        }
     }
     let large = world.post("/stacks/shop/plan", json!({ "File": "#".repeat((1 << 20) + 1) })).await;
     assert_eq!(large.status, StatusCode::PAYLOAD_TOO_LARGE);
@@ -123,4 +125,22 @@ async fn a_plan_is_held_to_the_token_s_scope() {
     assert!(!denied.to_string().contains("payroll"), "{denied}");
     let planned = plan("shop", "privileged: true").await.1;
     assert!(planned["Errors"][0]["Message"].as_str().unwrap().contains("token") && planned["Ticket"].is_null());
+}
+
+#[tokio::test]
+async fn with_compose_s_meaning_data_is_kept_and_an_edit_upgrades_no_image() {
+    let world = World::manager();
+    world.local.images.lock().unwrap().push(image("db:1"));
+    let body = json!({ "File": "services: {db: {image: 'db:1', volumes: [/data]}}", "Dialect": "compose" });
+    let first = plan(&world, &body).await;
+    assert_eq!(
+        (&first["Warnings"], &first["Ticket"]["Images"][0]["Service"]),
+        (&json!([]), &json!("shop_db")),
+        "{first}"
+    );
+    assert_eq!(apply(&world, body.clone(), &first).await, StatusCode::OK);
+    let spec = world.cluster.view().service_by_name("shop_db").unwrap().spec.clone();
+    assert!(spec.compose.is_some() && spec.task.container.keep_data);
+    assert!(spec.task.container.mounts[0].source.volume_name().unwrap().starts_with("shop_db"));
+    assert_eq!(plan(&world, &body).await["Ticket"]["Images"], json!([]));
 }

@@ -9,14 +9,15 @@ use crate::json::{Fields, Object, Pinned, stack_request};
 use crate::server::error::ApiError;
 use crate::server::request::{Call, Outcome, ok};
 use axum::http::StatusCode;
-use compose::{ComposeError, Files, Loaded, Note, SourceFile};
+use compose::{ComposeError, Dialect, Files, Loaded, Note, SourceFile, Warning, defaults};
 use futures_util::{StreamExt as _, stream};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hasher as _};
 use std::time::Duration;
 use swarm_core::control::Deployment;
-use swarm_core::model::{NetworkSpec, StackRevision};
+use swarm_core::feature;
+use swarm_core::model::{NetworkSpec, PullPolicy, StackRevision};
 use swarm_core::store::View;
 use tokio::sync::Semaphore;
 
@@ -32,7 +33,7 @@ const CONCURRENT_LOOKUPS: usize = 8;
 static PARSERS: Semaphore = Semaphore::const_new(2);
 
 /// The caller must not read the manager's files.
-struct NoFiles;
+struct NoFiles(Dialect);
 
 impl Files for NoFiles {
     fn directory(&self) -> &str {
@@ -40,9 +41,13 @@ impl Files for NoFiles {
     }
 
     fn read(&self, _: &str) -> Result<Vec<u8>, String> {
-        Err("a pasted stack file cannot refer to other files; write the content into the file or a variable, or use \
-             \"swarm stack deploy\""
+        Err("a pasted stack file cannot refer to other files; write the content into the file or a variable, or deploy \
+             from the command line"
             .to_owned())
+    }
+
+    fn dialect(&self) -> Dialect {
+        self.0
     }
 
     fn is_exported(&self, _: &str) -> bool {
@@ -64,6 +69,7 @@ struct Input {
     variables: BTreeMap<String, String>,
     prune: bool,
     resolve: Resolve,
+    dialect: Dialect,
 }
 
 impl Input {
@@ -74,19 +80,28 @@ impl Input {
             let message = format!("File: is larger than {FILE_BYTES_MAX} bytes; use \"swarm stack deploy\"");
             return Err(ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, message));
         }
-        let words = [("always", Resolve::Always), ("changed", Resolve::Changed), ("never", Resolve::Never)];
+        let dialect = body.word("Dialect", &[("stack", Dialect::Stack), ("compose", Dialect::Compose)])?;
+        let mut words = [("always", Resolve::Always), ("changed", Resolve::Changed), ("never", Resolve::Never)];
+        // The first is the default. Under Compose, an edit of the file does not upgrade the database.
+        if dialect == Dialect::Compose {
+            words.swap(0, 1);
+        }
         Ok(Self {
             file,
             env_file: body.string("EnvFile")?,
             variables: body.map("Variables")?,
             prune: body.bool("Prune")?,
             resolve: body.word("ResolveImage", &words)?,
+            dialect,
         })
     }
 
     async fn load(self, call: &Call, name: &str) -> Result<Result<Parsed, Vec<Note>>, ApiError> {
         if !call.scope.has(Some(name)) {
             return Err(call.scope.outside(&format!("stack {name}")).into());
+        }
+        if self.dialect == Dialect::Compose {
+            feature::require_level(&call.view().await?, 4, "Compose's meaning for a pasted file")?;
         }
         let (name, permit) = (name.to_owned(), PARSERS.acquire().await);
         let parsed = tokio::task::spawn_blocking(move || {
@@ -99,8 +114,10 @@ impl Input {
     fn parse(self, name: &str) -> Result<Parsed, Vec<Note>> {
         let notes = |errors: Vec<ComposeError>| errors.into_iter().map(|error| error.0).collect::<Vec<_>>();
         let source = |name: &str, text| [SourceFile { name: name.to_owned(), text }];
-        let variables = compose::variables(&source(ENV_FILE, self.env_file), &self.variables).map_err(notes)?;
-        let loaded = compose::load(Some(name), &source(FILE, self.file), &variables.environment, &NoFiles);
+        let variables =
+            compose::variables_in(self.dialect, &source(ENV_FILE, self.env_file), &self.variables).map_err(notes)?;
+        let loaded =
+            compose::load(Some(name), &source(FILE, self.file), &variables.environment, &NoFiles(self.dialect));
         let mut loaded = loaded.map_err(notes)?;
         loaded.warnings.splice(..0, variables.warnings);
         let built = loaded.stack.services.iter().filter(|service| service.build.is_some());
@@ -110,6 +127,15 @@ impl Input {
             built.map(|service| about(&loaded, "services", &service.spec.name, "build", why)).collect();
         if !errors.is_empty() {
             return Err(errors);
+        }
+        if self.dialect == Dialect::Compose {
+            let stack = &mut loaded.stack;
+            defaults::apply(stack);
+            let warnings = defaults::attach_backups(stack).map_err(|error| vec![unplaced(error)])?;
+            loaded.warnings.extend(warnings.into_iter().map(unplaced).map(Warning));
+            if let Some(backup) = stack.project_backup.take() {
+                backup.attach(&mut stack.services, true);
+            }
         }
         let mut request = stack_request(&loaded.stack).map_err(|error| vec![unplaced(error.to_string())])?;
         request["Prune"] = self.prune.into();
@@ -230,7 +256,13 @@ async fn look_up(call: &Call, view: &View, loaded: &Loaded, resolve: Resolve, wa
     for spec in loaded.stack.services.iter().map(|service| &service.spec) {
         let image = &spec.task.container.image;
         let is_same = view.service_by_name(&spec.name).is_some_and(|old| old.spec.has_image_name(image));
-        if resolve == Resolve::Always || (resolve == Resolve::Changed && !is_same) {
+        let is_wanted = match spec.compose.as_ref().map(|_| spec.task.container.pull_policy) {
+            Some(_) if swarm_core::image::resolve(view, image).is_some() => true,
+            Some(PullPolicy::Always) => true,
+            Some(PullPolicy::Never) => false,
+            Some(PullPolicy::Missing) | None => resolve == Resolve::Always || !is_same,
+        };
+        if is_wanted && resolve != Resolve::Never {
             wanted.push((&spec.name, image));
         }
     }
