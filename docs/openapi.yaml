@@ -914,6 +914,24 @@ paths:
       responses:
         "200": {description: What was done, schema: {$ref: "#/definitions/Deployed"}}
         default: {$ref: "#/responses/error"}
+  /stacks/{id}/file:
+    get:
+      operationId: StackFileInspect
+      summary: Returns the pasted file that was kept with the stack, and the dialect in which to edit it.
+      x-access: stack write
+      parameters: [{$ref: "#/parameters/id"}]
+      responses:
+        "200":
+          description: The last three fields are absent if no file is kept
+          schema:
+            type: object
+            properties:
+              Dialect: {type: string, enum: [stack, compose]}
+              CanKeep: {type: boolean, description: False until all nodes are upgraded}
+              File: {type: string}
+              Variables: {type: array, items: {type: string}, description: The names that must be set again}
+              Changed: {type: boolean, description: The stack has changed since this file was deployed}
+        default: {$ref: "#/responses/error"}
   /stacks/{id}/plan:
     post:
       operationId: StackFilePlan
@@ -2176,6 +2194,7 @@ definitions:
       Prune: {type: boolean}
       ResolveImage: {type: string, description: "always, changed or never. The default is always, and changed with the dialect compose."}
       Dialect: {type: string, enum: [stack, compose], description: "Reads the file as swarm stack deploy does (the default), or as swarm deploy does"}
+      Keep: {type: boolean, description: "Stores the file, of at most 256 KiB, with the stack. Otherwise a stored one is deleted."}
   StackFileNote:
     type: object
     properties:

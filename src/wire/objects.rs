@@ -294,7 +294,8 @@ message!(StackContent => pb::StackContent { name, labels; content });
 message!(StackRevision => pb::StackRevision {
     number, written, author, found, restores, services, networks, contents, free_replicas, caller, commit
 });
-message!(Stack => pb::Stack { id, name, revisions, expires; meta });
+message!(Stack => pb::Stack { id, name, revisions, expires, pasted; meta });
+message!(PastedFile => pb::PastedFile { text, variables, revision });
 
 enumeration!(TaskState => pb::TaskState {
     New, Pending, Assigned, Accepted, Preparing, Ready, Starting, Running, Complete, Shutdown, Failed, Rejected,

@@ -144,3 +144,33 @@ async fn with_compose_s_meaning_data_is_kept_and_an_edit_upgrades_no_image() {
     assert!(spec.task.container.mounts[0].source.volume_name().unwrap().starts_with("shop_db"));
     assert_eq!(plan(&world, &body).await["Ticket"]["Images"], json!([]));
 }
+
+#[tokio::test]
+async fn a_kept_file_opens_again_and_needs_its_variables() {
+    let world = World::manager();
+    let deploy =
+        async |body: &Value| assert_eq!(apply(&world, body.clone(), &plan(&world, body).await).await, StatusCode::OK);
+    let open = async || world.get("/stacks/shop/file").await.json();
+    assert_eq!(open().await, json!({ "Dialect": "compose", "CanKeep": true }));
+    let mut kept = body("1");
+    kept["Keep"] = true.into();
+    deploy(&kept).await;
+    assert_eq!(
+        open().await,
+        json!({ "Dialect": "stack", "CanKeep": true, "File": FILE, "Variables": ["KEY", "TAG"], "Changed": false })
+    );
+
+    let forgotten =
+        plan(&world, &json!({ "File": FILE.replace("${TAG}", "${TAG:-latest}"), "EnvFile": "KEY=a" })).await;
+    assert!(forgotten["Errors"][0]["Message"].as_str().unwrap().contains("not stored: TAG;"), "{forgotten}");
+    let token = world.post("/tokens/create", json!({ "Name": "viewer", "ReadOnly": true })).await.json();
+    let denied = world.open_as(token["Token"].as_str(), Method::GET, "/stacks/shop/file", Vec::new()).await;
+    assert_eq!(denied.status(), StatusCode::FORBIDDEN);
+
+    kept["Variables"]["TAG"] = "2".into();
+    deploy(&kept).await;
+    assert_eq!(world.post("/stacks/shop/rollback", json!({})).await.status, StatusCode::OK);
+    assert_eq!((&open().await["File"], &open().await["Changed"]), (&json!(FILE), &json!(true)));
+    deploy(&body("1")).await;
+    assert!(open().await["File"].is_null());
+}

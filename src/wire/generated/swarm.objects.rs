@@ -1559,6 +1559,18 @@ pub struct Stack {
     /// Feature level 3.
     #[prost(int64, optional, tag = "140")]
     pub expires: ::core::option::Option<i64>,
+    /// Feature level 4.
+    #[prost(message, optional, tag = "141")]
+    pub pasted: ::core::option::Option<PastedFile>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PastedFile {
+    #[prost(string, tag = "1")]
+    pub text: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "2")]
+    pub variables: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(uint64, tag = "3")]
+    pub revision: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ContainerStatus {

@@ -358,7 +358,9 @@ fn stack(text: &str, service: &Service) -> Stack {
         commit: "0a1b".into(),
     };
     let revisions = vec![revision, StackRevision::default()];
-    Stack { id: StackId(5), meta: Meta::default(), name: text.into(), revisions, expires: Some(WallTime(77)) }
+    let pasted =
+        Some(PastedFile { text: swarm_core::Sensitive::new(text.into()), variables: vec![text.into()], revision: 2 });
+    Stack { id: StackId(5), pasted, meta: Meta::default(), name: text.into(), revisions, expires: Some(WallTime(77)) }
 }
 
 fn monitor(text: &str, number: u64) -> MonitorRecord {

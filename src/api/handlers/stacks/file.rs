@@ -17,7 +17,7 @@ use std::hash::{DefaultHasher, Hasher as _};
 use std::time::Duration;
 use swarm_core::control::Deployment;
 use swarm_core::feature;
-use swarm_core::model::{NetworkSpec, PullPolicy, StackRevision};
+use swarm_core::model::{NetworkSpec, PastedFile, PullPolicy, StackRevision};
 use swarm_core::store::View;
 use tokio::sync::Semaphore;
 
@@ -70,6 +70,7 @@ struct Input {
     prune: bool,
     resolve: Resolve,
     dialect: Dialect,
+    keep: bool,
 }
 
 impl Input {
@@ -91,6 +92,7 @@ impl Input {
             env_file: body.string("EnvFile")?,
             variables: body.map("Variables")?,
             prune: body.bool("Prune")?,
+            keep: body.bool("Keep")?,
             resolve: body.word("ResolveImage", &words)?,
             dialect,
         })
@@ -116,6 +118,8 @@ impl Input {
         let source = |name: &str, text| [SourceFile { name: name.to_owned(), text }];
         let variables =
             compose::variables_in(self.dialect, &source(ENV_FILE, self.env_file), &self.variables).map_err(notes)?;
+        let text = swarm_core::Sensitive::new(self.file.clone());
+        let file = PastedFile { text, variables: variables.environment.keys().cloned().collect(), revision: 0 };
         let loaded =
             compose::load(Some(name), &source(FILE, self.file), &variables.environment, &NoFiles(self.dialect));
         let mut loaded = loaded.map_err(notes)?;
@@ -139,7 +143,7 @@ impl Input {
         }
         let mut request = stack_request(&loaded.stack).map_err(|error| vec![unplaced(error.to_string())])?;
         request["Prune"] = self.prune.into();
-        Ok(Parsed { loaded, request })
+        Ok(Parsed { loaded, request, file, keep: self.keep })
     }
 }
 
@@ -147,6 +151,8 @@ struct Parsed {
     loaded: Loaded,
     /// The body for `POST /stacks/{name}/deploy`.
     request: Value,
+    file: PastedFile,
+    keep: bool,
 }
 
 /// Pins the services of `request` to `images`, which are as a ticket lists them.
@@ -182,12 +188,30 @@ impl Fingerprint {
     }
 }
 
+/// `GET /stacks/{name}/file`. It needs write access, because a file may have passwords.
+pub async fn kept(call: Call, name: &str) -> Outcome {
+    if !call.scope.has(Some(name)) {
+        return Err(call.scope.outside(&format!("stack {name}")).into());
+    }
+    let view = call.view().await?;
+    let present = Deployment::begin(&view, name, None, call.ports.cluster.now())?;
+    let (services, is_supported) = (&present.before().services, feature::level(&view) >= 4);
+    let is_compose = is_supported && (services.is_empty() || services.iter().any(|spec| spec.compose.is_some()));
+    let file = view.stack_by_name(name).and_then(|stack| stack.pasted.as_ref());
+    ok(Fields::new()
+        .set("Dialect", if is_compose { "compose" } else { "stack" })
+        .set("CanKeep", is_supported)
+        .opt("File", file.map(|file| file.text.expose().as_str()))
+        .opt("Variables", file.map(|file| file.variables.clone()))
+        .opt("Changed", file.map(|_| !present.is_as_pasted())))
+}
+
 pub async fn plan(mut call: Call, name: &str) -> Outcome {
     let mut body = Object::root(call.value_within(BODY_BYTES_MAX).await?)?;
     let input = Input::read(&mut body)?;
     body.finish()?;
     let (resolve, known) = (input.resolve, call.view().await?);
-    let Parsed { loaded, mut request } = match input.load(&call, name).await? {
+    let Parsed { loaded, mut request, file, keep } = match input.load(&call, name).await? {
         Ok(parsed) => parsed,
         Err(errors) => return ok(write_notes(&errors, &[])),
     };
@@ -198,6 +222,7 @@ pub async fn plan(mut call: Call, name: &str) -> Outcome {
     let planned = async {
         let begin = || {
             let mut deployment = Deployment::begin(&view, name, None, call.ports.cluster.now())?;
+            deployment.paste(&file, keep)?;
             deployment.attribute(&call.audit.caller(), "").map(|()| deployment)
         };
         let fingerprint = Fingerprint::of(&request).with(begin()?.before());
@@ -232,15 +257,16 @@ pub async fn apply(mut call: Call, name: &str) -> Outcome {
         return Err(ApiError::bad(format!("Ticket: the one from POST /stacks/{name}/plan is required")));
     };
     let invalid = |errors: Vec<Note>| ApiError::bad(errors.iter().map(Note::to_string).collect::<Vec<_>>().join("\n"));
-    let Parsed { loaded, mut request } = input.load(&call, name).await?.map_err(invalid)?;
+    let Parsed { loaded, mut request, file, keep } = input.load(&call, name).await?.map_err(invalid)?;
     pin(&mut request, images);
     let fingerprint = Fingerprint::of(&request);
     let wish = Wish { author, ..Wish::read(Object::root(request)?)? };
-    let written = write(&call, name, None, &|deployment, pins, id| {
+    let written = write(&call, name, None, &|mut deployment, pins, id| {
         if fingerprint.with(deployment.before()) != planned {
             let message = format!("stack {name}, the file or its variables have changed since the plan; plan again");
             return Err(ApiError::new(StatusCode::CONFLICT, message));
         }
+        deployment.paste(&file, keep)?;
         wish.decide(deployment, pins, id)
     })
     .await;

@@ -132,4 +132,23 @@ pub struct Stack {
     /// When the leader removes the stack. Feature level 3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires: Option<WallTime>,
+    /// Feature level 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pasted: Option<PastedFile>,
+}
+
+/// The file that was last pasted for a stack, kept so that it can be edited.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PastedFile {
+    pub text: crate::Sensitive<String>,
+    /// The sorted names of the variables that were given with it. Their values may be those of secrets, and are not kept.
+    pub variables: Vec<String>,
+    /// The revision that it was deployed as.
+    pub revision: u64,
+}
+
+impl PastedFile {
+    pub fn bytes(&self) -> usize {
+        self.text.expose().len() + self.variables.iter().map(String::len).sum::<usize>()
+    }
 }

@@ -100,6 +100,7 @@ pub(super) fn write(
     before: StackRevision,
     after: StackRevision,
     expires: Option<WallTime>,
+    pasted: &super::pasted::Pasted,
     id: StackId,
 ) -> (u64, Option<(Vec<Precondition>, Change)>) {
     let old = view.stack_by_name(name);
@@ -125,15 +126,16 @@ pub(super) fn write(
     }
     let revision = revisions.first().map_or(0, |newest| newest.number);
     bound(&mut revisions, view.spec_history_limit());
+    let pasted = pasted.after(old.and_then(|old| old.pasted.as_ref()), revision);
     match old {
-        Some(old) if old.revisions == revisions && old.expires == expires => (revision, None),
+        Some(old) if old.revisions == revisions && old.expires == expires && old.pasted == pasted => (revision, None),
         Some(old) => {
             let seen = Precondition::Version(ObjectRef::Stack(old.id), old.meta.version);
-            let stack = Stack { revisions, expires, ..(**old).clone() };
+            let stack = Stack { revisions, expires, pasted, ..(**old).clone() };
             (revision, Some((vec![seen], Change::Replace(Object::Stack(Arc::new(stack))))))
         }
         None => {
-            let stack = Stack { id, meta: Meta::default(), name: name.to_owned(), revisions, expires };
+            let stack = Stack { id, meta: Meta::default(), name: name.to_owned(), revisions, expires, pasted };
             (revision, Some((Vec::new(), Change::Create(Object::Stack(Arc::new(stack))))))
         }
     }

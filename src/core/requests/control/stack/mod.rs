@@ -9,6 +9,7 @@ mod copy;
 mod handover;
 mod history;
 mod host_paths;
+mod pasted;
 mod preview;
 mod removal;
 mod restore;
@@ -117,6 +118,7 @@ pub struct Deployment {
     /// See [`Self::adopt_hostnames`].
     hostnames: BTreeMap<String, BTreeMap<String, String>>,
     caller: String,
+    pasted: pasted::Pasted,
     commit: String,
     expires: Option<WallTime>,
 }
@@ -147,6 +149,7 @@ impl Deployment {
             hostnames: BTreeMap::new(),
             caller: String::new(),
             commit: String::new(),
+            pasted: pasted::Pasted::No,
             expires: view.stack_by_name(name).and_then(|stack| stack.expires),
         })
     }
@@ -479,7 +482,8 @@ impl Deployment {
             after.free_replicas.append(&mut self.free_replicas);
             after.free_replicas.sort();
         }
-        let (revision, change) = history::write(&self.start, &self.name, self.before.clone(), after, self.expires, id);
+        let (revision, change) =
+            history::write(&self.start, &self.name, self.before.clone(), after, self.expires, &self.pasted, id);
         let mut rest = joined(self.now, std::mem::take(&mut self.rest));
         share_histories(&mut rest.changes);
         if let Some((preconditions, change)) = change {
@@ -618,7 +622,12 @@ fn bytes(txn: &Txn) -> usize {
                 let earlier = service.history.iter().map(|record| &record.spec).chain(&service.previous_spec);
                 earlier.chain([&service.spec]).map(|spec| spec_bytes(spec)).sum()
             }
-            Object::Stack(stack) => stack.revisions.iter().flat_map(history::part_bytes).sum(),
+            Object::Stack(stack) => stack
+                .revisions
+                .iter()
+                .flat_map(history::part_bytes)
+                .chain(stack.pasted.iter().map(PastedFile::bytes))
+                .sum(),
             Object::Cluster(_)
             | Object::Node(_)
             | Object::Image(_)
