@@ -43,9 +43,15 @@ export async function deploy(tab: Tab) {
     .waitFor();
   await (await plan(STACK)).getByText("shop_web", { exact: true }).first().waitFor();
   assert.equal(await swarm("service", "ls", "--quiet"), "", "a plan changes nothing");
-  await tab.act("Deploy", "swarm stack deploy -c stack.yml --resolve-image never shop");
+  await tab.act("Deploy", "swarm deploy -p shop");
   await tab.heading("shop");
   await tab.check();
+  await tab
+    .get("link", /^Deploy/)
+    .first()
+    .click();
+  await tab.get("button", "Plan").click({ trial: true });
+  assert.equal(await tab.get("textbox", "Stack file").inputValue(), STACK, "the file opens again");
   await tab.go("Services", "shop_web");
   await tab.count(running(tab), 2);
 }

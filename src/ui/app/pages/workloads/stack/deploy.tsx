@@ -17,6 +17,7 @@ import {
 } from "../../../components";
 import { errorMessage } from "../../../lib/format";
 import { href } from "../../../lib/url";
+import { useResource } from "../../../state/resource";
 import { navigate, param, setParams } from "../../../state/router";
 import { session, whyNot } from "../../../state/session";
 import { stacks } from "../../../state/store";
@@ -28,12 +29,38 @@ import { author } from "./actions";
 import { Editor, selectLine } from "./editor";
 import "./deploy.css";
 
-/** Never stored or put in the URL: the file and the variables may hold secrets. */
+/** Never stored in the browser or put in the URL: the file and the variables may hold secrets. */
 interface Draft {
   File: string;
   EnvFile: string;
   Prune: boolean;
   ResolveImage: string;
+  Dialect: string;
+  Keep: boolean;
+}
+
+/** What the cluster has for editing a stack. */
+interface Stored {
+  Dialect: string;
+  CanKeep: boolean;
+  File?: string;
+  Variables?: string[];
+  Changed?: boolean;
+}
+
+/** The user's edits, on top of what suits the stack. */
+function draftOf(stored: Stored | undefined, edits: Partial<Draft>): Draft {
+  const Dialect = edits.Dialect ?? stored?.Dialect ?? "compose";
+  const ResolveImage = Dialect === "compose" ? "changed" : "always";
+  return {
+    File: stored?.File ?? "",
+    EnvFile: "",
+    Prune: false,
+    Keep: stored?.CanKeep ?? true,
+    Dialect,
+    ResolveImage,
+    ...edits,
+  };
 }
 
 interface Note {
@@ -58,9 +85,24 @@ interface Attempt {
   result?: Planned;
 }
 
+/** Leaves out the defaults that a manager of an earlier release does not know. */
+function bodyOf({ Dialect, Keep, ...rest }: Draft): object {
+  return { ...rest, ...(Dialect !== "stack" && { Dialect }), ...(Keep && { Keep }) };
+}
+
 const FILE_BYTES_MAX = 1 << 20;
 
-function command(verb: string, name: string, { EnvFile, Prune, ResolveImage }: Draft): string[] {
+function command(verb: string, name: string, { EnvFile, Prune, ResolveImage, Dialect }: Draft): string[] {
+  if (Dialect === "compose") {
+    const flags = { "--dry-run": verb === "plan", "--prune": Prune, "--pull": ResolveImage === "always" };
+    return [
+      "swarm",
+      "deploy",
+      "-p",
+      name || "STACK",
+      ...Object.entries(flags).flatMap(([flag, on]) => (on ? flag : [])),
+    ];
+  }
   return [
     ...["swarm", "stack", verb, "-c", "stack.yml"],
     ...(EnvFile.trim() ? ["--env-file", ".env"] : []),
@@ -91,7 +133,13 @@ function Deploy() {
   const name = param("stack");
   const area = useRef<HTMLTextAreaElement>(null);
   const panel = useRef<HTMLElement>(null);
-  const [draft, setDraft] = useState<Draft>({ File: "", EnvFile: "", Prune: false, ResolveImage: "always" });
+  const isAllowed = /^[a-zA-Z0-9][\w.-]*$/.test(name) && !whyNot({ stack: name });
+  const { data, error: unread } = useResource<Stored>(isAllowed ? path`/stacks/${name}/file` : undefined);
+  const isEarlierRelease = unread instanceof ApiError && unread.status === 404;
+  const stored: Stored | undefined = isEarlierRelease ? { Dialect: "stack", CanKeep: false } : data;
+  const [edits, setEdits] = useState<Partial<Draft>>({});
+  const edit = (change: Partial<Draft>) => setEdits((old) => ({ ...old, ...change }));
+  const draft = draftOf(stored, edits);
   const [attempt, setAttempt] = useState<Attempt>();
   const plan = async () => {
     const started = { name, draft };
@@ -101,16 +149,16 @@ function Deploy() {
     const result = refusal
       ? failed(refusal)
       : await api
-          .post<Planned>(path`/stacks/${name}/plan`, { body: draft })
+          .post<Planned>(path`/stacks/${name}/plan`, { body: bodyOf(draft) })
           .catch((error: unknown) => failed(errorMessage(error)));
     setAttempt((latest) => (latest === started ? { ...started, result } : latest));
     panel.current?.scrollIntoView({ block: "nearest" });
   };
-  const isCurrent = attempt?.name === name && attempt.draft === draft;
+  const isCurrent = attempt?.name === name && JSON.stringify(attempt.draft) === JSON.stringify(draft);
   const result = isCurrent ? attempt.result : undefined;
   return (
     <div class="deploy">
-      <Card title="Compose file" actions={<OpenFile onText={(File) => setDraft((old) => ({ ...old, File }))} />}>
+      <Card title="Compose file" actions={<OpenFile onText={(File) => edit({ File })} />}>
         <form
           class="column"
           onSubmit={(event) => {
@@ -118,10 +166,17 @@ function Deploy() {
             void plan();
           }}
         >
-          <Fields name={name} draft={draft} area={area} onChange={(change) => setDraft({ ...draft, ...change })} />
+          <Fields name={name} draft={draft} area={area} onChange={edit} />
+          {unread && !stored && <Notice tone="bad">{errorMessage(unread)}</Notice>}
+          {stored && <StoredNotes stored={stored} draft={draft} />}
           <div class="deploy-submit">
             <CommandLine command={command("plan", name, draft)} />
-            <Button type="submit" variant={result?.Plan ? "default" : "primary"} icon={ListChecks}>
+            <Button
+              type="submit"
+              disabled={isAllowed && !stored}
+              variant={result?.Plan ? "default" : "primary"}
+              icon={ListChecks}
+            >
               Plan
             </Button>
           </div>
@@ -149,6 +204,21 @@ function Deploy() {
         </div>
       </section>
     </div>
+  );
+}
+
+function StoredNotes({ stored: { Changed, Variables = [] }, draft }: { stored: Stored; draft: Draft }) {
+  return (
+    <>
+      {Changed && (
+        <Notice tone="warn">
+          The stack has changed since its stored file was deployed. Check what the plan would undo.
+        </Notice>
+      )}
+      {Variables.length > 0 && !draft.EnvFile && (
+        <Notice tone="info">Variables are not stored. Set these again: {Variables.join(", ")}.</Notice>
+      )}
+    </>
   );
 }
 
@@ -182,7 +252,18 @@ function Fields({ name, draft, area, onChange }: FieldsProps) {
           <option key={stack} value={stack} />
         ))}
       </datalist>
+      <label class="field">
+        <span>Read the file as</span>
+        <select value={draft.Dialect} onChange={(event) => onChange({ Dialect: event.currentTarget.value })}>
+          <option value="compose">Docker Compose does (swarm deploy)</option>
+          <option value="stack">docker stack does (swarm stack deploy)</option>
+        </select>
+      </label>
       <Editor area={area} value={draft.File} onInput={(File) => onChange({ File })} />
+      <label class="check">
+        <input type="checkbox" checked={draft.Keep} onChange={() => onChange({ Keep: !draft.Keep })} />
+        Store the file in the cluster, to edit it later
+      </label>
       <details>
         <summary>Variables and options</summary>
         <div class="column">
@@ -283,7 +364,7 @@ function Apply({ name, draft, plan, ticket, replan }: ApplyProps) {
   const removed = changes.filter(({ action }) => action === "remove").map((change) => change.name);
   const apply = async () => {
     try {
-      await api.post(path`/stacks/${name}/apply`, { body: { ...draft, Ticket: ticket, Author: author() } });
+      await api.post(path`/stacks/${name}/apply`, { body: { ...bodyOf(draft), Ticket: ticket, Author: author() } });
     } catch (error) {
       if (error instanceof ApiError && error.status === 409) void replan();
       throw error;
