@@ -16,7 +16,7 @@ PREFIX ?= /usr/local
 # The architecture of `make dist`.
 ARCH := $(shell uname -m)
 # The clients that `make dist` also builds.
-CLIENTS := macos-aarch64 macos-x86_64 windows-x86_64
+CLIENTS := linux-x86_64 linux-aarch64 macos-aarch64 macos-x86_64 windows-x86_64
 # A prebuilt binary for `install`, `dist`, `test-docker`, `test-compose`, `test-proxy-comparison`, `test-windows`, `bench`, `bench-proxy`, `bench-metrics`, `bench-backup`, `bench-restore`, `bench-scale`, `test-vm-systemd` and `test-vm-arm64` to use instead of building one.
 BINARY :=
 # $(call with_binary,ARCH,PROFILE): sets the shell variable `binary`.

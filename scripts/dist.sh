@@ -3,7 +3,7 @@
 # usage: scripts/dist.sh packages BINARY DIR    a .deb, an .rpm, a tarball, install.sh and SHA256SUMS
 #        scripts/dist.sh deb BINARY DIR         only the .deb
 #        scripts/dist.sh tree BINARY DIR        the content of the tarball, in DIR/tree
-#        scripts/dist.sh client BINARY DIR      an archive of a client for macOS or Windows, and SHA256SUMS
+#        scripts/dist.sh client BINARY DIR      an archive of a client, and SHA256SUMS
 # REVISION (1) and MAINTAINER (the author of the last commit) go into the packages. The man pages are written by
 # the binary itself, so a foreign one needs a native build too; NATIVE_BINARY supplies one.
 set -euo pipefail
@@ -28,7 +28,9 @@ case $what:$(readelf -h "$binary" 2>/dev/null):$(od -An -N8 -tx1 "$binary" | tr 
     client:*:cffaedfe0c000001) system=macos arch=aarch64 target=aarch64-apple-darwin ;;
     client:*:cffaedfe07000001) system=macos arch=x86_64 target=x86_64-apple-darwin ;;
     client:*:4d5a*) system=windows arch=x86_64 target=x86_64-pc-windows-gnu ;;
-    client:*) die "$binary is not an executable for macOS or Windows" ;;
+    client:*X86-64*) system=linux-client arch=x86_64 target=x86_64-unknown-linux-musl ;;
+    client:*AArch64*) system=linux-client arch=aarch64 target=aarch64-unknown-linux-musl ;;
+    client:*) die "$binary is not an executable for Linux, macOS or Windows" ;;
     *X86-64*) system=linux arch=x86_64 debian_arch=amd64 ;;
     *AArch64*) system=linux arch=aarch64 debian_arch=arm64 ;;
     *) die "$binary is not an x86_64 or aarch64 executable" ;;
@@ -107,10 +109,13 @@ build_tarball() {
 }
 
 build_client() {
+    [[ $system != linux-client || $(readelf -l "$binary") != *INTERP* ]] || die "$binary is not linked statically"
     install -Dm 644 LICENSE "$tree/LICENSE"
     third_party_licenses client "$target" > "$tree/third-party-licenses.txt"
+    [ "$system" != linux-client ] || printf '\n==== musl: MIT\n' \
+        | cat - target/tools/zig/ziglang/lib/libc/musl/COPYRIGHT >> "$tree/third-party-licenses.txt"
     rm -f "$out/swarm-"*"-$system-$arch".*
-    if [ "$system" = macos ]; then
+    if [ "$system" != windows ]; then
         install "$binary" "$tree/swarm"
         build_tarball
     else

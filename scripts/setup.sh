@@ -412,7 +412,7 @@ for part in "$@"; do
                 *) packages cc=gcc aarch64-linux-gnu-gcc=gcc-aarch64-linux-gnu /usr/aarch64-linux-gnu/include/stdlib.h=libc6-dev-arm64-cross ;;
             esac ;;
         dist) packages cc=gcc dpkg-deb=dpkg rpmbuild=rpm ;;
-        client-macos) packages cc=gcc python3=python3 pip3=python3-pip; take_python zig cargo-zigbuild==0.24.1 ziglang==0.17.1 ;;
+        client-linux | client-macos) packages cc=gcc python3=python3 pip3=python3-pip; take_python zig cargo-zigbuild==0.24.1 ziglang==0.17.1 ;;
         client-windows) packages cc=gcc x86_64-w64-mingw32-gcc=gcc-mingw-w64-x86-64 zip=zip ;;
         wine) packages wine=wine /usr/lib/wine/wine64=wine64 python3=python3 nft=nftables ip=iproute2 busybox=busybox-static ;;
         check-dist) packages lintian=lintian rpm=rpm systemd-analyze=systemd python3=python3 curl=curl ;;
@@ -424,6 +424,6 @@ for part in "$@"; do
         check) packages cc=gcc; take_conda cargo-deny cargo-deny=0.19 || cargo_tool deny cargo-deny ;;
         # The fuzzer's engine is C++.
         fuzz) packages cc=gcc c++=g++; cargo_tool fuzz cargo-fuzz ;;
-        *) die "unknown part '$part'; known: build ui test test-quick test-upgrade docs test-docker test-proxy-comparison test-webapps test-projects check demo bench bench-network bench-proxy bench-dashboard bench-metrics bench-scale fuzz vm vm-systemd vm-arm64 cross dist client-macos client-windows wine check-dist check-api check-workflow publish lint-scripts lint-python wan" ;;
+        *) die "unknown part '$part'; known: build ui test test-quick test-upgrade docs test-docker test-proxy-comparison test-webapps test-projects check demo bench bench-network bench-proxy bench-dashboard bench-metrics bench-scale fuzz vm vm-systemd vm-arm64 cross dist client-linux client-macos client-windows wine check-dist check-api check-workflow publish lint-scripts lint-python wan" ;;
     esac
 done

@@ -78,7 +78,7 @@ jobs:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0
-      # Also the clients for macOS and Windows.
+      # Also the clients.
       - run: make dist ARCH=x86_64
       - run: make dist ARCH=aarch64 CLIENTS= NATIVE_BINARY=target/release/swarm
       - run: make check-dist

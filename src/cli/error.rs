@@ -89,7 +89,7 @@ impl CliError {
     pub fn hint(&self) -> Option<String> {
         match self {
             Self::Hinted { hint, .. } => Some(hint.clone()),
-            Self::Connect { .. } if !cfg!(target_os = "linux") => {
+            Self::Connect { .. } if !cfg!(all(target_os = "linux", target_env = "gnu")) => {
                 Some("select a cluster with -H ssh://USER@HOST or \"swarm context use\"".to_owned())
             }
             Self::Connect { .. } => {

@@ -1,4 +1,4 @@
-//! `swarm` without the daemon, for macOS and Windows.
+//! `swarm` without the daemon, for macOS, Windows and Linux without glibc.
 
 use api_types::browser::Page;
 use cli::program::Program;

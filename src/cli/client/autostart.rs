@@ -19,7 +19,8 @@ const LOG_TAIL_BYTES: u64 = 8 << 10;
 const UNIT: &str = "swarm.service";
 
 /// A client of the daemon; starts the daemon when nobody listens at a socket of this host.
-pub async fn connect_or_start(endpoint: Endpoint) -> Result<Client> {
+pub async fn connect_or_start(context: &crate::Context) -> Result<Client> {
+    let endpoint = context.endpoint.clone();
     let host = &endpoint.host;
     let refused = match Client::connect(endpoint.clone()).await {
         Err(CliError::Connect { cause, .. })
@@ -30,7 +31,7 @@ pub async fn connect_or_start(endpoint: Endpoint) -> Result<Client> {
         }
         other => return other,
     };
-    if !cfg!(target_os = "linux") || platform::user_id() != Some(0) {
+    if context.program.node.is_none() || platform::user_id() != Some(0) {
         return Err(CliError::Connect { host: host.to_string(), cause: refused });
     }
     if uses_defaults(host) && has_unit() {

@@ -270,7 +270,7 @@ pub async fn init(context: &Context, args: InitArgs) -> Result<()> {
     set(&mut request, "/AutoLockManagers", args.autolock);
     set(&mut request, "/ForceNewCluster", args.force_new_cluster);
     args.settings.apply(&mut request["Spec"])?;
-    let client = autostart::connect_or_start(context.endpoint.clone()).await?;
+    let client = autostart::connect_or_start(context).await?;
     let node = client.post("/swarm/init", &[], Some(&request)).await.map_err(hint_address)?;
     let node = node.as_str().unwrap_or("");
     args.addresses.publish(&client).await?;
@@ -371,7 +371,7 @@ pub async fn join(context: &Context, args: JoinArgs) -> Result<()> {
     let token = args.token.map_or_else(|| crate::output::prompt::line(""), Ok)?;
     set(&mut request, "/JoinToken", crate::secret_text::token(token.as_bytes(), "the join token")?);
     set(&mut request, "/RemoteAddrs", vec![with_port(&args.manager)]);
-    let client = autostart::connect_or_start(context.endpoint.clone()).await?;
+    let client = autostart::connect_or_start(context).await?;
     client.post("/swarm/join", &[], Some(&request)).await?;
     let info = client.get("/info").await?;
     let role = if flag(&info, "/Swarm/ControlAvailable") { "manager" } else { "worker" };

@@ -234,7 +234,7 @@ pub async fn restore(
     check_private(context)?;
     let state = decrypt(path, passphrase)?;
     let backup = checked(path, &state)?;
-    let client = autostart::connect_or_start(context.endpoint.clone()).await?;
+    let client = autostart::connect_or_start(context).await?;
     let is_locked = restore_state(&client, &backup, state, query, NOT_INCLUDED).await?;
     for target in backup.store.view().backup_targets() {
         let name = &target.name;

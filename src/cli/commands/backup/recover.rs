@@ -182,7 +182,7 @@ pub async fn state(
 ) -> Result<Recovery> {
     check_private(context)?;
     let (at, access) = (moment(args.at.as_deref())?, args.access.complete(address, &passphrase.existing()?)?);
-    let client = autostart::connect_or_start(context.endpoint.clone()).await?;
+    let client = autostart::connect_or_start(context).await?;
     let choice = [("at", at.as_deref()), ("fromCluster", args.from_cluster.as_deref())];
     let (headers, file) = client.post_for_bytes("/swarm/backup/fetch", &choice, &access).await?;
     let target = headers.get("swarm-backup-target").and_then(|name| name.to_str().ok()).unwrap_or_default().to_owned();
