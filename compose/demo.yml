@@ -9,7 +9,7 @@
 
 services:
   web:
-    image: busybox:1.36
+    image: busybox:1
     ports:
       - "8080:8080"
     command:
@@ -39,7 +39,7 @@ services:
         order: start-first
 
   worker:
-    image: busybox:1.36
+    image: busybox:1
     command:
       - sh
       - -c

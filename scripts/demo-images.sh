@@ -40,7 +40,7 @@ make_images() {
     mkdir -p "$out"
     root=$(mktemp -d)
     base "$root/busybox"
-    "$here/oci-image.sh" "$root/busybox" busybox:1.36 "$out/busybox.tar" --cmd '["sh"]'
+    "$here/oci-image.sh" "$root/busybox" busybox:1 "$out/busybox.tar" --cmd '["sh"]'
     cp -a "$root/busybox" "$root/redis"
     # redis-server is redis-check-rdb under another name (redis-tools, Debian and Ubuntu).
     with_libs "$root/redis" "$(command -v redis-check-rdb)" /usr/bin/redis-server

@@ -11,7 +11,8 @@ services:
     image: rclone/rclone:1
     command: [serve, docker, --config=/run/secrets/rclone.conf, --allow-other, --forget-state]
     environment:
-      RCLONE_BASE_DIR: "${MOUNTS:-/var/lib/docker-volumes/rclone}"
+      # Ubuntu's AppArmor profile for fusermount3 allows only a few mount points, such as those below /mnt.
+      RCLONE_BASE_DIR: "${MOUNTS:-/mnt/rclone}"
     privileged: true
     network_mode: host
     secrets: [rclone.conf]
@@ -19,8 +20,8 @@ services:
       - {type: bind, source: "${SOCKETS:-/run/docker/plugins}", target: /run/docker/plugins, bind: {create_host_path: true}}
       # The host must see the plugin's mounts, at the same path.
       - type: bind
-        source: "${MOUNTS:-/var/lib/docker-volumes/rclone}"
-        target: "${MOUNTS:-/var/lib/docker-volumes/rclone}"
+        source: "${MOUNTS:-/mnt/rclone}"
+        target: "${MOUNTS:-/mnt/rclone}"
         bind: {propagation: rshared, create_host_path: true}
     deploy:
       mode: global

@@ -9,10 +9,11 @@
 
 services:
   registry:
-    image: registry:2
+    image: registry:3
     environment:
       REGISTRY_HTTP_RELATIVEURLS: "true"
       REGISTRY_STORAGE_DELETE_ENABLED: "true"
+      OTEL_TRACES_EXPORTER: none
     volumes:
       - images:/var/lib/registry
     x-routes:

@@ -322,7 +322,7 @@ volumes:
         let cluster = Cluster::up_with("registry", 3, &["--insecure-registry", "registry.test"]);
         shell(&cluster.switch(), "echo 127.0.0.1 registry.test >> /etc/hosts");
         let config = r#"printf 'version: 0.1\nhttp: {addr: \":5000\"}\nstorage: {filesystem: {rootdirectory: /var/lib/registry}}' > /c; exec docker-registry serve /c"#;
-        load(&cluster, &["programs", "registry:2", &format!(r#"--cmd=["sh","-c","{config}"]"#), "docker-registry"]);
+        load(&cluster, &["programs", "registry:3", &format!(r#"--cmd=["sh","-c","{config}"]"#), "docker-registry"]);
         let hash =
             Command::new(tool("openssl")).args(["passwd", "-apr1", "secret"]).output().expect("openssl runs").stdout;
         let mut deploy = cluster.swarm_command(1);

@@ -6,6 +6,7 @@ use crate::client::stdio::{self, Ended, How};
 use crate::client::{Client, filter, registry_auth, segment, signals};
 use crate::commands::containers::attach::{self, Wanted};
 use crate::commands::containers::exec;
+use crate::commands::image::cluster;
 use crate::error::{CliError, Result};
 use crate::json::{set, text, texts};
 use crate::output::table::write_out;
@@ -48,9 +49,9 @@ pub struct CommandOptions {
 
 #[derive(Debug, Args)]
 pub struct DebugArgs {
-    /// Image with the tools [env: SWARM_DEBUG_IMAGE]
-    #[arg(long, env = "SWARM_DEBUG_IMAGE", hide_env = true, default_value = "busybox:stable")]
-    image: String,
+    /// Image with the tools [default: busybox:1, or busybox:stable if that is a cluster image]
+    #[arg(long, env = "SWARM_DEBUG_IMAGE", hide_env_values = true)]
+    image: Option<String>,
     /// Send your registry credentials to the cluster so that the node can pull the image
     #[arg(long)]
     with_registry_auth: bool,
@@ -66,13 +67,21 @@ pub struct DebugArgs {
     command: Vec<String>,
 }
 
+/// The default of 0.3.0, which a cluster without a registry may have loaded.
+const EARLIER_DEBUG_IMAGE: &str = "busybox:stable";
+
 pub async fn debug(client: &Client, args: DebugArgs) -> Result<()> {
     let (task, description) = exec::running_task(client, &args.service).await?;
     eprintln!("{description}; its files are in /proc/1/root");
     let command = if args.command.is_empty() { vec!["sh".to_owned()] } else { args.command };
     let mut request = args.options.request(&command, false)?;
-    set(&mut request, "/Debug", json!({ "Image": compose::image_name(&args.image), "Task": task["ID"] }));
-    let headers = if args.with_registry_auth { registry_auth::auth_header(&args.image).await } else { Vec::new() };
+    let image = match args.image {
+        Some(image) => image,
+        None if cluster::lookup(client, EARLIER_DEBUG_IMAGE).await?.is_some() => EARLIER_DEBUG_IMAGE.to_owned(),
+        None => "busybox:1".to_owned(),
+    };
+    set(&mut request, "/Debug", json!({ "Image": compose::image_name(&image), "Task": task["ID"] }));
+    let headers = if args.with_registry_auth { registry_auth::auth_header(&image).await } else { Vec::new() };
     Job::create(client, text(&task, "/ServiceID"), &request, &headers, args.timeout).await?.attend(&request).await
 }
 
