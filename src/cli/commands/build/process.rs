@@ -64,10 +64,18 @@ pub async fn query(command: &mut Command) -> std::result::Result<String, String>
     }
 }
 
+/// A directory that Docker can use if it is a snap, which sees neither `/tmp` nor `/var/tmp`.
+fn snap_directory(search_path: &std::ffi::OsStr, home: &std::path::Path) -> Option<PathBuf> {
+    let found = std::env::split_paths(search_path).find(|directory| directory.join("docker").exists())?;
+    let common = home.join("snap/docker/common");
+    (found.ends_with("snap/bin") && std::fs::create_dir_all(&common).is_ok()).then_some(common)
+}
+
 /// `$TMPDIR`, else `/var/tmp`: images are large, and `/tmp` is often in memory.
 fn scratch_root() -> PathBuf {
     let named = std::env::var_os("TMPDIR").and_then(|path| std::path::absolute(path).ok());
     named
+        .or_else(|| snap_directory(&std::env::var_os("PATH")?, &std::env::home_dir()?))
         .or_else(|| Some(PathBuf::from("/var/tmp")).filter(|path| path.is_absolute() && path.is_dir()))
         .unwrap_or_else(std::env::temp_dir)
 }
@@ -84,4 +92,20 @@ pub fn scratch_directory() -> Result<TempDir> {
 /// A file without a name.
 pub fn scratch_file() -> Result<File> {
     tempfile::tempfile_in(scratch_root()).map_err(no_scratch)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn builds_go_to_the_snap_s_directory_only_if_that_is_the_docker_in_use() {
+        let home = tempfile::tempdir().unwrap();
+        let [snap, usual] = ["snap/bin", "usr/bin"].map(|name| home.path().join(name));
+        for directory in [&snap, &usual] {
+            std::fs::create_dir_all(directory).unwrap();
+            std::fs::write(directory.join("docker"), "").unwrap();
+        }
+        let chosen = |order| super::snap_directory(&std::env::join_paths(order).unwrap(), home.path());
+        assert_eq!(chosen([&usual, &snap]), None);
+        assert_eq!(chosen([&snap, &usual]), Some(home.path().join("snap/docker/common")));
+    }
 }
