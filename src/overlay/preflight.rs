@@ -61,6 +61,14 @@ pub fn routes() -> Result<Vec<HostRoute>> {
     Ok(foreign.map(|(subnet, interface)| HostRoute { subnet, interface: interface.to_owned() }).collect())
 }
 
+/// The host's interfaces between which the instance in `run_dir` blocks forwarding, by the file that lists them.
+pub fn blocked_forwarding(run_dir: &Path) -> Vec<(std::path::PathBuf, Vec<String>)> {
+    let names = crate::names::Names::new("", run_dir);
+    let lists =
+        Family::BOTH.map(|family| (names.forwarding(family), Vec::from_iter(crate::forwarding::apart(&names, family))));
+    lists.into_iter().filter(|(_, interfaces)| interfaces.len() > 1).collect()
+}
+
 /// Another program that filters packets on the host.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Firewall {

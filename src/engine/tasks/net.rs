@@ -50,6 +50,10 @@ impl Net {
         &self.proxy
     }
 
+    pub fn run_dir(&self) -> &std::path::Path {
+        &self.settings.run_dir
+    }
+
     /// The overlay; an error while there is none.
     pub fn fabric(&self) -> Result<Fabric, EngineError> {
         self.member().map(|(_, fabric)| fabric)

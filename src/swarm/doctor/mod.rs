@@ -4,6 +4,7 @@
 //! the cluster's keys. Otherwise they run in this process. [`facts`] gathers and [`judge`] decides.
 
 mod facts;
+mod forwarding;
 mod judge;
 mod peers;
 #[cfg(test)]
@@ -27,6 +28,8 @@ use swarm_core::model::ClusterSpec;
 #[derive(Default)]
 pub struct Subject {
     pub data_dir: PathBuf,
+    /// The run directories of the overlay and of the bridge networks.
+    pub network_dirs: Vec<PathBuf>,
     pub in_daemon: bool,
     pub member: Option<MemberStatus>,
     pub fabric: Option<FabricState>,
@@ -74,6 +77,7 @@ fn host_checks(subject: &Subject, request: &DoctorRequest, ports_tested: bool) -
     }
     checks.extend(subnets);
     if !request.quick {
+        checks.extend(forwarding::check(&subject.network_dirs));
         checks.extend([
             judge::disk(data_dir, &facts::disk(data_dir)),
             judge::conntrack(facts::conntrack()),

@@ -370,7 +370,9 @@ impl Cluster for BoundCluster {
                 tokio::time::timeout(OVERLAY_TIMEOUT, overlay).await.ok().flatten().unwrap_or_default();
             let member = self.node.status().member;
             let proxy_fault = net.proxy().fault();
-            let subject = doctor::Subject { data_dir, in_daemon: true, member, fabric, fault, proxy_fault };
+            let network_dirs = vec![net.run_dir().to_owned(), net.run_dir().with_file_name("bridge")];
+            let subject =
+                doctor::Subject { data_dir, network_dirs, in_daemon: true, member, fabric, fault, proxy_fault };
             Ok(serde_json::json!(doctor::examine(subject, request).await?))
         })
     }
