@@ -358,3 +358,16 @@ fn identifier(chain: &str) -> Option<CertificateIdentifier<'static>> {
     let leaf = route::certificates(chain.as_bytes()).ok()?.into_iter().next()?;
     CertificateIdentifier::try_from(&CertificateDer::from(leaf)).ok().map(CertificateIdentifier::into_owned)
 }
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_paused_account_is_told_from_a_rate_limit_by_its_link() {
+        let remedy = |detail: &str| {
+            let problem = serde_json::json!({ "type": "urn:ietf:params:acme:error:rateLimited", "detail": detail });
+            super::judge(&serde_json::from_value(problem).unwrap(), false).1
+        };
+        assert!(remedy("visit https://ca.example/sfe/v1/unpause?jwt=a").starts_with("open the CA's link"));
+        assert!(remedy("too many new orders").contains("rate limit"));
+    }
+}
