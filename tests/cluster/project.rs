@@ -177,7 +177,7 @@ fn a_project_keeps_its_files_and_data_through_releases_a_failed_migration_a_roll
     laptop.exec("proxy", "echo edited > /etc/site.conf");
     laptop.write("site.conf", "listen 2");
     laptop.write("src/migrate.sh", "#!/bin/sh\n");
-    assert!(laptop.sh("swarm deploy 2>&1").contains("/etc/site.conf changed both in the project and in the container"));
+    assert!(laptop.sh("swarm deploy 2>&1").contains("/etc/site.conf differs between the project and the container"));
     assert_eq!(laptop.exec("proxy", "cat /etc/site.conf"), "edited");
     assert!(!laptop.try_sh("swarm status").status.success());
 }

@@ -79,7 +79,7 @@ pub fn image_volume_warnings(task: &Task) -> impl Iterator<Item = (String, bool)
 pub fn conflict_warning(task: &Task) -> Option<String> {
     let paths = Some(&task.status.conflicts).filter(|paths| !paths.is_empty())?;
     Some(format!(
-        "{} changed both in the project and in the container, and the container's version was kept; copy it into the \
+        "{} differs between the project and the container, and the container's version was kept; copy it into the \
          project with \"swarm cp\", or, to discard it, make it an empty file in the container and run \"swarm service update --force {}\"",
         paths.join(", "),
         task.service_name

@@ -395,7 +395,9 @@ pub fn plan(stack: &mut Stack, checkout: &Checkout, deployed: &Deployed) -> Resu
                 }
                 let missed = &bundle.contents.missed;
                 let paths: Vec<String> = missed.iter().map(|name| format!("{prefix}{name}")).collect();
-                plan.left_out.extend((!paths.is_empty()).then(|| abridged(&paths)));
+                let kept =
+                    if volume.is_some_and(|it| deployed.has_data(it)) { " (a copy in the cluster stays)" } else { "" };
+                plan.left_out.extend((!paths.is_empty()).then(|| abridged(&paths) + kept));
                 let optional = bundle.contents.optional.iter().filter(|_| files.is_none());
                 plan.undecided.extend(optional.map(|name| format!("{prefix}{name}")));
                 incomplete.extend(
