@@ -2871,6 +2871,7 @@ definitions:
             properties:
               OOMKilled: {type: boolean}
               Ready: {type: boolean, description: The result of the readiness probe}
+              Health: {type: string, enum: [starting, healthy, unhealthy], description: Absent without a health check}
               Endpoints: {type: array, items: {type: string}, description: The named endpoints whose probe it passes}
           Pause: {type: string, enum: [changing, paused], description: "How far its node has carried out the service's pause; absent while it is not frozen"}
   Service:

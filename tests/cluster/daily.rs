@@ -131,3 +131,18 @@ fn opentofu_creates_changes_and_destroys_a_service() {
     tofu("destroy -auto-approve");
     assert_eq!(laptop.sh("swarm service ls -q"), "");
 }
+
+#[test]
+fn every_replica_is_listed_with_its_health_and_its_data() {
+    let cluster = Cluster::up("replicas", 1);
+    cluster.load_app(1);
+    let laptop = Laptop::new(&cluster);
+    let rest = "pull_policy: never, stop_grace_period: 0s, healthcheck: {test: 'true', interval: 1s}";
+    laptop.write("compose.yaml", &format!("services: {{web: {{image: 'app:1', scale: 2, volumes: [/data], {rest}}}}}"));
+    let said = laptop.sh("swarm deploy");
+    let line = |title: &str| said.lines().find(|line| line.starts_with(title)).unwrap_or_default();
+    assert!(line("No backup").contains("{1..2}") && line("Data on").ends_with(" web"), "{said}");
+    assert_eq!(laptop.sh("swarm compose ps").matches("(healthy)").count(), 2);
+    let stopped = laptop.sh("swarm compose stop >&2; swarm compose ps -a --format '{{.Name}} {{.State}}'");
+    assert_eq!(stopped.trim(), "shop-web-1 exited\nshop-web-2 exited");
+}

@@ -30,6 +30,7 @@ const OURS: &[&str] = &[
     ".ContainerSpec.Privileged",
     ".ContainerSpec.ShmSize",
     ".ContainerStatus.Endpoints",
+    ".ContainerStatus.Health",
     ".ContainerStatus.OOMKilled",
     ".ContainerStatus.Ready",
     ".ContentVersion",

@@ -174,6 +174,7 @@ fn status(task: &Task, err: &str, fields: Fields) -> Fields {
                 .filled("OOMKilled", container.oom_killed)
                 // Beyond the API. Clients that wait for a service count every running task unless this is false.
                 .opt("Ready", if status.is_overdue() || !task.sidecars.is_up() { Some(false) } else { container.ready })
+                .opt("Health", (container.health != swarm_core::model::Health::None).then(|| container.health.as_str()))
                 .filled("Endpoints", container.endpoints.clone())
         }),
         None => fields,

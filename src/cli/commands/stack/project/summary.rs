@@ -6,13 +6,13 @@ use super::mounts::Plan;
 use crate::client::{Client, filter};
 use crate::commands::tasks::Names;
 use crate::error::Result;
-use crate::json::{list, text};
+use crate::json::{int, list, text};
 use compose::Stack;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use swarm_core::model::{
-    BackupPolicy, LABEL_PROJECT_PATH, Mount, MountSource, PortConfig, PublishMode, Service, ServiceSpec, clean_path,
-    kept_volume_path, stack_of,
+    BackupPolicy, LABEL_PROJECT_PATH, Mount, MountSource, PortConfig, PublishMode, Service, ServiceMode, ServiceSpec,
+    clean_path, kept_volume_path, stack_of,
 };
 use swarm_core::spec::{host_paths, is_opted_out};
 use swarm_core::{ServiceId, group};
@@ -56,6 +56,16 @@ fn public(spec: &ServiceSpec) -> Option<String> {
     (!all.is_empty()).then(|| format!("{} ({})", key(spec), all.join(", ")))
 }
 
+/// A volume's name. One with a template stands for every replica, as in `data-{1..3}`.
+fn with_slots(spec: &ServiceSpec, name: &str, deployed: &Deployed) -> String {
+    let scaled = deployed.service(&spec.name).map_or(0, |it| int(it, "/Spec/Mode/Replicated/Replicas"));
+    let wanted = if let ServiceMode::Replicated { replicas } = spec.mode { replicas } else { 1 };
+    match wanted.max(scaled.unsigned_abs()) {
+        0 | 1 => name.replace("{{.Task.Slot}}", "1"),
+        last => name.replace("{{.Task.Slot}}", &format!("{{1..{last}}}")),
+    }
+}
+
 fn new_volume(stack: &Stack, mount: &Mount, deployed: &Deployed) -> Option<String> {
     let MountSource::Volume { name, labels, driver_options, .. } = &mount.source else { return None };
     let is_local = !name.is_empty() && driver_options.is_empty() && mount.plugin().is_none();
@@ -79,7 +89,7 @@ fn unprotected(stack: &Stack, deployed: &Deployed) -> BTreeSet<String> {
         let written = container.mounts.iter().filter(|mount| !mount.read_only).filter_map(|it| it.source.volume_name());
         let local =
             written.filter(|name| is_opted_out(container, name).is_some() && has_data(name) && !is_covered(name));
-        found.extend(local.map(|name| name.replace("{{.Task.Slot}}", "1")));
+        found.extend(local.map(|name| with_slots(spec, name, deployed)));
         found.extend(host_paths(container).filter(|(mount, _)| !mount.read_only).map(|(_, path)| path));
         let is_of_image = |name: &&String| {
             kept_volume_path(&spec.name, name)
@@ -115,7 +125,8 @@ pub async fn hosts(client: &Client, stack: &Stack, report: &Value) -> Result<Str
     let (tasks, names) = tokio::try_join!(client.list("/tasks", &query), Names::fetch(client))?;
     let running = tasks.iter().map(|task| (names.service(text(task, "/ServiceID")), names.node(text(task, "/NodeID"))));
     let planned = list(report, "/Tasks").iter().map(|step| (text(step, "/Service"), text(step, "/ToHostname")));
-    let host_of: BTreeMap<&str, &str> = running.chain(planned).filter(|(_, host)| !host.is_empty()).collect();
+    let host_of: BTreeMap<&str, &str> =
+        running.clone().chain(planned.clone()).filter(|(_, host)| !host.is_empty()).collect();
     // Only a task has the volumes that its image declares.
     let has_volume = |task: &&Value| {
         list(task, "/Spec/ContainerSpec/Mounts")
@@ -131,6 +142,21 @@ pub async fn hosts(client: &Client, stack: &Stack, report: &Value) -> Result<Str
         if let Some(host) = host_of.get(spec.name.as_str()).filter(|_| is_bound) {
             by_host.entry(host).or_default().push(key(spec).to_owned());
         }
+    }
+    // Each replica has its own data.
+    for spec in stack.services.iter().map(|service| &service.spec).filter(|spec| !swarm_core::spec::is_singleton(spec))
+    {
+        let container = &spec.task.container;
+        let mut written = container.mounts.iter().filter(|it| !it.read_only).filter_map(|it| it.source.volume_name());
+        let has_data = with_volumes.contains(spec.name.as_str())
+            || written.any(|name| is_opted_out(container, name) == Some(false) && !container.has_files_in(name));
+        let own = running
+            .clone()
+            .chain(planned.clone())
+            .filter(|(name, host)| has_data && *name == spec.name && !host.is_empty());
+        BTreeSet::from_iter(own)
+            .into_iter()
+            .for_each(|(_, host)| by_host.entry(host).or_default().push(key(spec).to_owned()));
     }
     Ok(by_host.into_iter().map(|(host, services)| section(&format!("Data on {host}"), services)).collect())
 }

@@ -25,6 +25,7 @@ const CONTAINERS: Table = Table {
         ("Service", "SERVICE"),
         ("Node", "NODE"),
         ("State", "STATE"),
+        ("Health", "HEALTH"),
         ("ExitCode", "EXIT CODE"),
         ("Status", "STATUS"),
         ("Ports", "PORTS"),
@@ -32,6 +33,7 @@ const CONTAINERS: Table = Table {
     template: "{{.Name}}\t{{.Image}}\t{{.Service}}\t{{.Node}}\t{{.Status}}\t{{.Ports}}",
     ..Table::OURS
 };
+const HEALTH: &str = "/Status/ContainerStatus/Health";
 const PROJECTS: Table = Table {
     headers: &[("Name", "NAME"), ("Status", "STATUS")],
     template: "{{.Name}}\t{{.Status}}",
@@ -91,6 +93,7 @@ fn print_lines<'a>(lines: impl Iterator<Item = &'a str>) {
 fn state(service: &Value, task: &Value, alive: &BTreeSet<String>) -> (&'static str, String) {
     let since = crate::units::ago(text(task, "/Status/Timestamp"), time::OffsetDateTime::now_utc());
     let error = task["Status"]["Err"].as_str().map(|error| format!(": {error}")).unwrap_or_default();
+    let health = Some(text(task, HEALTH)).filter(|it| !it.is_empty()).map(|it| format!(" ({it})")).unwrap_or_default();
     match text(task, "/Status/State") {
         "" => ("exited", if service::is_stopped(service) { "Stopped" } else { "No task" }.to_owned()),
         _ if has_ended(task) => {
@@ -100,7 +103,7 @@ fn state(service: &Value, task: &Value, alive: &BTreeSet<String>) -> (&'static s
             ("unknown", "Unknown: its node is down".to_owned())
         }
         _ if text(task, "/Status/Pause") == "paused" => ("paused", "Paused".to_owned()),
-        "running" => ("running", format!("Up {}{error}", since.trim_end_matches(" ago"))),
+        "running" => ("running", format!("Up {}{health}{error}", since.trim_end_matches(" ago"))),
         "starting" => ("running", format!("Starting{error}")),
         other => ("created", format!("Waiting ({other}){error}")),
     }
@@ -114,16 +117,25 @@ pub async fn ps(services: &Services, location: &Location, args: PsArgs) -> Resul
     for service in chosen {
         let mut seen = BTreeSet::new();
         let own = all.iter().filter(|task| task["ServiceID"] == service["ID"]);
-        let mut own: Vec<&Value> = own.filter(|task| seen.insert(names.task(task)) || !has_ended(task)).collect();
-        own.extend(own.is_empty().then_some(&Value::Null));
-        for task in own {
+        let own = own.filter(|task| seen.insert(names.task(task)) || !has_ended(task));
+        let mut own: Vec<_> = own.map(|task| (tasks::slot(task).max(1), task)).collect();
+        // The tasks of a stopped service are deleted.
+        let expected = if own.is_empty() || service::is_stopped(service) {
+            int(service, "/Spec/Mode/Replicated/Replicas").max(1)
+        } else {
+            0
+        };
+        let listed: BTreeSet<i64> = own.iter().map(|(slot, _)| *slot).collect();
+        own.extend((1..=expected).filter(|slot| !listed.contains(slot)).map(|slot| (slot, &Value::Null)));
+        own.sort_by_key(|(slot, _)| *slot);
+        for (slot, task) in own {
             let (state, status) = state(service, task, &alive);
             let is_wanted = if args.status.is_empty() {
                 args.list.all || state != "exited"
             } else {
                 args.status.iter().any(|it| it == state)
             };
-            let numbered = format!("{}-{}-{}", services.project, key(service), tasks::slot(task).max(1));
+            let numbered = format!("{}-{}-{slot}", services.project, key(service));
             let template = if task.is_null() { &service["Spec"]["TaskTemplate"] } else { &task["Spec"] };
             rows.extend(is_wanted.then(|| {
                 json!({
@@ -134,6 +146,7 @@ pub async fn ps(services: &Services, location: &Location, args: PsArgs) -> Resul
                     "Service": key(service),
                     "Node": names.node(text(task, "/NodeID")),
                     "State": state,
+                    "Health": if state == "running" { text(task, HEALTH) } else { "" },
                     "ExitCode": int(task, "/Status/ContainerStatus/ExitCode"),
                     "Status": status,
                     "Ports": service::list::ports(list(service, "/Endpoint/Ports")),
