@@ -40,9 +40,7 @@ async fn admit(call: &Call) -> Result<Admitted, ApiError> {
     let view = call.unscoped.cluster.read().await?;
     let name = image::parse_name(call.query.text("name"))?;
     let stack = match (call.query.text("stack"), call.scope.stacks()) {
-        ("", Some(stacks)) if stacks.len() == 1 && stacks.iter().all(|it| !it.ends_with('*')) => {
-            stacks.first().cloned()
-        }
+        ("", _) if let Some(stack) = call.scope.only_stack() => Some(stack.to_owned()),
         ("", Some(_)) if view.image(ImageNameId::of(&name)).is_none() => {
             return Err(ApiError::bad("this token is for several stacks: name the image's stack with --stack"));
         }

@@ -85,7 +85,7 @@ fn names(view: &View, service: &Service, policy: &BackupPolicy) -> Vec<String> {
             view.volume_by_name(&policy.volume).is_some() || view.tasks_of_service(service.id).next().is_some();
         return is_used.then(|| policy.volume.clone()).into_iter().collect();
     }
-    if view.holder(service.id).is_some() || service.stopped.is_some() {
+    if view.is_kept_down(service) {
         let planned = coverage::volumes_of(view, service).into_iter();
         let planned = planned
             .filter(|(name, source)| policy.covers(&service.spec, source) && view.volume_by_name(name).is_some());

@@ -169,7 +169,7 @@ fn run<R: RngCore>(view: &View, service: ServiceId, phase: Phase, now: WallTime,
     let Some(service) = view.service(service) else {
         return;
     };
-    if !service.removing && (service.stopped.is_some() || view.holder(service.id).is_some()) {
+    if !service.removing && view.is_kept_down(service) {
         return held::run(view, service, phase, now, plan);
     }
     if service.spec.schedule.is_none() || service.removing {

@@ -60,6 +60,11 @@ impl Scope {
         *self == Self::default()
     }
 
+    /// Its stack, unless it has several or a pattern.
+    pub fn only_stack(&self) -> Option<&str> {
+        self.stacks.as_ref().filter(|all| all.len() == 1)?.first().map(String::as_str).filter(|it| !it.ends_with('*'))
+    }
+
     pub fn scheduler(&self) -> Option<&str> {
         self.scheduler.as_deref()
     }

@@ -251,6 +251,11 @@ impl View {
         self.cluster().map_or(&[], |cluster| &cluster.restores)
     }
 
+    /// Whether a user or a restore keeps the service from having tasks.
+    pub fn is_kept_down(&self, service: &Service) -> bool {
+        service.stopped.is_some() || self.holder(service.id).is_some()
+    }
+
     /// The restore that keeps the service from having tasks, and its part for the service's stack.
     pub fn holder(&self, service: ServiceId) -> Option<(&RestoreRun, &StackRestore)> {
         self.cluster()?.held.binary_search(&service).ok()?;

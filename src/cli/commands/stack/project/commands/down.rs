@@ -84,7 +84,6 @@ fn is_declared(spec: &ServiceSpec, volume: &str) -> bool {
 
 async fn confirmed_volumes(services: &Services, stack: &Stack, yes: bool) -> Result<Vec<Volume>> {
     let own = services.client.list(&stack::path(&stack.name, "/volumes"), &[]).await?;
-    let with_one_offs = stack::images::services(&services.client, &stack.name).await?;
     let mut volumes = Vec::new();
     for volume in Inventory::fetch(&services.client, true).await?.volumes {
         let is_own = own.iter().any(|it| text(it, "/Name") == volume.name);
@@ -93,7 +92,7 @@ async fn confirmed_volumes(services: &Services, stack: &Stack, yes: bool) -> Res
             .copies
             .iter()
             .flat_map(|copy| &copy.users)
-            .any(|user| with_one_offs.iter().all(|it| services::name(it) != user));
+            .any(|user| services.all.iter().chain(&services.one_offs).all(|it| services::name(it) != user));
         let is_deleted = is_own && is_declared && !is_shared;
         for copy in volume.copies.iter().filter(|_| is_own || is_declared) {
             let size = if copy.size < 0 { "size unknown".to_owned() } else { human_size(copy.size, 3) };

@@ -17,6 +17,7 @@ pub struct Services {
     pub project: String,
     /// API `Service`s in the order of their names, without one-off jobs.
     pub all: Vec<Value>,
+    pub one_offs: Vec<Value>,
 }
 
 pub fn name(service: &Value) -> &str {
@@ -62,10 +63,11 @@ pub fn with_dependencies<'a>(mut names: Vec<&'a str>, of: impl Fn(&str) -> Vec<&
 impl Services {
     pub async fn fetch(client: &Client, project: &str) -> Result<Self> {
         let filters = filter::with(&[], &[("label", &of_stack(project))])?;
-        let mut all = service::list::fetch(client, filters.as_deref()).await?;
-        all.retain(|service| service["Spec"]["Labels"][LABEL_ONE_OFF].is_null());
+        let listed = service::list::fetch(client, filters.as_deref()).await?;
+        let (mut all, one_offs): (Vec<_>, _) =
+            listed.into_iter().partition(|service| service["Spec"]["Labels"][LABEL_ONE_OFF].is_null());
         all.sort_by(|one, other| name(one).cmp(name(other)));
-        Ok(Self { client: client.clone(), project: project.to_owned(), all })
+        Ok(Self { client: client.clone(), project: project.to_owned(), all, one_offs })
     }
 
     pub fn get(&self, wanted: &str) -> Result<&Value> {
