@@ -129,12 +129,15 @@ fn nginx_and_postgresql_run_under_runc_and_outlive_the_daemon() {
   web:
     image: nginx:test
     runtime: other
+    secrets: [{source: key, x-env: KEY}]
     ports: ['8080:80']
     healthcheck: {test: [CMD-SHELL, 'nc db 5432 < /dev/null'], interval: 1s, retries: 60}
     deploy: {resources: {limits: {memory: 64M}}}
   db: {image: 'postgres:test', runtime: other, volumes: ['data:/data'], stop_signal: SIGINT}
+secrets: {key: {external: true}}
 volumes:
   data:";
+    crate::project::Laptop::new(&cluster).sh("printf needle | swarm secret create key -");
     cluster.deploy(1, "s", stack);
     let (web, db) = (container(&cluster, "s_web"), container(&cluster, "s_db"));
     let states = cluster.host(1).socket.with_file_name("containers");
@@ -143,6 +146,7 @@ volumes:
     cluster.dev(&["start", "1"]);
     assert_eq!((container(&cluster, "s_web"), container(&cluster, "s_db")), (web.clone(), db.clone()));
 
+    assert_eq!(sh(&cluster, &web, "echo $KEY").trim(), "needle");
     sh(&cluster, &web, "echo hello > /www/index.html");
     let page =
         wait_for("nginx answers", SOON, || cluster.within(1, || http::get(cluster.host(1).address, 8080, "/").ok()));

@@ -28,6 +28,7 @@ TESTS: dict[str, Callable[[Site], None]] = {
     "source-tree": small.source_tree,
     "interruptions": small.interruptions,
     "stack": small.stack,
+    "two-hosts": small.two_hosts,
 }
 ALL = TESTS | {"benchmark": benchmark.measure}
 

@@ -35,6 +35,23 @@ class Site:
         self.cleanup.callback(run, "sh", "-c", "ip link delete old; ip netns delete old")
         self.docker = Docker(self.work / "docker", self.cleanup, "nsenter", "--net=/run/netns/old")
 
+    def start_second_docker(self) -> Docker:
+        """On a host that is linked to that of the first. It gets `small:1` too."""
+        run("ip", "netns", "add", "older")
+        self.cleanup.callback(run, "ip", "netns", "delete", "older")
+        for line in (
+            "-n old link add eth1 up type veth peer name eth0 netns older",
+            "-n old address add 198.51.100.1/24 dev eth1",
+            "-n older address add 198.51.100.2/24 dev eth0",
+            "-n older link set eth0 up",
+            "-n older link set lo up",
+        ):
+            run("ip", *line.split())
+        second = Docker(self.work / "second", self.cleanup, "nsenter", "--net=/run/netns/older")
+        self.docker("save", "--output", self.work / "saved.tar", "small:1")
+        second("load", "--input", self.work / "saved.tar")
+        return second
+
     def import_busybox(self) -> None:
         """Only Docker gets it, as `small:1`."""
         programs = self.work / "image/bin"

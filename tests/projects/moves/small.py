@@ -190,3 +190,31 @@ def stack(site: Site) -> None:
     check_equal("the files", site.cluster.swarm("service", "exec", "shop_web", "sh", "/report"), files)
     site.swarm("deploy", "--undo", "--yes")
     check_equal("a file under Docker", in_web("cat", "/named/hard"), "/named\n")
+
+
+def two_hosts(site: Site) -> None:
+    """From a Docker Swarm whose manager has a stale copy of the volume that a worker uses."""
+    site.start_docker()
+    site.import_busybox()
+    worker = site.start_second_docker()
+    site.docker("swarm", "init", "--advertise-addr=eth1")
+    worker("swarm", "join", "--token", site.docker("swarm", "join-token", "-q", "worker").strip(), "198.51.100.1")
+    site.docker("run", "--rm", "--network=none", "-vshop_named:/named", "small:1", "sh", "-c", "echo stale > /named/a")
+    deploy = {"placement": {"constraints": ["node.role==worker"]}}
+    db = SERVICE | {"networks": ["host"], "volumes": MOUNTS[:1]}
+    rest = {"volumes": {"named": {}}, "networks": {"host": {"external": True}}}
+    site.write("compose.yaml", json.dumps({"services": {"db": db | {"deploy": deploy}}, **rest}))
+    site.docker("stack", "deploy", "--detach", "--resolve-image=never", "-c", site.checkout / "compose.yaml", "shop")
+
+    def in_db(script: str) -> str:
+        wait_for("the task", lambda: worker("ps", "--quiet") != "")
+        return worker("exec", worker("ps", "--quiet").strip(), "sh", "-c", script)
+
+    in_db("echo live > /named/a")
+    site.write("compose.yaml", json.dumps({"services": {"db": db}, **rest}))
+    check("--from" in site.move(status=1), "the error does not ask for the other host")
+    site.move("--from", worker.address)
+    check_equal("running under Docker", worker("ps", "--quiet"), "")
+    check_equal("the file", site.cluster.swarm("service", "exec", "shop_db", "cat", "/named/a"), "live\n")
+    site.swarm("deploy", "--undo", "--yes")
+    check_equal("the file under Docker", in_db("cat /named/a"), "live\n")
