@@ -2491,6 +2491,7 @@ definitions:
     properties:
       TrustedProxies: {type: array, items: {type: string}, description: Addresses and subnets}
       HealthPath: {type: string}
+      ReadyPath: {type: string}
       HTTPPort: {type: integer}
       HTTPSPort: {type: integer}
       Nodes: {type: array, items: {type: string}, description: Placement constraints}

@@ -24,7 +24,7 @@ pub use controllers::{
     volume_move,
 };
 pub use invariants::audit;
-pub use network::{dns, fabric, location, path, route, route_auth};
+pub use network::{dns, fabric, location, path, readiness, route, route_auth};
 pub use orchestration::{
     allocator, copies, dependency, dispatch, group, leader, plan, pod, schedule, scheduler, volume,
 };

@@ -59,7 +59,7 @@ async fn forward(record: &mut Record, head: &mut Parts, upload: &mut Upload) -> 
     let worker = &client.worker;
     let route = match find_route(record, head)? {
         Found::Route(route) => route,
-        Found::Answer(answer) => return Ok(text(StatusCode::OK, answer, head)),
+        Found::Answer(status, answer) => return Ok(text(status, answer, head)),
     };
     if worker.requests.get() > worker.max_requests {
         return Err(Rejection::Overloaded);
@@ -131,7 +131,7 @@ async fn forward(record: &mut Record, head: &mut Parts, upload: &mut Upload) -> 
 enum Found {
     Route(Arc<Route>),
     /// To a health check or a challenge.
-    Answer(String),
+    Answer(StatusCode, String),
 }
 
 /// Finds out who sent the request, and which route may serve it.
@@ -141,7 +141,12 @@ fn find_route(record: &mut Record, head: &mut Parts) -> Result<Found, Rejection>
     let table = state.table.borrow();
     if table.settings.health_path.as_deref() == Some(head.uri.path()) {
         record.is_logged = false;
-        return Ok(Found::Answer("ok\n".to_owned()));
+        return Ok(Found::Answer(StatusCode::OK, "ok\n".to_owned()));
+    }
+    if let Some(readiness) = table.settings.readiness.as_ref().filter(|it| it.path == head.uri.path()) {
+        record.is_logged = false;
+        let status = if readiness.passes { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
+        return Ok(Found::Answer(status, format!("{}\n", readiness.text)));
     }
     if table.settings.trusts(client.peer.address) {
         record.forwarded = Some(Box::new(client.peer.forwarded(&head.headers, &table.settings)));
@@ -157,7 +162,7 @@ fn find_route(record: &mut Record, head: &mut Parts) -> Result<Found, Rejection>
     if let Some(token) = head.uri.path().strip_prefix(CHALLENGE_PATH)
         && let Some(authorization) = state.certificates.borrow().challenges.get(token)
     {
-        return Ok(Found::Answer(authorization.clone()));
+        return Ok(Found::Answer(StatusCode::OK, authorization.clone()));
     }
     let route = table.find(&record.host, head.uri.path());
     record.matched = route.as_deref().ok().cloned();

@@ -169,6 +169,15 @@ pub struct Settings {
     pub trusted_proxies: Vec<IpNet>,
     /// Answered with 200 for any host.
     pub health_path: Option<String>,
+    pub readiness: Option<Readiness>,
+}
+
+/// The response to `path` for any host: 200 or 503, with `text` as its body.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Readiness {
+    pub path: String,
+    pub passes: bool,
+    pub text: String,
 }
 
 impl Settings {

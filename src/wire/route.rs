@@ -16,8 +16,8 @@ message!(RouteOptions => pb::RouteOptions {
     timeout, max_body, sticky, basic_auth, forward_auth, forward_auth_headers, allow, rate_limit, request_headers,
     response_headers, redirect, strip_prefix, compress, https, maintenance, check
 });
-message!(ProxySettings => pb::ProxySettings { trusted_proxies, health_path, http_port, https_port, nodes });
-message!(NodeProxy => crate::pb::dispatch::NodeProxy { is_excluded; settings });
+message!(ProxySettings => pb::ProxySettings { trusted_proxies, health_path, ready_path, http_port, https_port, nodes });
+message!(NodeProxy => crate::pb::dispatch::NodeProxy { is_excluded, is_leaving; settings });
 message!(CanaryAnalysis => pb::CanaryAnalysis { steps, interval, max_error_rate, max_latency });
 impl ListItem for ipnet::IpNet {}
 impl ListItem for u32 {}

@@ -279,7 +279,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
     ("distribution", &["access", "dispatch", "feature", "image", "store"]),
     ("dns", &["fabric"]),
     ("error", &[]),
-    ("fabric", &["feature", "location", "route_auth", "spec", "store", "template"]),
+    ("fabric", &["feature", "location", "readiness", "route_auth", "spec", "store", "template"]),
     ("feature", &["spec", "store"]),
     ("group", &["spec", "store"]),
     ("guard", &["calendar", "spec", "store"]),
@@ -332,7 +332,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
     ("lease", &[]),
     ("location", &["spec"]),
     ("logging", &["template", "units"]),
-    ("maintenance", &["consensus", "controller", "plan", "scheduler", "store", "volume"]),
+    ("maintenance", &["consensus", "controller", "plan", "readiness", "scheduler", "store", "volume"]),
     ("managers", &["consensus", "dispatch", "group", "location", "maintenance", "spec", "store", "units"]),
     ("membership", &["path"]),
     (
@@ -378,6 +378,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
         ],
     ),
     ("pod", &["feature", "store"]),
+    ("readiness", &["fabric", "maintenance", "store"]),
     ("rehearsal", &["access", "dependency", "leader", "store"]),
     (
         "restore",

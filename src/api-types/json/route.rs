@@ -136,6 +136,9 @@ pub(super) fn merge_proxy(mut object: Object, proxy: &mut ProxySettings) -> Resu
     if let Some(path) = object.opt_string("HealthPath")? {
         proxy.health_path = path;
     }
+    if let Some(path) = object.opt_string("ReadyPath")? {
+        proxy.ready_path = path;
+    }
     for (field, port) in [("HTTPPort", &mut proxy.http_port), ("HTTPSPort", &mut proxy.https_port)] {
         if has(&object, field) {
             *port = object.number(field, "a port, 1 to 65535")?;
@@ -149,6 +152,7 @@ pub fn write_proxy(proxy: &ProxySettings) -> Option<Fields> {
     let fields = Fields::new()
         .filled("TrustedProxies", proxy.trusted_proxies.iter().map(ToString::to_string).collect::<Vec<_>>())
         .filled("HealthPath", proxy.health_path.as_str())
+        .filled("ReadyPath", proxy.ready_path.as_str())
         .filled("HTTPPort", u32::from(proxy.http_port))
         .filled("HTTPSPort", u32::from(proxy.https_port))
         .filled("Nodes", proxy.nodes.clone());

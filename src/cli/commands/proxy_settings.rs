@@ -12,6 +12,9 @@ pub struct ProxyArgs {
     /// Path at which every proxy answers a load balancer's health check, for any host
     #[arg(long, value_name = "PATH")]
     proxy_health_path: Option<String>,
+    /// Like --proxy-health-path, but it fails on a node that is cut off or about to reboot
+    #[arg(long, value_name = "PATH")]
+    proxy_ready_path: Option<String>,
     /// Port on which routes are served over HTTP [default: 80]
     #[arg(long, value_name = "PORT", value_parser = port)]
     proxy_http_port: Option<u16>,
@@ -29,13 +32,14 @@ fn port(text: &str) -> Result<u16, &'static str> {
 
 impl ProxyArgs {
     /// The fields of the cluster's spec, by JSON pointer.
-    pub fn fields(&self) -> [(&'static str, Option<Value>); 5] {
+    pub fn fields(&self) -> [(&'static str, Option<Value>); 6] {
         let list = |given: &Option<Vec<String>>| {
             given.as_ref().map(|items| items.iter().map(|item| item.trim()).filter(|item| !item.is_empty()).collect())
         };
         [
             ("/Swarm/Proxy/TrustedProxies", list(&self.trusted_proxies)),
             ("/Swarm/Proxy/HealthPath", self.proxy_health_path.clone().map(Value::from)),
+            ("/Swarm/Proxy/ReadyPath", self.proxy_ready_path.clone().map(Value::from)),
             ("/Swarm/Proxy/HTTPPort", self.proxy_http_port.map(Value::from)),
             ("/Swarm/Proxy/HTTPSPort", self.proxy_https_port.map(Value::from)),
             ("/Swarm/Proxy/Nodes", list(&self.proxy_nodes)),

@@ -4,5 +4,6 @@ pub mod dns;
 pub mod fabric;
 pub mod location;
 pub mod path;
+pub mod readiness;
 pub mod route;
 pub mod route_auth;

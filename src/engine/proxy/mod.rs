@@ -12,6 +12,7 @@ mod sandbox;
 mod supervisor;
 mod table;
 mod warnings;
+mod witness;
 
 pub use process::{ProxyDirs, terminate};
 pub use sandbox::{COMMAND, main};
@@ -51,6 +52,8 @@ struct Inputs {
     network: Option<Network>,
     /// There has been no session with the leader for [`OFFLINE_AFTER`].
     offline: bool,
+    /// See [`witness`].
+    has_witness: bool,
 }
 
 #[derive(Clone, Default, PartialEq)]
@@ -115,7 +118,14 @@ impl Proxy {
         self.requests.send(Request::IsCurrent(reply)).await.is_ok() && current.await.unwrap_or(false)
     }
 
-    pub(crate) async fn follow_session(&self, mut connected: watch::Receiver<bool>) {
+    pub(crate) async fn follow_session(&self, connected: watch::Receiver<bool>) {
+        tokio::select! {
+            () = self.follow_leader(connected) => {}
+            () = witness::run(&self.inputs) => {}
+        }
+    }
+
+    async fn follow_leader(&self, mut connected: watch::Receiver<bool>) {
         while connected.wait_for(|open| !open).await.is_ok() {
             if timeout(OFFLINE_AFTER, connected.wait_for(|open| *open)).await.is_ok_and(|open| open.is_ok()) {
                 continue;

@@ -10,6 +10,7 @@ use swarm_core::canary::{Outcomes, Sample};
 use swarm_core::fabric::Catalog;
 use swarm_core::model::{RouteOptions, RouteProtocol, RouteTls, Sticky};
 use swarm_core::monitor::Traffic;
+use swarm_core::readiness::{self, Readiness};
 use swarm_core::route::{Entry, entries};
 use swarm_core::{NodeId, ServiceId};
 
@@ -25,6 +26,7 @@ pub(super) struct Table {
     /// The services with a route that asks another service.
     asking: BTreeSet<ServiceId>,
     offline: bool,
+    readiness: Readiness,
 }
 
 impl Table {
@@ -56,6 +58,17 @@ impl Table {
             self.routes.extend((!new.is_empty()).then_some((service, new)));
         }
         changed
+    }
+
+    /// Returns whether the verdict changed.
+    pub fn judge(&mut self, network: &Network, has_witness: bool) -> bool {
+        let new = readiness::judge(&network.state, &network.doubts, !self.offline, has_witness);
+        let is_news =
+            std::mem::replace(&mut self.readiness, new) != new && !network.state.proxy.settings.ready_path.is_empty();
+        if is_news {
+            tracing::info!(verdict = new.text(), "the readiness of this node has changed");
+        }
+        is_news
     }
 
     pub fn is_empty(&self) -> bool {
@@ -129,6 +142,11 @@ impl Table {
             settings: protocol::Settings {
                 trusted_proxies: settings.trusted_proxies.clone(),
                 health_path: filled(settings.health_path.clone()),
+                readiness: filled(settings.ready_path.clone()).map(|path| protocol::Readiness {
+                    path,
+                    passes: self.readiness.passes(),
+                    text: self.readiness.text().to_owned(),
+                }),
             },
             reachable: Some(self.reachable.values().flatten().cloned().collect()),
         }

@@ -495,6 +495,8 @@ pub struct NodeProxy {
     pub settings: ::core::option::Option<super::objects::ProxySettings>,
     #[prost(bool, tag = "2")]
     pub is_excluded: bool,
+    #[prost(bool, tag = "3")]
+    pub is_leaving: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct FabricService {

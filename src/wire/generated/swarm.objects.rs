@@ -1173,6 +1173,9 @@ pub struct ProxySettings {
     pub https_port: u32,
     #[prost(string, repeated, tag = "5")]
     pub nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Feature level 4.
+    #[prost(string, tag = "6")]
+    pub ready_path: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct EndpointSpec {

@@ -6,7 +6,7 @@ use crate::consensus::MemberStatus;
 use crate::model::*;
 use crate::scheduler::{self, NodeTable};
 use crate::store::{Txn, View};
-use crate::{NodeId, WallTime, volume};
+use crate::{NodeId, WallTime, readiness, volume};
 use std::time::Duration;
 
 /// Time between decisions while a run waits.
@@ -165,6 +165,10 @@ fn advance(
             may_leave(view, observed, node)?;
             // Replicas elsewhere are not checked again: their health may depend on a database that is stopping.
             is_empty(view, node)?;
+            if readiness::leaving(view).is_some() && step.since.is_none_or(|since| now.since(since) < readiness::NOTICE)
+            {
+                return Err(Blocked::Settling);
+            }
             is_follower(observed, node)?;
             edit.enter(StepPhase::Running);
         }

@@ -13,7 +13,7 @@ use super::exposure::Exposure;
 use super::{FabricDelta, FabricEndpoint, FabricPeer, NodeProxy};
 use crate::model::{Attachment, Service, Task};
 use crate::store::{Changed, Delta, View};
-use crate::{NetworkId, NodeId, ServiceId, TaskId};
+use crate::{NetworkId, NodeId, ServiceId, TaskId, readiness};
 use imbl::{OrdMap, OrdSet};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -56,7 +56,7 @@ pub(crate) struct Fanout {
     /// A peer was changed or removed.
     peers_revoked: bool,
     pub peers_added: bool,
-    /// The proxy's settings differ.
+    /// The proxy's settings differ, or the node that is leaving.
     proxy: bool,
 }
 
@@ -186,7 +186,8 @@ impl Fanout {
             ingress: ingress_of(&old.view) != ingress_of(&new.view),
             peers_revoked: !removed.is_empty() || put.keys().any(|node| old.peers.contains_key(node)),
             peers_added: !put.is_empty(),
-            proxy: old.view.proxy_settings() != new.view.proxy_settings(),
+            proxy: old.view.proxy_settings() != new.view.proxy_settings()
+                || readiness::leaving(&old.view) != readiness::leaving(&new.view),
             old,
             exposures: RefCell::new(exposures),
             ..Self::default()

@@ -85,12 +85,16 @@ pub struct NodeProxy {
     pub settings: Arc<ProxySettings>,
     /// The node is not among those that serve routes.
     pub is_excluded: bool,
+    /// See [`crate::readiness::leaving`]. Feature level 4.
+    #[serde(default)]
+    pub is_leaving: bool,
 }
 
 impl NodeProxy {
     pub fn of(view: &View, node: NodeId) -> Self {
         let settings = view.proxy_settings();
-        Self { is_excluded: view.node(node).is_some_and(|node| !settings.runs_on(node)), settings }
+        let is_leaving = crate::readiness::leaving(view) == Some(node);
+        Self { is_leaving, is_excluded: view.node(node).is_some_and(|node| !settings.runs_on(node)), settings }
     }
 }
 

@@ -168,6 +168,9 @@ impl fmt::Display for RateLimit {
 pub struct ProxySettings {
     pub trusted_proxies: Vec<IpNet>,
     pub health_path: String,
+    /// Feature level 4.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub ready_path: String,
     /// Read both with [`ProxySettings::ports`].
     pub http_port: u16,
     pub https_port: u16,

@@ -184,11 +184,18 @@ pub(super) fn settings(settings: &ProxySettings) -> Result<(), Refusal> {
     if settings.trusted_proxies.len() > SUBNETS_MAX {
         return invalid(format!("Swarm.Proxy.TrustedProxies: can have at most {SUBNETS_MAX} entries"));
     }
-    if settings.health_path == "/" {
-        return invalid("Swarm.Proxy.HealthPath: it applies to every host, so use a path that no application has");
+    for (field, given) in [("HealthPath", &settings.health_path), ("ReadyPath", &settings.ready_path)] {
+        if given == "/" {
+            return invalid(format!(
+                "Swarm.Proxy.{field}: it applies to every host, so use a path that no application has"
+            ));
+        }
+        if !given.is_empty() {
+            path(given).or_else(|reason| invalid(format!("Swarm.Proxy.{field}: {reason}")))?;
+        }
     }
-    if !settings.health_path.is_empty() {
-        path(&settings.health_path).or_else(|reason| invalid(format!("Swarm.Proxy.HealthPath: {reason}")))?;
+    if !settings.ready_path.is_empty() && settings.ready_path == settings.health_path {
+        return invalid("Swarm.Proxy.ReadyPath: it is the health path too; choose another, or reset that");
     }
     let [http, https] = settings.ports();
     if http == https {

@@ -29,7 +29,7 @@ async fn get(proxy: &Proxy, target: &str, fields: &str) -> Message {
 async fn behind_balancer(routes: Vec<Route>) -> Proxy {
     let mut proxy = Proxy::start(limits(), Vec::new()).await;
     let trusted_proxies = ["127.0.0.0/8", "10.0.0.0/8"].map(|net| net.parse().unwrap()).into();
-    let settings = Settings { trusted_proxies, health_path: Some("/up".into()) };
+    let settings = Settings { trusted_proxies, health_path: Some("/up".into()), readiness: None };
     proxy.apply(Command::Routes { sequence: 7, routes, settings, reachable: None }).await;
     proxy
 }

@@ -219,6 +219,7 @@ export interface HttpRoute extends Row {
 export interface ProxySettings {
   TrustedProxies?: string[];
   HealthPath?: string;
+  ReadyPath?: string;
   HTTPPort?: number;
   HTTPSPort?: number;
   Nodes?: string[];

@@ -27,12 +27,13 @@ export function routeOptions(route: Partial<HttpRoute>): Option[] {
 }
 
 export function proxySettings(settings: ProxySettings = {}): string[] {
-  const { HTTPPort, HTTPSPort, Nodes, TrustedProxies, HealthPath } = settings;
+  const { HTTPPort, HTTPSPort, Nodes, TrustedProxies, HealthPath, ReadyPath } = settings;
   const hasPorts = HTTPPort !== undefined || HTTPSPort !== undefined;
   return [
     hasPorts && `Ports ${String(HTTPPort ?? 80)} and ${String(HTTPSPort ?? 443)}`,
     Nodes && `Nodes: ${Nodes.join(", ")}`,
     TrustedProxies && `Trusted proxies: ${TrustedProxies.join(", ")}`,
     HealthPath && `Health path: ${HealthPath}`,
+    ReadyPath && `Readiness path: ${ReadyPath}`,
   ].filter((line) => typeof line === "string");
 }

@@ -379,3 +379,20 @@ fn a_step_ends_although_the_clock_was_set_back_while_it_settled() {
     scene.pass(10);
     assert_eq!(scene.run().state, MaintenanceState::Completed);
 }
+
+#[test]
+fn load_balancers_get_notice_before_a_reboot_unless_no_other_node_serves() {
+    for nodes in [1, 2] {
+        let mut scene = Scene::new(nodes, 0);
+        super::route_options::set_proxy(&mut scene.world, |it| it.ready_path = "/ready".into()).unwrap();
+        scene.start(spec(), &[1]).unwrap();
+        let state = |scene: &Scene| {
+            let view = scene.world.view();
+            let phase = crate::maintenance::active(&view).unwrap().step.as_ref().unwrap().phase;
+            (phase, [1, 2].map(|id| crate::fabric::derive(&view, NodeId(id)).proxy.is_leaving))
+        };
+        assert_eq!(state(&scene).0, if nodes == 2 { StepPhase::Stopping } else { StepPhase::Running });
+        scene.pass(10);
+        assert_eq!(state(&scene), (StepPhase::Running, [nodes == 2, false]));
+    }
+}

@@ -22,7 +22,7 @@ fn entry(world: &World, host: &str) -> Entry {
     table.into_iter().find(|entry| entry.route.host == host).unwrap()
 }
 
-fn set_proxy(world: &mut World, change: impl FnOnce(&mut ProxySettings)) -> Result<(), String> {
+pub(super) fn set_proxy(world: &mut World, change: impl FnOnce(&mut ProxySettings)) -> Result<(), String> {
     let cluster = world.view().cluster().unwrap().clone();
     let mut spec = cluster.spec.clone();
     change(std::sync::Arc::make_mut(&mut spec.proxy));
@@ -190,4 +190,33 @@ fn scaling_down_cannot_promote_canaries_that_are_being_analysed() {
         control::update_service(&world.view(), web, service.meta.version, spec, world.now).is_ok()
     };
     assert_eq!([0, 1, 2].map(scale), [false, false, true]);
+}
+
+#[test]
+fn a_node_in_a_minority_steps_back_only_if_that_costs_nothing() {
+    use crate::fabric::{Doubt, Doubts, FabricPeer};
+    use crate::readiness::{Readiness::*, judge};
+    let mut world = world();
+    world.create(routed("web", "", "a.example"));
+    world.settle();
+    let mut state = derive(&world.view(), NodeId(1));
+    let endpoint = ([192, 0, 2, 1], 4789).into();
+    let peer = FabricPeer { name: String::new(), endpoint, wireguard_key: [0; 32], aes_gcm: false, location: None };
+    state.peers = (1..=4).map(|id| (NodeId(id), peer.clone())).collect();
+    state.endpoints = state
+        .endpoints
+        .iter()
+        .map(|(id, it)| (*id, crate::fabric::FabricEndpoint { node: NodeId(1), ..it.clone() }))
+        .collect();
+    for (unheard, has_leader, has_witness, expected) in [
+        (&[1][..], false, true, Ready),
+        (&[1, 2], true, true, Ready),
+        (&[2, 3], false, true, CutOff),
+        (&[2, 3, 4], false, false, LastResort),
+        (&[1, 2, 3], false, false, CutOff),
+    ] {
+        let doubts =
+            Doubts { nodes: unheard.iter().map(|id| (NodeId(*id), Doubt::Lost)).collect(), ..Doubts::default() };
+        assert_eq!(judge(&state, &doubts, has_leader, has_witness), expected, "{unheard:?}");
+    }
 }

@@ -87,6 +87,9 @@ pub(super) fn settings(view: &View, spec: &ClusterSpec) -> Result<(), Refusal> {
     if *spec.proxy != ProxySettings::default() {
         feature::require_level(view, 3, "Swarm.Proxy")?;
     }
+    if !spec.proxy.ready_path.is_empty() {
+        feature::require_level(view, 4, "Swarm.Proxy.ReadyPath")?;
+    }
     let dns = &spec.acme.dns;
     if *dns != DnsSettings::default() {
         feature::require_level(view, 3, "a DNS provider")?;
