@@ -112,6 +112,16 @@ pub struct MemberState {
     /// `advertise` is what a manager saw as this node's address, and changes with that.
     #[serde(default)]
     pub is_observed: bool,
+    #[serde(default)]
+    pub names: ManagerNames,
+}
+
+/// DNS names that lead to managers.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, PartialEq)]
+pub struct ManagerNames {
+    pub joined_by: Vec<String>,
+    /// Those that the leader last listed.
+    pub public: Vec<String>,
 }
 
 fn data_path_port_default() -> u16 {

@@ -34,7 +34,8 @@ impl Known {
 /// How a manager is named to other nodes.
 pub(crate) fn manager_address(node: &Node, address: SocketAddr) -> pb::trust::ManagerAddress {
     let public = swarm_core::location::public_addresses(node).to_wire();
-    pb::trust::ManagerAddress { node: node.id.to_wire(), addr: address.to_wire(), public }
+    let names = swarm_core::location::public_names(node);
+    pb::trust::ManagerAddress { node: node.id.to_wire(), addr: address.to_wire(), public, names }
 }
 
 pub(crate) fn public_addresses(managers: &[pb::trust::ManagerAddress]) -> Result<PublicAddresses, WireError> {

@@ -100,6 +100,8 @@ pub struct JoinRequest {
     pub data_path: Option<IpAddr>,
     pub availability: Availability,
     pub managers: Vec<SocketAddr>,
+    /// The DNS names that `managers` were resolved from.
+    pub names: Vec<String>,
     pub token: Sensitive<String>,
 }
 

@@ -90,9 +90,9 @@ pub struct Addresses {
     /// Address to listen on for cluster traffic: IP[:PORT] or an interface name
     #[arg(long, value_name = "ADDR", default_value = "0.0.0.0:2377")]
     listen_addr: String,
-    /// Of a manager behind 1:1 NAT, as in a cloud: the address at which hosts outside its network reach it
-    #[arg(long, value_name = "IP")]
-    public_addr: Option<std::net::IpAddr>,
+    /// Of a manager behind 1:1 NAT, as in a cloud: the address or DNS name at which hosts outside its network reach it
+    #[arg(long, value_name = "ADDRESS", value_parser = super::node::public_address)]
+    public_addr: Option<String>,
     /// Address or interface for overlay network traffic [default: the advertised address]
     #[arg(long, value_name = "ADDR")]
     data_path_addr: Option<String>,
@@ -140,7 +140,7 @@ impl Addresses {
     }
 
     async fn publish(&self, client: &Client) -> Result<()> {
-        match self.public_addr {
+        match &self.public_addr {
             Some(address) => super::node::set_public_address(client, address).await,
             None => Ok(()),
         }
@@ -376,7 +376,7 @@ pub async fn join(context: &Context, args: JoinArgs) -> Result<()> {
     let info = client.get("/info").await?;
     let role = if flag(&info, "/Swarm/ControlAvailable") { "manager" } else { "worker" };
     write_out(&format!("This node joined a swarm as a {role}.\n"));
-    if let Some(address) = args.addresses.public_addr.filter(|_| role == "worker") {
+    if let Some(address) = args.addresses.public_addr.as_ref().filter(|_| role == "worker") {
         let node = text(&info, "/Swarm/NodeID");
         eprintln!(
             "Warning: a worker cannot set its public address\n  Remedy: on a manager, run \"swarm node update --public-addr {address} {node}\""

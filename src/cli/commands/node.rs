@@ -116,8 +116,8 @@ pub struct UpdateArgs {
     /// Allow the cluster to elect this node a manager, which gives it the CA and all secrets
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     manager_eligible: Option<bool>,
-    /// Addresses that NAT forwards to the node, separated by commas ("" removes them)
-    #[arg(long, value_name = "IP")]
+    /// Addresses that NAT forwards to the node, or DNS names of a manager, separated by commas ("" removes them)
+    #[arg(long, value_name = "ADDRESS")]
     public_addr: Option<String>,
     #[arg(value_name = "NODE")]
     node: String,
@@ -376,13 +376,17 @@ pub(super) async fn modify(
 }
 
 /// Of the manager that `client` is connected to.
-pub(super) async fn set_public_address(client: &Client, address: std::net::IpAddr) -> Result<()> {
+pub(super) async fn set_public_address(client: &Client, address: &str) -> Result<()> {
     let own = text(&client.get("/info").await?, "/Swarm/NodeID").to_owned();
     let add = |node: &mut Value| {
-        object_mut(node, "/Spec/Labels").insert(PUBLIC_LABEL.to_owned(), address.to_string().into());
+        object_mut(node, "/Spec/Labels").insert(PUBLIC_LABEL.to_owned(), address.into());
         Ok(true)
     };
     modify(client, &own, add).await.map(drop)
+}
+
+pub(super) fn public_address(text: &str) -> std::result::Result<String, swarm_core::spec::Refusal> {
+    swarm_core::location::check_public(text).map(|()| text.to_owned())
 }
 
 async fn update(client: &Client, args: UpdateArgs) -> Result<()> {

@@ -69,6 +69,20 @@ pub fn public_addresses(node: &Node) -> Vec<IpAddr> {
     parse(node.spec.labels.get(PUBLIC_LABEL))
 }
 
+/// The DNS names among the node's public addresses. Releases before feature level 4 ignore them.
+pub fn public_names(node: &Node) -> Vec<String> {
+    let words = node.spec.labels.get(PUBLIC_LABEL).into_iter().flat_map(|list| list.split(',')).map(str::trim);
+    words.filter(|word| is_name(word)).take(ADDRESSES_MAX).map(str::to_owned).collect()
+}
+
+/// The last label starts with a letter, so that a mistyped address is no name.
+pub fn is_name(word: &str) -> bool {
+    let labels = || word.strip_suffix('.').unwrap_or(word).rsplit('.');
+    word.len() <= 253
+        && labels().all(|label| crate::spec::name_pattern_holds(label, b"-_", 63))
+        && labels().next().is_some_and(|last| last.starts_with(|c: char| c.is_ascii_alphabetic()))
+}
+
 /// An address that the node's host has itself, unless the node is too old to say.
 pub fn own_address(node: &Node) -> Option<IpAddr> {
     local_addresses(node).first().copied().or(node.status.addr)
@@ -97,17 +111,21 @@ pub fn with_public_address(manager: &Node, advertised: IpAddr, dialled: IpAddr) 
         return None;
     }
     public.push(dialled);
+    let list = [vec![join(&public)], public_names(manager)].concat().join(",");
     let mut manager = manager.clone();
-    manager.spec.labels.insert(PUBLIC_LABEL.to_owned(), join(&public));
+    manager.spec.labels.insert(PUBLIC_LABEL.to_owned(), list);
     Some(manager)
 }
 
 /// Checks the value of [`PUBLIC_LABEL`].
 pub fn check_public(list: &str) -> Result<(), Refusal> {
-    if parse(Some(&list.to_owned())).len() == list.split(',').count() {
+    let names = list.split(',').filter(|word| is_name(word.trim())).take(ADDRESSES_MAX).count();
+    if parse(Some(&list.to_owned())).len() + names == list.split(',').count() {
         return Ok(());
     }
-    invalid(format!("invalid public address {list:?}: give up to {ADDRESSES_MAX} IP addresses without a port"))
+    invalid(format!(
+        "invalid public address {list:?}: give up to {ADDRESSES_MAX} IP addresses or DNS names without a port"
+    ))
 }
 
 /// Why `name` cannot be a manager.
@@ -116,4 +134,22 @@ pub fn no_manager(name: &str) -> String {
         "{name} cannot be a manager, because other nodes cannot open a connection to it: allow or forward the \
          cluster's UDP ports to it, or keep it a worker"
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_public_name_is_accepted_and_outlasts_a_learnt_address() {
+        for wrong in ["192.0.2", "192.0.2.256", "a.example:2377", "a..example", "a,", "127.0.0.1"] {
+            assert!(check_public(wrong).is_err(), "{wrong}");
+        }
+        let list = "m1.example, 192.0.2.1";
+        check_public(list).unwrap();
+        let mut node = Node::clone(crate::controller::testing::cluster([]).view().nodes().next().unwrap());
+        node.spec.labels.insert(PUBLIC_LABEL.into(), list.into());
+        let node = with_public_address(&node, [10, 0, 0, 1].into(), [192, 0, 2, 2].into()).unwrap();
+        assert_eq!((public_names(&node), public_addresses(&node).len()), (vec!["m1.example".to_owned()], 2));
+    }
 }

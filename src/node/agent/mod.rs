@@ -151,7 +151,15 @@ impl Agent {
         let acknowledge =
             network::acknowledge(parts.fabric.clone(), network_asked.subscribe(), applied.subscribe(), answers);
         spawn_until_stop(Box::pin(acknowledge.map(drop)));
-        spawn(Box::pin(network::run(parts.fabric.clone(), fabric_seen.clone(), doubts_seen, applied, stop.clone())));
+        let resolved = parts.endpoint.resolved_addresses().subscribe();
+        spawn(Box::pin(network::run(
+            parts.fabric.clone(),
+            fabric_seen.clone(),
+            doubts_seen,
+            resolved,
+            applied,
+            stop.clone(),
+        )));
         spawn_until_stop(parts.fabric.follow_session(connected_seen.clone()));
         let gossip_run = network::follow_gossip(
             parts.gossip,

@@ -86,6 +86,7 @@ pub(super) async fn run(
     fabric: Arc<dyn Fabric>,
     mut states: States,
     mut doubts: watch::Receiver<Doubts>,
+    mut resolved: watch::Receiver<crate::transport::PublicAddresses>,
     applied: watch::Sender<NetworkApplied>,
     stop: CancellationToken,
 ) {
@@ -96,10 +97,18 @@ pub(super) async fn run(
             () = stop.cancelled() => return,
             changed = states.changed() => if changed.is_err() { return },
             Ok(()) = doubts.changed() => {}
+            Ok(()) = resolved.changed() => {}
             () = tokio::time::sleep(RETRY), if retry => {}
         }
         let avoided = doubts.borrow_and_update().clone();
-        let Some(state) = states.borrow_and_update().clone() else { continue };
+        let Some(mut state) = states.borrow_and_update().clone() else { continue };
+        // The overlay must follow a manager's DNS name too.
+        for (manager, addresses) in resolved.borrow_and_update().iter() {
+            if let Some(location) = state.peers.get_mut(manager).and_then(|peer| peer.location.as_mut()) {
+                location.public.retain(|known| !addresses.contains(known));
+                location.public.splice(..0, addresses.iter().copied());
+            }
+        }
         let index = state.index;
         let result = fabric.apply(state, avoided).await;
         retry = result.is_err();

@@ -71,6 +71,8 @@ pub enum FromSession {
 pub struct ClusterInfo {
     pub managers: Vec<(NodeId, SocketAddr)>,
     pub public: PublicAddresses,
+    /// The managers' DNS names.
+    pub names: Vec<String>,
     pub gossip_keys: Vec<GossipKey>,
     /// The role this node should have.
     pub role: NodeRole,

@@ -138,6 +138,7 @@ impl Host {
             data_path: None,
             availability: Availability::Active,
             managers: managers.to_vec(),
+            names: Vec::new(),
             token: Sensitive::new(token.to_owned()),
         };
         self.node().join(request).await

@@ -104,6 +104,7 @@ impl Member {
             links: Default::default(),
             public: Default::default(),
             is_observed: false,
+            names: Default::default(),
         };
         let store = first_store(cluster, own, first_networks()?, now);
         let (machine, _) = StoreMachine::with(store, options.clock.clone());
@@ -164,6 +165,7 @@ impl Member {
             .with_authorities(&joined.authorities);
         let advertise = IpAddr::from_wire(joined.advertise_addr)?;
         let public = crate::managers::public_addresses(&joined.managers)?;
+        let public_names = joined.managers.iter().flat_map(|manager| manager.names.clone()).collect();
         let managers = joined
             .managers
             .into_iter()
@@ -181,6 +183,7 @@ impl Member {
             links: Default::default(),
             public,
             is_observed: request.advertise.is_none(),
+            names: crate::disk::ManagerNames { joined_by: request.names, public: public_names },
         };
         endpoint.set_identity(identity.clone())?;
         let managers = Managers::new(state.managers.iter().copied());

@@ -10,6 +10,7 @@ mod expired;
 mod gossip;
 mod leaving;
 mod moving;
+mod names;
 mod reach;
 mod removed;
 mod restart;
@@ -198,6 +199,7 @@ pub struct Member {
     /// The session lasts as long as this node says who it is.
     introduction: watch::Sender<Introduction>,
     reach: watch::Receiver<Option<reach::Verdict>>,
+    names: watch::Sender<crate::disk::ManagerNames>,
     _logs: ServeGuard,
     _carried: ServeGuard,
     _rejoin: ServeGuard,
@@ -337,7 +339,16 @@ impl Member {
             verdict,
         };
         options.controllers.tasks.spawn("reachability", &stop, move || checker.clone().run());
+        let names = watch::Sender::new(state.names.clone());
+        let resolver = names::Resolver {
+            endpoint: endpoint.clone(),
+            managers: managers.clone(),
+            names: names.subscribe(),
+            connected: agent.connected(),
+        };
+        options.controllers.tasks.spawn("manager-names", &stop, move || resolver.clone().run());
         let mut member = Self {
+            names,
             wanted_role: vault.peer().role,
             vault,
             state,
@@ -468,6 +479,7 @@ impl Member {
             Event::Cluster(info) => {
                 self.managers.replace(info.managers);
                 self.endpoint.set_public_addresses(info.public);
+                self.names.send_modify(|names| names.public = info.names);
                 self.wanted_role = info.role;
                 if self.manager.is_none() {
                     self.follow_removals();
@@ -538,6 +550,7 @@ impl Member {
         let state = MemberState {
             managers: self.managers.all(),
             public: self.endpoint.public_addresses(),
+            names: self.names.borrow().clone(),
             gossip_keys: keys.unwrap_or_else(|| self.state.gossip_keys.clone()),
             ..self.state.clone()
         };

@@ -98,6 +98,7 @@ mod tests {
         let ip = |last| IpAddr::from([192, 0, 2, last]);
         let (listen, (managers, gossip_keys, links)) = (([0; 4], 2377).into(), Default::default());
         let mut state = MemberState {
+            names: Default::default(),
             listen,
             advertise: ip(1),
             data_path: ip(99),

@@ -82,6 +82,7 @@ impl Member {
             links: Default::default(),
             public: Default::default(),
             is_observed: false,
+            names: Default::default(),
         };
         let lock = Issuer::new(&sealing_key, options.clock.clone()).unlock_key(cluster).map_err(TrustError::from)?;
         let keys = ManagerKeys { data: random_key()?, sealing: sealing_key, since: view.index() };

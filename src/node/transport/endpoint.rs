@@ -64,6 +64,7 @@ struct Inner {
     pool: Pool,
     acceptor: Acceptor,
     public: watch::Sender<PublicAddresses>,
+    resolved: watch::Sender<PublicAddresses>,
     tunnel: watch::Sender<Option<Tunnelled>>,
     registry: Arc<Registry>,
     current: watch::Sender<Current>,
@@ -133,6 +134,7 @@ impl Endpoint {
             pool: Pool::default(),
             acceptor: acceptor.clone(),
             public: watch::Sender::default(),
+            resolved: watch::Sender::default(),
             tunnel: watch::Sender::new(None),
             registry,
             current,
@@ -175,6 +177,11 @@ impl Endpoint {
         self.inner.public.send_replace(public);
     }
 
+    /// Further addresses of managers, from DNS. They are tried like the public ones.
+    pub(crate) fn resolved_addresses(&self) -> &watch::Sender<PublicAddresses> {
+        &self.inner.resolved
+    }
+
     pub(crate) fn public_addresses(&self) -> PublicAddresses {
         self.inner.public.borrow().clone()
     }
@@ -204,10 +211,10 @@ impl Endpoint {
         conversation: &Conversation,
     ) -> Vec<(Duration, quinn::Endpoint, SocketAddr)> {
         let Expect::Node(node) = expect else { return Vec::new() };
-        let public =
-            self.inner.public.borrow().get(&node).filter(|_| *conversation != PORTS).cloned().unwrap_or_default();
-        let public =
-            public.into_iter().map(|ip| (PUBLIC_DELAY, self.inner.quic.clone(), SocketAddr::new(ip, address.port())));
+        let known = [&self.inner.public, &self.inner.resolved].into_iter().filter(|_| *conversation != PORTS);
+        let public = known
+            .flat_map(|all| all.borrow().get(&node).cloned().unwrap_or_default())
+            .map(|ip| (PUBLIC_DELAY, self.inner.quic.clone(), SocketAddr::new(ip, address.port())));
         let may_tunnel = ![&RAFT, &SNAPSHOT, &PORTS].contains(&conversation) && self.is_tunnelled(node);
         let tunnel = self.inner.tunnel.borrow().clone().filter(|_| may_tunnel);
         public.chain(tunnel.map(|tunnel| (TUNNEL_DELAY, tunnel.quic, tunnel_address(node)))).collect()

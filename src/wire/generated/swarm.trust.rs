@@ -8,6 +8,8 @@ pub struct ManagerAddress {
     pub addr: ::prost::alloc::string::String,
     #[prost(string, repeated, tag = "3")]
     pub public: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "4")]
+    pub names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct JoinRequest {

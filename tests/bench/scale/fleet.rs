@@ -178,6 +178,7 @@ impl Host {
             data_path: None,
             availability: Availability::Active,
             managers,
+            names: Vec::new(),
             token: Sensitive::new(token),
         };
         if let Err(error) = self.node.join(request).await {

@@ -122,6 +122,7 @@ fn cluster_info(info: pb::dispatch::ClusterInfo) -> Result<ClusterInfo, WireErro
     let address = |m: pb::trust::ManagerAddress| Ok((NodeId::from_wire(m.node)?, SocketAddr::from_wire(m.addr)?));
     Ok(ClusterInfo {
         public: crate::managers::public_addresses(&info.managers)?,
+        names: info.managers.iter().flat_map(|manager| manager.names.clone()).collect(),
         managers: info.managers.into_iter().map(address).collect::<Result<_, WireError>>()?,
         gossip_keys: Vec::from_wire(info.gossip_keys)?,
         role: NodeRole::from_wire(info.role)?,

@@ -258,11 +258,14 @@ impl Cluster for BoundCluster {
             let data_path = addresses::advertise(&request.data_path_addr)?;
             // IPv4 sorts first, and is preferred where a name has both.
             let manager = managers.iter().map(|address| address.ip()).min();
+            let hosts = request.remote_addrs.iter().map(|it| it.rsplit_once(':').map_or(it.as_str(), |(host, _)| host));
+            let names = hosts.filter(|host| swarm_core::location::is_name(host)).map(str::to_owned).collect();
             let request = node::node::JoinRequest {
                 listen: addresses::listen_for(listen, [advertise, data_path, manager].into_iter().flatten()),
                 advertise,
                 data_path,
                 availability: request.availability,
+                names,
                 managers,
                 token: request.token,
             };
