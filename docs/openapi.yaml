@@ -1909,6 +1909,7 @@ definitions:
     type: object
     required: [Healthy, Managers, Nodes, Services, Store, Problems]
     properties:
+      ClusterID: {type: string}
       Healthy: {type: boolean}
       Backups: {type: array, items: {$ref: "#/definitions/Backup"}}
       Managers:

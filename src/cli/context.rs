@@ -14,10 +14,21 @@ pub struct Context {
     /// The command as it was typed, without its flags: `swarm container exec`.
     pub command: String,
     pub program: &'static Program,
+    /// Empty unless this command may go to another manager.
+    pub(crate) fallback: crate::client::fallback::Fallback,
+    pub(crate) chosen: tokio::sync::OnceCell<Endpoint>,
 }
 
 impl Context {
     pub async fn client(&self) -> Result<Client> {
-        Client::connect(self.endpoint.clone()).await
+        Client::connect(self.manager().await?.clone()).await
+    }
+
+    /// [`Self::endpoint`], or another manager of the context if that one does not respond.
+    pub(crate) async fn manager(&self) -> Result<&Endpoint> {
+        if self.fallback.hosts.is_empty() {
+            return Ok(&self.endpoint);
+        }
+        self.chosen.get_or_try_init(|| Box::pin(self.fallback.choose(self.endpoint.clone()))).await
     }
 }

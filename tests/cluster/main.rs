@@ -29,6 +29,7 @@ mod docker_socket;
 mod doctor;
 mod encryption;
 mod exclusive;
+mod failover;
 mod firewall;
 mod harness;
 mod image_policy;

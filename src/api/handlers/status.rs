@@ -33,6 +33,7 @@ pub async fn show(call: Call) -> Outcome {
     let mute = |mute: &Mute| json!({ "Target": mute.target, "Until": rfc3339_ms(mute.until) });
     let backups = super::backup::targets::sorted(&view);
     let mut status = json!({
+        "ClusterID": view.cluster().map(|it| it.id.to_string()).unwrap_or_default(),
         "Healthy": confirmed && health.problems.is_empty(),
         "Managers": {
             "Quorum": confirmed,

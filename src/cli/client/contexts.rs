@@ -32,6 +32,7 @@ pub struct Stored {
     pub skip_verify: bool,
     /// Contents by their names in [`TLS_FILES`].
     pub tls: BTreeMap<String, Vec<u8>>,
+    pub fallback: super::fallback::Fallback,
 }
 
 fn absent(name: &str) -> CliError {
@@ -44,6 +45,9 @@ impl Stored {
         let mut metadata = json!({});
         if !self.description.is_empty() {
             metadata["Description"] = self.description.clone().into();
+        }
+        if !self.fallback.hosts.is_empty() {
+            metadata["Fallback"] = json!(self.fallback);
         }
         json!({
             "Name": self.name,
@@ -59,6 +63,7 @@ impl Stored {
             host: text(meta, "/Endpoints/docker/Host").to_owned(),
             skip_verify: flag(meta, "/Endpoints/docker/SkipTLSVerify"),
             tls: BTreeMap::new(),
+            fallback: serde_json::from_value(meta["Metadata"]["Fallback"].clone()).unwrap_or_default(),
         }
     }
 }
@@ -284,7 +289,9 @@ mod tests {
     fn context(name: &str) -> Stored {
         let tls = BTreeMap::from([("ca.pem".to_owned(), b"ca".to_vec()), ("key.pem".to_owned(), b"key".to_vec())]);
         let (description, host) = ("the shop".to_owned(), "tcp://192.0.2.1:2376".to_owned());
-        Stored { name: name.to_owned(), description, host, skip_verify: false, tls }
+        let fallback =
+            super::super::fallback::Fallback { cluster: "c1".into(), hosts: vec!["tcp://192.0.2.2:2376".into()] };
+        Stored { name: name.to_owned(), description, host, skip_verify: false, tls, fallback }
     }
 
     #[test]

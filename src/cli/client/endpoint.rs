@@ -92,6 +92,8 @@ pub struct Endpoint {
     pub(super) pool: Arc<Pool>,
     /// Only `DOCKER_HOST` has selected it, which is often exported for a builder.
     pub(crate) is_from_docker_host: bool,
+    /// Of a fallback manager: its context's own host.
+    pub(super) stands_in_for: Option<Host>,
 }
 
 pub trait Io: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -100,7 +102,7 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Io for T {}
 impl Endpoint {
     /// Without a token.
     pub fn new(host: Host, tls: Option<ClientTls>) -> Self {
-        Self { host, tls, token: None, pool: Arc::default(), is_from_docker_host: false }
+        Self { host, tls, token: None, pool: Arc::default(), is_from_docker_host: false, stands_in_for: None }
     }
 
     /// The same credentials for `host`, without any connection of this one.

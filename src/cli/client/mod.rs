@@ -8,6 +8,7 @@ pub mod config_file;
 pub mod contexts;
 pub(crate) mod credentials;
 pub mod endpoint;
+pub mod fallback;
 pub(crate) mod filter;
 pub(crate) mod multiplex;
 mod pool;
@@ -109,6 +110,11 @@ impl Client {
     /// Where the daemon is.
     pub fn host(&self) -> &Host {
         &self.endpoint.host
+    }
+
+    /// The address that the user selected, whichever manager responds. It names the cluster in the client's files.
+    pub(crate) fn selected_host(&self) -> &Host {
+        self.endpoint.stands_in_for.as_ref().unwrap_or(&self.endpoint.host)
     }
 
     /// The version of the API that is spoken, such as `1.50`.

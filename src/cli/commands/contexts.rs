@@ -31,6 +31,8 @@ pub enum ContextCommand {
     Create(CreateArgs),
     /// Export a context to a file or standard output (-)
     Export(ExportArgs),
+    /// Set the managers that a context uses when its own host does not respond
+    Fallback(super::context_fallback::FallbackArgs),
     /// Import a context from a file or standard input (-)
     Import(ImportArgs),
     /// Show details of contexts
@@ -128,6 +130,7 @@ pub fn run(context: &Context, command: ContextCommand) -> Result<()> {
     match command {
         ContextCommand::Create(args) => create(&store, args),
         ContextCommand::Export(args) => export(&store, args),
+        ContextCommand::Fallback(_) => Err(CliError::usage("this command needs a connection to the cluster")),
         ContextCommand::Import(args) => import(&store, &args),
         ContextCommand::Inspect(args) => inspect(context, &store, args),
         ContextCommand::Ls(args) => ls(context, &store, &args),
@@ -234,7 +237,16 @@ fn update(store: &Store, args: UpdateArgs) -> Result<()> {
         context.description = description;
     }
     if let Some(docker) = &args.docker {
+        let earlier = context.host.clone();
         apply(&mut context, docker)?;
+        let hosts = &mut context.fallback.hosts;
+        if let Some(promoted) = hosts.iter_mut().find(|host| **host == context.host) {
+            *promoted = earlier;
+        } else if context.host != earlier && !std::mem::take(hosts).is_empty() {
+            eprintln!(
+                "warning: the new host may be of another cluster, so the context has no fallback managers now; see \"swarm context fallback\""
+            );
+        }
     }
     store.put(&context)?;
     done(&args.name, &format!("Successfully updated context \"{}\"", args.name));

@@ -9,6 +9,7 @@ pub mod cluster;
 pub mod common;
 pub mod containers;
 pub mod content;
+pub mod context_fallback;
 pub mod contexts;
 mod dial;
 pub mod doctor;

@@ -10,8 +10,8 @@ mod remedy_tests;
 mod tree;
 
 use crate::Context;
-use crate::client::config_file;
 use crate::client::endpoint::{DEFAULT_HOST, Endpoint, EndpointArgs, Host};
+use crate::client::{config_file, contexts, fallback};
 use crate::commands::doctor;
 use crate::commands::stack::project::{current, git};
 use crate::error::{CliError, EXIT_USAGE, Result};
@@ -123,7 +123,10 @@ impl Program {
                 if cli.debug || cli.log_level == "debug" {
                     start_log();
                 }
-                report(open(self, &asked, typed(&matches), &cli.endpoint).and_then(|context| block_on(asked, context)))
+                report(
+                    open(self, &asked, typed(&matches), &cli.endpoint, words)
+                        .and_then(|context| block_on(asked, context)),
+                )
             }
         })
     }
@@ -223,14 +226,22 @@ fn typed(matches: &ArgMatches) -> String {
 }
 
 /// What a command works with.
-fn open(program: &'static Program, asked: &Command, command: String, args: &EndpointArgs) -> Result<Context> {
+fn open(
+    program: &'static Program,
+    asked: &Command,
+    command: String,
+    args: &EndpointArgs,
+    words: &[OsString],
+) -> Result<Context> {
     let name = args.context()?;
     let endpoint = match (args.endpoint(&name), asked) {
         // One that cannot be used must not keep the user from mending it.
         (Err(_), Command::Context(_)) => Endpoint::new(Host::parse(DEFAULT_HOST, 0)?, None),
         (endpoint, _) => endpoint?,
     };
-    Ok(Context { endpoint, name, command, program })
+    let may_fall_back = name != contexts::DEFAULT && fallback::applies_to(&command, words);
+    let fallback = if may_fall_back { contexts::Store::open()?.get(&name)?.fallback } else { Default::default() };
+    Ok(Context { endpoint, name, command, program, fallback, chosen: Default::default() })
 }
 
 fn block_on(command: Command, context: Context) -> Result<()> {

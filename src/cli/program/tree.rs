@@ -166,6 +166,9 @@ pub async fn dispatch(command: Command, context: &Context) -> Result<()> {
         Command::ImagePolicy(command) => crate::commands::image_policy::run(context, command).await,
         Command::Container(command) => containers::run(context, command).await,
         Command::System(command) => system::run(context, command).await,
+        Command::Context(contexts::ContextCommand::Fallback(args)) => {
+            crate::commands::context_fallback::run(args).await
+        }
         Command::Context(command) => contexts::run(context, command),
         Command::Ps(args) => containers::list::ps(context, args).await,
         Command::TopContainer(command) => containers::run_top(context, command).await,

@@ -53,9 +53,19 @@ fn three_bare_hosts_become_a_cluster_by_one_command_and_one_leaves_again() {
     assert_eq!(hosts.sh(0, &format!("{ADD} 2>&1")).matches("already a member").count(), 3);
     assert_eq!(state(), before);
 
+    let fallback = || hosts.sh(0, "swarm context fallback host1-cluster | sort");
+    assert_eq!(fallback(), "ssh://operator1@host2\nssh://root@host3");
+    hosts.sh(
+        1,
+        "echo 'table inet test { chain input { type filter hook input priority 0; tcp dport 22 drop; }; }' | nft -f -",
+    );
+    assert!(hosts.sh(0, "swarm node ls 2>&1").contains("instead of ssh://host1: no response"));
+    hosts.sh(1, "nft delete table inet test");
+
     hosts.fails(0, "swarm machine rm host1", &["through that manager", "no host was changed"]);
     hosts.sh(2, "swarm volume create notes && echo kept > /var/lib/swarm/volumes/notes/_data/file");
     hosts.sh(0, "swarm machine rm operator1@host2");
+    assert_eq!(fallback(), "ssh://root@host3");
     assert_eq!(nodes(&hosts), "host1 Ready Active, host3 Ready Active");
     assert_eq!(hosts.sh(2, "cat /var/lib/swarm/volumes/notes/_data/file"), "kept");
     assert_eq!(hosts.sh(2, "find /usr/local /etc/systemd/system -name '*swarm*' ! -type d; nft list tables"), "");

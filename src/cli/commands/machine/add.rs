@@ -7,6 +7,7 @@ use super::select::{self, Cluster};
 use super::{PARALLEL, check_hosts, connect, foreign_node, prepare};
 use crate::Context;
 use crate::commands::cluster::{Role, single_use_token};
+use crate::commands::context_fallback;
 use crate::error::{CliError, Result};
 use crate::json::{flag, int, text};
 use crate::output::prompt::confirm;
@@ -141,7 +142,7 @@ async fn add(context: &Context, args: &AddArgs, progress: &Progress) -> Result<S
     let prepared = each(&machines, progress, async |it| prepare(it, cluster.as_ref(), &releases, args, progress).await);
     let (mut members, mut joining): (Vec<&Machine>, Vec<&Machine>) =
         prepared.await.into_iter().partition(|machine| matches!(machine.facts.node(), Ok(Some(_))));
-    let mut summary = String::new();
+    let (mut summary, mut context_name) = (String::new(), args.new.clone().unwrap_or_else(|| context.name.clone()));
     let cluster = match cluster {
         Some(cluster) => cluster,
         None if joining.is_empty() => return Ok(summary),
@@ -151,7 +152,7 @@ async fn add(context: &Context, args: &AddArgs, progress: &Progress) -> Result<S
             let Some(saved) = progress.check(&first.name, init(context, first, args, progress).await) else {
                 return Err(CliError::usage("no host was added; correct the error and repeat the command"));
             };
-            summary = saved;
+            (summary, context_name) = (saved, new_name(first, args));
             members.push(first);
             Cluster::read(first.shell.client().await?).await?
         }
@@ -160,6 +161,12 @@ async fn add(context: &Context, args: &AddArgs, progress: &Progress) -> Result<S
     if members.is_empty() {
         return Ok(summary);
     }
+    let is_candidate = |machine: &&&Machine| match machine.facts.node().ok().flatten().and_then(|id| cluster.node(id)) {
+        Some(node) => may_manage(node),
+        None => matches!(args.role(), Role::Manager),
+    };
+    let managers = members.iter().filter(is_candidate).map(|machine| machine.shell.target.to_string());
+    context_fallback::edit(&context_name, text(&cluster.swarm, "/ID"), |hosts| hosts.extend(managers));
     if !args.skip_checks {
         let is_peer_down = cluster.nodes.iter().any(|node| text(node, "/Status/State") != "ready");
         each(members, progress, async |machine| prepare::verify(machine, is_peer_down, progress).await).await;
@@ -216,7 +223,7 @@ async fn prepare(
 
 /// Creates the cluster and its context. Returns a line about the context.
 async fn init(context: &Context, machine: &Machine, args: &AddArgs, progress: &Progress) -> Result<String> {
-    let name = args.new.clone().unwrap_or_else(|| format!("{}-cluster", machine.facts.hostname));
+    let name = new_name(machine, args);
     if args.new.is_none() {
         select::saved_address(&name, std::slice::from_ref(&machine.name))?;
     }
@@ -245,6 +252,10 @@ async fn init(context: &Context, machine: &Machine, args: &AddArgs, progress: &P
         true => format!("Saved as context \"{name}\", which is now the current one.\n"),
         false => format!("Saved as context \"{name}\". Switch to it with: swarm context use {name}\n"),
     })
+}
+
+fn new_name(first: &Machine, args: &AddArgs) -> String {
+    args.new.clone().unwrap_or_else(|| format!("{}-cluster", first.facts.hostname))
 }
 
 /// Lets a sudo user reach the daemon without sudo, as a context does.

@@ -7,6 +7,7 @@ use super::select::Cluster;
 use super::{check_hosts, connect, foreign_node};
 use crate::Context;
 use crate::client::{Client, segment};
+use crate::commands::context_fallback;
 use crate::commands::volume::cluster::held_by;
 use crate::commands::{drain, node};
 use crate::error::{CliError, Result};
@@ -75,6 +76,10 @@ async fn remove_all(context: &Context, args: &RemoveArgs, progress: &Progress) -
         let removed = async {
             if let (Some(cluster), Some(id)) = (&cluster, node_of(&machine.facts)?) {
                 take_out(machine, cluster, id, args, progress).await?;
+                let gone = machine.shell.target.to_string();
+                context_fallback::edit(&context.name, text(&cluster.swarm, "/ID"), |hosts| {
+                    hosts.retain(|host| *host != gone)
+                });
             }
             let outcome = clean_up(machine, args, progress).await?;
             progress.set(&machine.name, &outcome);

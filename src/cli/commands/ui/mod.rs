@@ -51,12 +51,15 @@ pub async fn run(context: &Context, args: UiArgs, page: Page) -> Result<()> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await.map_err(failed)?;
     let address = listener.local_addr().map_err(failed)?;
 
-    let upstream = Arc::new(Upstream::new(context.endpoint.clone()));
+    let upstream = Arc::new(Upstream::new(context.manager().await?.clone()));
     tokio::spawn(upstream.clone().supervise(session));
     let opener = Opener::find().filter(|_| !args.no_open);
     let is_public = opener.as_ref().is_some_and(Opener::exposes_link);
     let gateway = Arc::new(Gateway::new(page, upstream, context.name.clone(), address, is_public));
-    eprintln!("Serving the dashboard for {}. This link works once. Press Ctrl-C to stop.", context.endpoint.host);
+    eprintln!(
+        "Serving the dashboard for {}. This link works once. Press Ctrl-C to stop.",
+        context.manager().await?.host
+    );
     let link = gateway.print_link();
     if let Some(opener) = opener {
         opener.open(&link);

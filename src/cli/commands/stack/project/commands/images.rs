@@ -118,12 +118,14 @@ struct Note {
 
 impl Remembered {
     pub fn read(client: &Client, project: &str) -> Result<Self> {
-        let Ok(file) = memory::file(project, KIND, &client.host().to_string()) else { return Ok(Self::default()) };
+        let Ok(file) = memory::file(project, KIND, &client.selected_host().to_string()) else {
+            return Ok(Self::default());
+        };
         Ok(memory::read(&file)?.unwrap_or_default())
     }
 
     fn write(&self, client: &Client, project: &str) -> Result<()> {
-        memory::write(&memory::file(project, KIND, &client.host().to_string())?, self)
+        memory::write(&memory::file(project, KIND, &client.selected_host().to_string())?, self)
     }
 
     fn valid(&self, service: &str, deployed: &[Value]) -> Option<&Note> {
