@@ -362,6 +362,7 @@ for part in "$@"; do
                 && take_files openvswitch-common ovsdb-tool ovsdb-server \
                 && take_files openvswitch-switch ovs-vswitchd ovs-vsctl vswitch.ovsschema \
                 || skips "cannot get BIRD, mosquitto or Open vSwitch" "their tests"
+            take_files keepalived keepalived || skips "cannot get keepalived" "its test"
             for package in traefik=3 docker-compose=5 restic=0.18; do
                 take_conda "${package%=*}" $package || skips "cannot get ${package%=*} without micromamba" "its test"
             done

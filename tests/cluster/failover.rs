@@ -1,6 +1,10 @@
 //! The ways into a cluster that loses a host: the readiness path, a floating address and a context.
 
-use crate::harness::{Cluster, Probe as _, SOON, wait_until};
+use std::net::Ipv4Addr;
+
+use crate::harness::images::{example, script};
+use crate::harness::nat::shell;
+use crate::harness::{Cluster, Probe as _, SOON, http, wait_for, wait_until};
 use crate::project::Laptop;
 
 #[test]
@@ -25,4 +29,68 @@ fn a_context_takes_another_manager_of_its_own_cluster_for_cluster_commands() {
     wait_until("the quorum is lost", SOON, || cluster.nodes(2).is_none());
     let said = laptop.sh("swarm status 2>&1 || true");
     assert!(said.contains("NO QUORUM"), "{said}");
+}
+
+#[test]
+fn the_floating_address_leaves_a_node_that_is_cut_off_and_stays_on_the_last_one() {
+    prereq::require!("keepalived");
+    let cluster = Cluster::up("float", 3);
+    cluster.load_app(1);
+    let (laptop, archive) = (Laptop::new(&cluster), cluster.dir.path().join("keepalived.tar").display().to_string());
+    script(
+        "demo-images.sh",
+        &["programs", "floating-address-keepalived:latest", r#"--cmd=["sh"]"#, "keepalived", &archive],
+    );
+    let address = Ipv4Addr::from(u32::from(cluster.host(1).address) & !0xff | 200);
+    let service = |host: &str, deploy: &str| {
+        format!(
+            "{{image: 'app:1', pull_policy: never, x-routes: [{{host: '{host}', port: 8080, tls: 'off'}}], deploy: {{{deploy}}}}}"
+        )
+    };
+    laptop.write(
+        "compose.yaml",
+        &format!(
+            "services: {{web: {}, broken: {}}}",
+            service("*", "mode: global"),
+            service("broken.test", "replicas: 0")
+        ),
+    );
+    laptop.write("hook.sh", "[ -e /tried ] || { touch /tried; exit 1; }; echo claimed $ADDRESS");
+    laptop.sh(&format!("swarm update --proxy-ready-path /.swarm-ready --proxy-health-path /up; swarm load --cluster -i {archive}; swarm deploy"));
+    laptop.sh(&format!(
+        "ADDRESS={address} HOOK=$PWD/hook.sh swarm deploy --no-build -f {}",
+        example("floating-address/compose.yml")
+    ));
+
+    let on = |host: u8, script: &str| shell(&cluster.host(host).namespace, script);
+    let get =
+        |from: u8, to: Ipv4Addr, path: &str| cluster.within(from, || http::get(to, 80, path)).map_or(0, |it| it.status);
+    let ready = |host: u8| get(host, cluster.host(host).address, "/.swarm-ready");
+    let holder_among = |hosts: &[u8], except: u8| {
+        wait_for("one other node has the address", SOON, || {
+            let mut holders =
+                hosts.iter().copied().filter(|host| on(*host, "ip -o address").contains(&format!(" {address}/")));
+            holders.next().filter(|host| *host != except && holders.next().is_none())
+        })
+    };
+    wait_until("the hook is repeated", SOON, || {
+        laptop.sh("swarm service logs floating-address_keepalived 2>&1").contains(&format!("claimed {address}"))
+    });
+    let first = holder_among(&[1, 2, 3], 0);
+    assert_eq!([1, 2, 3].map(ready), [200; 3]);
+
+    let rules = "chain in { type filter hook input priority -9; meta l4proto udp drop; }; \
+                 chain out { type filter hook output priority -9; meta l4proto udp drop; };";
+    on(first, &format!("echo 'table inet cut {{ {rules} }}' | nft -f -"));
+    let second = holder_among(&[1, 2, 3], first);
+    let third = 6 - first - second;
+    assert_eq!([first, second, third].map(ready), [503, 200, 200]);
+    assert_eq!(get(first, cluster.host(first).address, "/up"), 200);
+    wait_until("the site responds", SOON, || get(third, address, "/") == 200);
+
+    for host in [second, third] {
+        cluster.dev(&["partition", &host.to_string()]);
+    }
+    holder_among(&[first], 0);
+    wait_until("the last node serves", SOON, || ready(first) == 200 && get(first, address, "/") == 200);
 }
