@@ -5,7 +5,7 @@ use super::config::ConfigFile;
 use super::digest::{Digest, chain_ids};
 use super::error::{ImageError, Result};
 use super::manifest::Manifest;
-use super::origin::{DOCUMENTS_MAX, NewTag};
+use super::origin::NewTag;
 use super::reference::Reference;
 use super::store::{Image, Inner, NewImage, Pins};
 use std::collections::HashSet;
@@ -125,9 +125,7 @@ impl Incoming {
             origin.stacks.extend(naming.stack.clone());
             origin.stacks.sort();
             origin.stacks.dedup();
-            origin.documents.retain(|old| documents.iter().all(|(new, _)| new != old));
-            origin.documents.splice(..0, documents.iter().map(|(digest, _)| digest.clone()));
-            origin.documents.truncate(DOCUMENTS_MAX);
+            origin.add_documents(&Vec::from_iter(documents.iter().map(|(digest, _)| digest.clone())));
             // Only these digests are known to lead to the image.
             for (digest, _) in documents {
                 if let Some(sent) = self.signatures.get(digest).filter(|_| origin.signatures.is_empty()) {

@@ -29,6 +29,14 @@ pub(crate) struct Origin {
     pub signatures: super::StoredSignatures,
 }
 
+impl Origin {
+    pub fn add_documents(&mut self, new: &[Digest]) {
+        self.documents.retain(|old| !new.contains(old));
+        self.documents.splice(..0, new.iter().cloned());
+        self.documents.truncate(DOCUMENTS_MAX);
+    }
+}
+
 /// The part of the catalog that records origins. Older versions drop it, which makes all images private.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]

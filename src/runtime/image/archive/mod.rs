@@ -6,6 +6,7 @@ mod commit;
 mod import;
 mod load;
 mod partial;
+mod proof;
 mod save;
 mod spool;
 

@@ -22,7 +22,7 @@ const PLAIN_BYTES_MAX: u64 = 256 << 30;
 /// What [`ImageStore::receive`] accepts.
 #[derive(Clone, Debug)]
 pub struct Intake {
-    /// Each image is named by this repository and its own ID.
+    /// Each image is named by this repository and its own ID. If it has a digest, the archive must have that manifest.
     pub name: Reference,
     /// The archive must have this image and no other.
     pub id: Option<Digest>,
@@ -64,7 +64,11 @@ impl ImageStore {
         let mut pins = Vec::new();
         let unpacked: Result<Vec<NewImage>> =
             sources.into_iter().map(|source| self.unpack_partial(&spool, source, intake, &mut pins)).collect();
-        let store = |new: NewImage| self.hold(&self.inner.commit(new)?.id, None);
+        let store = |new: NewImage| {
+            let id = self.inner.commit(new)?.id;
+            intake.name.digest().map(|digest| self.take_proof(&spool, &id, digest)).transpose()?;
+            self.hold(&id, None)
+        };
         let stored: Result<Vec<Image>> = unpacked.and_then(|all| all.into_iter().map(store).collect());
         drop(pins);
         if stored.is_err() {

@@ -54,7 +54,8 @@ impl ImageStore {
 
     /// The compressed archive of one image without the layers `except`, by diff ID, for [`ImageStore::receive`].
     pub fn save_without(&self, id: &Digest, except: &[String]) -> Result<Archive> {
-        let export = self.inner.export(&[id.to_string()], &[], except)?;
+        let mut export = self.inner.export(&[id.to_string()], &[], except)?;
+        export.small.extend(self.proof_files(id));
         self.stream(Box::new(move |out| {
             let mut encoder = zstd::Encoder::new(out, 1)?;
             export.write(&mut encoder)?;

@@ -60,7 +60,15 @@ async fn an_index_digest_is_verified_from_node_to_node_without_the_registry() {
     assert!(first.node_images()[0].public);
     let [(_a, second), (_b, third)] = [store(), store()];
     copy(&first, &second, &image.id(), Expected::Digest(digest.clone()));
-    assert_eq!(copy(&second, &third, &image.id(), Expected::Digest(digest)).id, image.id());
+    assert_eq!(copy(&second, &third, &image.id(), Expected::Digest(digest.clone())).id, image.id());
+    // A kept copy, as from a backup, proves the same.
+    let [(_c, holder), (_d, fourth)] = [store(), store()];
+    let archive: Vec<_> =
+        futures_util::TryStreamExt::try_collect(first.save_without(&image.id(), &[]).unwrap()).await.unwrap();
+    let intake = |digest| crate::image::Intake { name: reference("x").pinned(digest), id: None, reusable: None };
+    assert!(holder.receive(&archive.concat()[..], &intake(Digest::sha256(b"other"))).is_err());
+    holder.receive(&archive.concat()[..], &intake(digest.clone())).unwrap();
+    assert_eq!(copy(&holder, &fourth, &image.id(), Expected::Digest(digest)).id, image.id());
     let other = Digest::sha256(b"other");
     let refused = |expected| describe(&third, expected, sent(&first, &image.id(), &[])).expect_err("another image");
     assert!(refused(Expected::Digest(other.clone())).contains("does not have the manifest"));
