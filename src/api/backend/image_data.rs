@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use swarm_core::image::collect::Stored;
 use swarm_core::model::PlatformImage;
+use swarm_core::volume_move::NeededImage;
 
 pub use swarm_core::image::protocol::{Garbage, Holdings, ImageReport};
 
@@ -32,6 +33,11 @@ pub trait ImageData: Send + Sync + 'static {
 
     /// Holds an image that the node has; `NotFound` otherwise. With `only_as`, it was made for that cluster image alone.
     fn hold<'a>(&'a self, id: &'a str, only_as: Option<&'a str>) -> Answer<'a, PlatformImage>;
+
+    /// Fetches a pinned image as a task would, with its manifests and signatures, and holds it.
+    fn keep(&self, _image: NeededImage) -> Answer<'_, PlatformImage> {
+        Box::pin(async { Err(super::Failure::Unavailable("this host cannot keep images".to_owned())) })
+    }
 
     /// Those of the layers that an archive may leave out.
     fn reusable(&self, layers: Vec<String>) -> Answer<'_, Vec<String>>;

@@ -9,7 +9,7 @@ use std::time::Duration;
 use swarm_core::NodeId;
 use swarm_core::controller::CallError;
 use swarm_core::image::outdated::{Lookup, Verdict};
-use swarm_core::image::{replication, survey};
+use swarm_core::image::{fetcher, replication, survey};
 use swarm_core::model::PlatformImage;
 
 const COPY_TIMEOUT: Duration = Duration::from_secs(3600);
@@ -32,6 +32,11 @@ pub async fn survey(ports: Ports, request: survey::Request) -> Result<Option<Ima
         survey::Request::Sync(node, holdings) => on(node, sync(&ports, node, holdings)).await.map(Some),
         survey::Request::Collect(node, garbage) => on(node, collect(&ports, node, garbage)).await.map(|_| None),
     }
+}
+
+/// The executor of [`Fetcher`](fetcher::Fetcher).
+pub async fn keep(ports: Ports, fetcher::Fetch { node, image }: fetcher::Fetch) -> Result<PlatformImage, CallError> {
+    on(node, within(COPY_TIMEOUT, async { images_of(&ports, node)?.keep(image).await })).await
 }
 
 /// Asks a tag's registry from this manager.

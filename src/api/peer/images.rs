@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 use std::sync::Arc;
 use swarm_core::NodeId;
 use swarm_core::model::PlatformImage;
+use swarm_core::volume_move::NeededImage;
 
 /// The images of any node. Other nodes can be reached from a manager only.
 pub fn images_of(ports: &Ports, node: NodeId) -> Result<Arc<dyn ImageData>, Failure> {
@@ -35,6 +36,10 @@ impl ImageData for Peer {
 
     fn hold<'a>(&'a self, id: &'a str, only_as: Option<&'a str>) -> Answer<'a, PlatformImage> {
         Box::pin(self.call(format!("/hold?id={}", escape(id)), json!(only_as)))
+    }
+
+    fn keep(&self, image: NeededImage) -> Answer<'_, PlatformImage> {
+        Box::pin(self.call("/keep".to_owned(), json!(image)))
     }
 
     fn reusable(&self, layers: Vec<String>) -> Answer<'_, Vec<String>> {

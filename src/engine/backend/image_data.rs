@@ -5,9 +5,11 @@ use super::{BoundLocal, blocking, on_own_thread};
 use api::backend::{
     Answer, Archive, Collected, Failure, Garbage, Holdings, ImageData, ImageIntake, ImageReport, Upload,
 };
-use runtime::image::{Digest, Image, ImageError, Intake, Reference, Removed};
+use runtime::image::{Digest, Image, ImageError, Intake, Reference, RegistryAuth, Removed};
+use swarm_core::distribution::Need;
 use swarm_core::model::{Platform, PlatformImage};
 use swarm_core::platform::ImagePlatform;
+use swarm_core::volume_move::NeededImage;
 
 fn describe(image: &Image) -> PlatformImage {
     let config = image.config.clone();
@@ -50,6 +52,27 @@ impl ImageData for BoundLocal {
         let (store, id, name) = (self.engine.images.clone(), Digest::parse(id), only_as.map(Reference::parse));
         let hold = move || store.hold(&id?, name.transpose()?.as_ref());
         Box::pin(blocking(move || hold().map(|image| describe(&image)).map_err(failure)))
+    }
+
+    fn keep(&self, NeededImage { name, auth, stack, restricted, .. }: NeededImage) -> Answer<'_, PlatformImage> {
+        Box::pin(async move {
+            let auth =
+                auth.map(|auth| RegistryAuth::from_auth_config(auth.expose())).transpose().map_err(failure)?.flatten();
+            let fetch = self
+                .engine
+                .distribution
+                .fetch_with_proof(Need { image: name.clone(), stack, restricted }, auth.clone());
+            let image = fetch.await.map_err(Failure::Invalid)?;
+            // This stores the signatures, which need the login too.
+            if !self.engine.image_policy.policy().rules.is_empty() {
+                self.engine
+                    .image_policy
+                    .check(&name, &image, auth.as_ref())
+                    .await
+                    .map_err(|it| Failure::Invalid(it.to_string()))?;
+            }
+            self.hold(image.id.as_str(), None).await
+        })
     }
 
     fn reusable(&self, layers: Vec<String>) -> Answer<'_, Vec<String>> {

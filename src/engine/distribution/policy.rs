@@ -5,7 +5,7 @@ use super::progress::{PERIOD, telling_silence};
 use super::{Distribution, Running, blocking, lock};
 use futures_util::FutureExt as _;
 use node::agent::engine::{EngineError, Progress};
-use runtime::image::{Image, ImageError, Reference, RegistryAuth, Usable};
+use runtime::image::{Image, ImageError, Naming, Reference, RegistryAuth, Usable};
 use swarm_core::distribution::{Need, is_image_id};
 use swarm_core::model::{PullPolicy, Task};
 use swarm_core::{Sensitive, TaskId};
@@ -73,6 +73,27 @@ impl Distribution {
             return Ok(());
         }
         self.resolve(need, policy, auth.as_ref(), "", &mpsc::channel(1).0).await.map(drop)
+    }
+
+    /// Gets a pinned image with the manifests that lead to it. An image that was pushed from this node may lack them.
+    pub(crate) async fn fetch_with_proof(&self, need: Need, auth: Option<RegistryAuth>) -> Result<Image, String> {
+        let (reference, images) = (Reference::parse(&need.image).map_err(|error| error.one_line())?, &self.0.images);
+        let wanted = Wanted {
+            need,
+            reference: Some(reference.clone()),
+            digest: None,
+            auth: auth.clone(),
+            sources: Sources::Any,
+        };
+        let image = match wanted.local(images) {
+            Some(image) => image,
+            None => self.download(wanted, &mpsc::channel(1).0).await?,
+        };
+        if reference.digest().is_some_and(|digest| images.has_proof(&image.id, digest)) {
+            return Ok(image);
+        }
+        let incoming = images.pull_description(&reference, auth.as_ref()).await.map_err(|error| error.one_line())?;
+        blocking(move || incoming.commit(Naming { tag: None, names: Vec::new(), public: false, stack: None })).await
     }
 
     /// Callers with the same `group` share a recent check of the tag.

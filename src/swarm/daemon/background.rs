@@ -11,7 +11,7 @@ use std::sync::Arc;
 use swarm_core::backup::restore::restorer::Restorer;
 use swarm_core::backup::runner::Runner;
 use swarm_core::canary::Analyst;
-use swarm_core::image::{daily_check::DailyCheck, repair::Repair, survey::Survey};
+use swarm_core::image::{daily_check::DailyCheck, fetcher::Fetcher, repair::Repair, survey::Survey};
 use swarm_core::maintenance::cleanup::UpgradeCleanup;
 use swarm_core::monitor::Monitor;
 use swarm_core::notify::Notifier;
@@ -44,6 +44,7 @@ impl Background<'_> {
         controllers.register(Restorer::default, ports.clone(), backups::restore);
         controllers.register(Repair::default, ports.clone(), images::replicate);
         controllers.register(Survey::default, ports.clone(), images::survey);
+        controllers.register(Fetcher::default, ports.clone(), images::keep);
         controllers.register(DailyCheck::default, ports.clone(), images::look_up);
         controllers.register(UpgradeCleanup::default, ports.clone(), discard_binary);
         controllers.register(Monitor::default, ports.clone(), monitor::poll);

@@ -1947,6 +1947,18 @@ pub struct Image {
     pub current: ::prost::alloc::string::String,
     #[prost(message, repeated, tag = "6")]
     pub versions: ::prost::alloc::vec::Vec<ImageVersion>,
+    /// Feature level 4.
+    #[prost(message, repeated, tag = "7")]
+    pub kept_for: ::prost::alloc::vec::Vec<KeptFor>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct KeptFor {
+    #[prost(string, tag = "1")]
+    pub stack: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub architecture: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub id: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ImageVersion {

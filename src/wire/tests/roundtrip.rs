@@ -541,6 +541,7 @@ fn changes(text: &str, number: u64) -> Vec<Change> {
             name: text.into(),
             stacks: vec![text.into()],
             current: text.into(),
+            kept_for: vec![KeptFor { stack: text.into(), architecture: "arm64".into(), id: "i".into() }],
             versions: vec![ImageVersion {
                 digest: text.into(),
                 uploaded: WallTime(5),

@@ -28,6 +28,7 @@ fn write_version(view: &View, record: &Image, version: &ImageVersion) -> Value {
         "Current": record.current == version.digest,
         "UploadedAt": rfc3339_ms(version.uploaded),
         "Stacks": record.stacks,
+        "Kept": record.is_kept(),
         "Copies": version.platforms.iter().map(|image| nodes(image).len()).min().unwrap_or(0),
         "Images": version.platforms.iter().map(write).collect::<Vec<_>>(),
     })
@@ -41,11 +42,16 @@ pub async fn list(call: Call) -> Outcome {
     for (reference, service) in image::users(&view) {
         services.entry(reference).or_default().push(&service.spec.name);
     }
+    for service in view.services().filter(|service| !service.removing) {
+        if let Some(record) = image::kept::find(&view, &service.spec.task.container.image) {
+            services.entry(record.name.clone()).or_default().push(&service.spec.name);
+        }
+    }
     let (named, mut listed) = (Named::in_view(&view), Vec::new());
     for record in view.images().filter(|record| name.as_ref().is_none_or(|name| *name == record.name)) {
         for version in &record.versions {
             let mut written = write_version(&view, record, version);
-            written["Services"] = json!(services.remove(&record.reference(version)).unwrap_or_default());
+            written["Services"] = json!(services.get(&record.reference(version)).cloned().unwrap_or_default());
             written["InUse"] = named.has_version(record, version).into();
             listed.push(written);
         }

@@ -18,6 +18,7 @@ pub async fn serve(mut call: Call, operation: &str) -> Outcome {
     ok(match operation {
         "sync" => to_json(&local.sync(from_json(call.value().await?)?).await?)?,
         "hold" => to_json(&local.hold(&id, call.value().await?.as_str()).await?)?,
+        "keep" => to_json(&local.keep(from_json(call.value().await?)?).await?)?,
         "reusable" => to_json(&local.reusable(from_json(call.value().await?)?).await?)?,
         "collect" => to_json(&local.collect(from_json(call.value().await?)?).await?)?,
         "export" => {

@@ -3,6 +3,7 @@
 use super::inventory::Inventory;
 use super::name::{self, Key};
 use super::{Grant, Need, NodeImage, Query};
+use crate::image::kept;
 use crate::model::{PlatformImage, Task, TaskState};
 use crate::store::View;
 use crate::{NodeId, ServiceId, image};
@@ -54,7 +55,8 @@ impl<'a> Search<'a> {
         let arriving = view.volumes().filter(|volume| volume.moving.as_ref().is_some_and(|moving| moving.to == node));
         let mut tasks = view.tasks_of_node(node).chain(arriving.flat_map(|volume| view.tasks_of_volume(volume.id)));
         let task = tasks.find(|task| needs(task, &query.need));
-        let service = task.ok_or("no task of this node needs the image")?.service;
+        let service = task.map(|task| task.service).or_else(|| kept::fetched_for(view, node, &query.need));
+        let service = service.ok_or("no task of this node needs the image")?;
         let platform = view.node(node).and_then(|node| node.description.as_ref()).map(|it| &it.platform);
         let cluster_image = match image::pinned(view, &query.need.image) {
             Some(version) => {
@@ -72,8 +74,13 @@ impl<'a> Search<'a> {
 
     /// The nodes that have not failed yet. The error explains why there are none, and may be empty.
     pub(super) fn candidates(&self, inventory: &'a Inventory) -> Result<Vec<Candidate<'a>>, String> {
-        let mut found =
-            if self.query.layers.is_empty() { self.with_image(inventory)? } else { self.with_layers(inventory) };
+        let reported =
+            if self.query.layers.is_empty() { self.with_image(inventory) } else { Ok(self.with_layers(inventory)) };
+        let kept_copies = self.kept_copies(inventory);
+        if !kept_copies.is_empty() && !reported.as_ref().is_ok_and(|found| !found.is_empty()) {
+            return Ok(kept_copies);
+        }
+        let mut found = reported?;
         if let Some(image) = self.cluster_image {
             // The store may know of a new copy before its node has reported it. A holder that lacks only the name is its
             // own source, since there may be no other.
@@ -94,6 +101,18 @@ impl<'a> Search<'a> {
             }
         }
         Ok(found)
+    }
+
+    /// The holders of the cluster's copy of a private image. Only the store knows who may use it, so a holder asks itself.
+    fn kept_copies(&self, inventory: &Inventory) -> Vec<Candidate<'a>> {
+        let (Query { need, tried, layers, .. }, view) = (self.query, self.view);
+        let architecture = view.node(self.node).and_then(|node| kept::architecture(node)).unwrap_or_default();
+        let Some(copy) = kept::copy_for(view, &need.image, &need.stack, &architecture) else { return Vec::new() };
+        let holders = copy
+            .holders
+            .iter()
+            .filter(|node| !tried.contains(node) && (**node == self.node || inventory.has_reported(**node)));
+        holders.map(|node| Candidate { node: *node, image: &copy.id, public: false, layers: layers.len() }).collect()
     }
 
     /// What to wait for if a holder of the cluster image is unreachable. It may return, or a backup may replace it, and

@@ -100,8 +100,15 @@ fn a_cluster_image_is_awaited_while_a_holder_may_return() {
         let (current, platforms, id) = (digest.clone(), vec![content], crate::ImageNameId::of(&name));
         let versions =
             vec![ImageVersion { digest, uploaded: crate::WallTime(0), published: true, restricted: false, platforms }];
-        let image =
-            Object::Image(Arc::new(Image { id, meta: Meta::default(), name, stacks: Vec::new(), current, versions }));
+        let image = Object::Image(Arc::new(Image {
+            id,
+            meta: Meta::default(),
+            name,
+            stacks: Vec::new(),
+            kept_for: Vec::new(),
+            current,
+            versions,
+        }));
         let view = Store::restore(1, [world.objects.clone(), vec![image]].concat()).view();
         let query = Query { tried: ids(tried), ..world.query(&[]) };
         world.tracker.query(NOW, &view, 1, NodeId(1), &query)

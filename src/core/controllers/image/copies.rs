@@ -23,7 +23,11 @@ pub fn is_retiring(view: &View, node: NodeId) -> bool {
 }
 
 /// The holders, without those that were removed, have left or have been down for long.
-fn holders<'a>(view: &'a View, image: &'a PlatformImage, now: WallTime) -> impl Iterator<Item = NodeId> + 'a {
+pub(super) fn holders<'a>(
+    view: &'a View,
+    image: &'a PlatformImage,
+    now: WallTime,
+) -> impl Iterator<Item = NodeId> + 'a {
     let is_lost = move |node: &Node| {
         node.has_left() || node.status.state == NodeState::Down && now.since(node.status.since) >= REPLACE_AFTER
     };

@@ -6,6 +6,8 @@
 pub mod collect;
 pub mod copies;
 pub mod daily_check;
+pub mod fetcher;
+pub mod kept;
 pub mod outdated;
 mod pin;
 pub mod protocol;
@@ -44,6 +46,9 @@ pub fn is_holder(view: &View, node: NodeId, id: &str) -> bool {
 
 /// Whether `scope` may see and run the image, and build on its layers.
 pub fn is_usable(scope: &Scope, image: &Image) -> bool {
+    if image.is_kept() {
+        return scope.stacks().is_none();
+    }
     image.stacks.is_empty() || image.stacks.iter().any(|stack| scope.has(Some(stack)))
 }
 

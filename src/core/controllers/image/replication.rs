@@ -47,6 +47,7 @@ pub struct Replication {
     holders: VecDeque<NodeId>,
     targets: VecDeque<NodeId>,
     confirmed: Vec<NodeId>,
+    is_kept: bool,
     last_failure: Option<ReplicationError>,
     state: State,
 }
@@ -77,6 +78,7 @@ impl Replication {
             holders: VecDeque::new(),
             targets: VecDeque::new(),
             confirmed: Vec::new(),
+            is_kept: false,
             last_failure: None,
             state: State::New,
         }
@@ -112,7 +114,15 @@ impl Replication {
                 let (record, image) = record.zip(image).ok_or(ReplicationError::Removed { name })?;
                 self.holders = image.holders.iter().copied().filter(|node| copies::is_ready(&view, *node)).collect();
                 self.targets = copies::candidates(&view, record, image).into_iter().take(TARGETS_MAX).collect();
-                self.image = image.clone();
+                (self.image, self.is_kept) = (image.clone(), record.is_kept());
+            }
+            // The target has the image, but perhaps not the registry's manifests. A copy sends only what it lacks.
+            (State::Adding { target, source: None }, Input::Response(_, Ok(())))
+                if self.is_kept
+                    && let Some(from) = self.confirmed.first() =>
+            {
+                effects.call(Request::Copy { from: *from, to: target, name, image: self.image.clone() });
+                return Ok(State::Adding { target, source: Some(0) });
             }
             // A known holder is recorded too: another version may have the same image, and not yet its holders.
             (State::Confirming(holder) | State::Adding { target: holder, .. }, Input::Response(_, Ok(()))) => {

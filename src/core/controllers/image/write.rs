@@ -28,7 +28,7 @@ fn find<'a>(view: &'a View, name: &str) -> Result<&'a Arc<Image>, Refusal> {
 }
 
 /// Writes `new` over `old`; a record without versions is deleted.
-fn replace(old: &Image, new: Image, now: WallTime) -> Txn {
+pub(super) fn replace(old: &Image, new: Image, now: WallTime) -> Txn {
     let object = ObjectRef::Image(old.id);
     let change = match new {
         new if new == *old => return Txn::default(),
@@ -62,7 +62,15 @@ pub fn stage(view: &View, upload: Upload, now: WallTime) -> Result<Txn, Refusal>
     let version = ImageVersion { digest, uploaded: now, published, restricted, platforms };
     let Some(old) = old else {
         let (id, stacks) = (ImageNameId::of(&name), stack.into_iter().collect());
-        let image = Image { id, meta: Meta::default(), name, stacks, current: String::new(), versions: vec![version] };
+        let image = Image {
+            id,
+            meta: Meta::default(),
+            name,
+            stacks,
+            current: String::new(),
+            versions: vec![version],
+            kept_for: Vec::new(),
+        };
         return Ok(Txn { wall: now, changes: vec![Change::Create(Object::Image(Arc::new(image)))], ..Txn::default() });
     };
     let mut new = (**old).clone();

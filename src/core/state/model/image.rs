@@ -20,6 +20,19 @@ pub struct Image {
     pub current: String,
     /// Latest upload first.
     pub versions: Vec<ImageVersion>,
+    /// Not empty if this is the cluster's copy of a private registry's image. Its name is then `REPOSITORY@DIGEST`, and it
+    /// has a version for each platform. Feature level 4.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub kept_for: Vec<KeptFor>,
+}
+
+/// A node of this architecture has fetched the image `id` with this stack's rights.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeptFor {
+    /// Empty outside any stack.
+    pub stack: String,
+    pub architecture: String,
+    pub id: String,
 }
 
 /// One upload: an image for each of its platforms.
@@ -59,6 +72,11 @@ impl ImageNameId {
 }
 
 impl Image {
+    /// See [`Self::kept_for`].
+    pub fn is_kept(&self) -> bool {
+        !self.kept_for.is_empty()
+    }
+
     /// The version with this digest.
     pub fn version(&self, digest: &str) -> Option<&ImageVersion> {
         self.versions.iter().find(|version| version.digest == digest)
@@ -71,7 +89,7 @@ impl Image {
 
     /// `app:1@sha256:...`
     pub fn reference(&self, version: &ImageVersion) -> String {
-        format!("{}@{}", self.name, version.digest)
+        if self.is_kept() { self.name.clone() } else { format!("{}@{}", self.name, version.digest) }
     }
 }
 

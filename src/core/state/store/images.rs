@@ -52,9 +52,10 @@ pub fn resolve<'a>(view: &'a View, reference: &str) -> Option<(&'a Arc<Image>, &
     let parts = Parts::of(reference);
     let found = |image: &'a Arc<Image>| Some((image, image.version(parts.digest.unwrap_or(&image.current))?));
     match (parts.tag, parts.digest) {
-        (None, Some(_)) => {
-            view.images().filter(|image| Parts::of(&image.name).repository == parts.repository).find_map(found)
-        }
+        (None, Some(_)) => view
+            .images()
+            .filter(|image| !image.is_kept() && Parts::of(&image.name).repository == parts.repository)
+            .find_map(found),
         _ => found(view.image(ImageNameId::of(&parts.name()))?),
     }
 }
@@ -109,6 +110,9 @@ impl<'a> Named<'a> {
 
     /// Whether something is pinned to this version, or names one of its images by ID.
     pub fn has_version(&self, image: &Image, version: &ImageVersion) -> bool {
+        if image.is_kept() {
+            return Parts::of(&image.name).digest.is_some_and(|digest| self.digests.contains(digest));
+        }
         let tagged = Parts { digest: Some(&version.digest), ..Parts::of(&image.name) };
         [tagged, Parts { tag: None, ..tagged }].iter().any(|parts| self.references.contains(parts))
             || version.platforms.iter().any(|image| self.has_id(&image.id))
@@ -146,7 +150,9 @@ pub(super) fn check_write(view: &View, id: ImageNameId, new: Option<&Image>) -> 
         }
     }
     let (before, after) = (old.map_or(0, |old| record_bytes(old)), new.map_or(0, record_bytes));
-    let others = || view.images().map(|image| record_bytes(image)).sum::<usize>() - before;
+    // Copies of private images have a limit of their own, so that they never block an upload.
+    let is_alike = |image: &&Arc<Image>| new.is_some_and(|new| new.is_kept() == image.is_kept());
+    let others = || view.images().filter(is_alike).map(|image| record_bytes(image)).sum::<usize>() - before;
     if after > before && (after > RECORD_BYTES_MAX || others() + after > RECORDS_BYTES_MAX) {
         let message = "there are too many cluster images: remove some, or run \"swarm image prune --cluster\"";
         return Err(Conflict::Refused(Refusal::NotNow(message.to_owned())));

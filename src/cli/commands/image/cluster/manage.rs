@@ -53,15 +53,20 @@ fn row(version: &Value, whole: bool) -> Value {
         _ if flag(version, "/InUse") => "history".to_owned(),
         _ => "no".to_owned(),
     };
+    let (shown, reference) = match name.split_once('@').filter(|_| flag(version, "/Kept")) {
+        Some((repository, _)) => (format!("{repository}:<kept>"), name.to_owned()),
+        None if flag(version, "/Current") => (name.to_owned(), reference(version)),
+        None => (format!("{}:<none>", name_and_tag(name).0), reference(version)),
+    };
     json!({
-        "Name": if flag(version, "/Current") { name.to_owned() } else { format!("{}:<none>", name_and_tag(name).0) },
+        "Name": shown,
         "ID": if whole { digest.to_owned() } else { short_id(digest).to_owned() },
         "Platforms": images.iter().map(|image| text(image, "/Platform")).collect::<Vec<_>>().join(","),
         "Size": human_size(images.iter().map(|image| int(image, "/Size")).sum(), 3),
         "Copies": int(version, "/Copies").to_string(),
         "InUse": in_use,
         "Current": flag(version, "/Current").to_string(),
-        "Reference": reference(version),
+        "Reference": reference,
         "Nodes": nodes.into_iter().collect::<Vec<_>>().join(","),
         "Stacks": texts(version, "/Stacks").join(","),
         "UploadedAt": text(version, "/UploadedAt"),
