@@ -9,9 +9,10 @@ use swarm_core::NodeId;
 use swarm_core::backup::manifest::Draft;
 use swarm_core::backup::plan::Request;
 use swarm_core::backup::restore::restorer;
-use swarm_core::backup::snapshot::{IMAGE_FILE, SCHEDULED, image_tag, state_tags};
+use swarm_core::backup::snapshot::{IMAGE_FILE, SCHEDULED, image_tags, state_tags};
 use swarm_core::backup::{Location, Operation, Reply, Saved};
 use swarm_core::controller::CallError;
+use swarm_core::image::{copies::is_ready, kept};
 use swarm_core::model::PlatformImage;
 
 /// The executor of [`Runner`](swarm_core::backup::runner::Runner).
@@ -88,8 +89,14 @@ async fn save_cluster(
     // First, so that it is not much newer than the list of its images.
     let state = FileContent::State(ports.cluster.backup().await?);
     let (stored, mut failure) = (snapshots(ports, location.clone()).await?, None);
-    for (name, image) in images.iter().filter(|(_, image)| stored.iter().all(|one| one.image() != Some(&image.id))) {
-        if let Err(error) = save_image(ports, &location, image).await {
+    let view = ports.cluster.known().unwrap_or_default();
+    for (name, image) in images.iter().filter(|(name, image)| stored.iter().all(|one| !one.has_image(name, &image.id)))
+    {
+        // Nobody can upload a lost copy of a private image. If a service needs it, that is a problem of its own.
+        if kept::find(&view, name).is_some() && !image.holders.iter().any(|node| is_ready(&view, *node)) {
+            continue;
+        }
+        if let Err(error) = save_image(ports, &location, name, image).await {
             failure.get_or_insert(Failure::Internal(format!("cluster image {name} was not saved: {error}")));
         }
     }
@@ -97,12 +104,12 @@ async fn save_cluster(
     failure.map_or(Ok(Saved { snapshots: vec![snapshot], ..Saved::default() }), Err)
 }
 
-async fn save_image(ports: &Ports, location: &Location, image: &PlatformImage) -> Result<(), Failure> {
+async fn save_image(ports: &Ports, location: &Location, name: &str, image: &PlatformImage) -> Result<(), Failure> {
     let mut failure = Failure::NotFound("no node has a copy".to_owned());
     for holder in &image.holders {
         match async { images_of(ports, *holder)?.export(&image.id, Vec::new()).await }.await {
             Ok(archive) => {
-                let (content, tags) = (FileContent::Image(archive), vec![image_tag(&image.id)]);
+                let (content, tags) = (FileContent::Image(archive), image_tags(name, &image.id));
                 return ports.local.backups()?.save_file(location.clone(), content, tags).await.map(drop);
             }
             Err(error) => failure = error,

@@ -53,6 +53,11 @@ pub fn image_tag(id: &str) -> String {
     format!("image={id}")
 }
 
+/// All tags of that snapshot. A registry may give one image several digests, and a kept copy proves only those it knew.
+pub fn image_tags(name: &str, id: &str) -> Vec<String> {
+    [image_tag(id)].into_iter().chain(name.split_once('@').map(|(_, digest)| format!("manifest={digest}"))).collect()
+}
+
 /// Of a snapshot of the state, which was written to the target of this name.
 pub fn state_tags<'a>(cluster: ClusterId, target: &str, images: impl Iterator<Item = &'a str>) -> Vec<String> {
     [cluster_tag(cluster), format!("target={target}")]
@@ -122,6 +127,11 @@ impl Snapshot {
 
     fn number<T: std::str::FromStr>(&self, prefix: &'static str) -> Option<T> {
         self.values(prefix).next()?.parse().ok()
+    }
+
+    /// Whether it has the image `id` of the record `name`.
+    pub fn has_image(&self, name: &str, id: &str) -> bool {
+        image_tags(name, id).iter().all(|tag| self.tags.contains(tag))
     }
 
     /// The ID of the image that it has.

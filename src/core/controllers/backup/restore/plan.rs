@@ -5,6 +5,7 @@ use crate::backup::choice::{Catalog, Choice, Wanted};
 use crate::backup::snapshot::Snapshot;
 use crate::backup::writer::Whose;
 use crate::backup::{Location, Subject, coverage, find_target, recovery, revision_of, subjects, unit_of};
+use crate::image::kept;
 use crate::model::*;
 use crate::spec::Refusal;
 use crate::store::View;
@@ -335,9 +336,13 @@ impl<'a> Survey<'a> {
         });
         run.stacks = parts.into_iter().map(|(_, part)| part).collect();
         for (name, image) in lost_images {
-            match self.image(&image.id, catalog) {
+            match self.image(&name, &image.id, catalog) {
                 Ok((target, snapshot)) => {
                     run.images.push(ImageRestore { name, id: image.id, target, snapshot, has_ended: false })
+                }
+                // Its registry may still have it. If not, its tasks say so.
+                Err(why) if kept::find(view, &name).is_some() => {
+                    tracing::warn!(name, why, "a private image is not restored")
                 }
                 Err(why) => run.errors.push(format!("cluster image {name} was not restored: {why}")),
             }
@@ -347,12 +352,12 @@ impl<'a> Survey<'a> {
     }
 
     /// The target and the snapshot that have the image.
-    fn image(&self, id: &str, catalog: &Catalog) -> Result<(String, String), String> {
+    fn image(&self, name: &str, id: &str, catalog: &Catalog) -> Result<(String, String), String> {
         let mut why = "it is not in the backup; upload it again".to_owned();
         for target in &self.targets {
             match catalog
                 .get(&Location::of_volume(&target.access, ""))
-                .map(|all| all.iter().find(|it| it.image() == Some(id)))
+                .map(|all| all.iter().find(|it| it.has_image(name, id)))
             {
                 Ok(Some(snapshot)) => return Ok((target.name.clone(), snapshot.id.clone())),
                 Ok(None) => {}
@@ -396,6 +401,8 @@ fn images_of(view: &View, services: &[&Service], lost: &[(String, PlatformImage)
     let used = services.iter().flat_map(|service| service.spec.task.container.images());
     let platforms =
         used.filter_map(|reference| crate::image::resolve(view, reference)).flat_map(|(_, it)| &it.platforms);
-    let ids: BTreeSet<&String> = platforms.map(|image| &image.id).collect();
+    let private = services.iter().filter_map(|service| kept::find(view, &service.spec.task.container.image));
+    let ids: BTreeSet<&String> =
+        platforms.chain(private.flat_map(|record| record.contents())).map(|image| &image.id).collect();
     lost.iter().map(|(_, image)| &image.id).filter(|id| ids.contains(id)).cloned().collect()
 }
