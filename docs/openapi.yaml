@@ -914,6 +914,15 @@ paths:
       responses:
         "200": {description: What was done, schema: {$ref: "#/definitions/Deployed"}}
         default: {$ref: "#/responses/error"}
+  /stacks/{id}/fetch-images:
+    post:
+      operationId: StackFetchImages
+      summary: Waits until nodes have fetched the stack's [private images](failover.md#private-images).
+      x-access: stack write
+      parameters: [{$ref: "#/parameters/id"}]
+      responses:
+        "200": {description: A warning for each failure, schema: {type: object, properties: {Warnings: {type: array, items: {type: string}}}}}
+        default: {$ref: "#/responses/error"}
   /stacks/{id}/file:
     get:
       operationId: StackFileInspect
@@ -2530,6 +2539,7 @@ definitions:
       Name: {type: string}
       Digest: {type: string}
       Current: {type: boolean, description: The name stands for this version}
+      Kept: {type: boolean, description: "A copy of a private registry's image, named REPOSITORY@DIGEST"}
       UploadedAt: {type: string}
       Stacks: {type: array, items: {type: string}, description: Its owners; empty if it is shared}
       Copies: {type: integer, description: Ready nodes that hold it; the lowest count among its platforms}

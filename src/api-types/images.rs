@@ -1,4 +1,4 @@
-//! The response to `GET /outdated-images`.
+//! The responses about registries' images.
 
 use serde::{Deserialize, Serialize};
 use swarm_core::image::outdated::{Lookup, Verdict};
@@ -11,7 +11,14 @@ pub enum TagStatus {
     Unknown,
 }
 
-/// One deployed version of a tag. A text that does not apply is empty.
+/// Of `POST /stacks/{name}/fetch-images`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Fetched {
+    pub warnings: Vec<String>,
+}
+
+/// In `GET /outdated-images`: one deployed version of a tag. A text that does not apply is empty.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct CheckedTag {

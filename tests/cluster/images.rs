@@ -217,3 +217,44 @@ fn each_service_of_a_project_keeps_its_image_until_it_is_pulled() {
     drop(registry);
     assert_eq!(laptop.sh(&format!("{outdated} || echo $?")).trim(), "unknown shop_a\nunknown shop_b\n1");
 }
+
+#[test]
+fn a_private_image_that_never_ran_starts_without_its_registry_and_only_in_its_stack() {
+    prereq::require!("docker-registry");
+    let cluster = Cluster::up("kept", 3);
+    let (registry, laptop) = (Registry::start(&cluster), crate::project::Laptop::new(&cluster));
+    let (archive, image) = (cluster.make_app(1, "private\n"), format!("{REGISTRY}/app:1"));
+    laptop.sh(&format!(
+        "echo {PASSWORD} | swarm login -u {USER} --password-stdin {REGISTRY}; swarm load -i {}",
+        archive.display()
+    ));
+    laptop.sh(&format!("swarm tag app:1 {image}; swarm push {image}; swarm image prune -af"));
+    let deploy = |stack: &str, image: &str, replicas: u8| {
+        let deploy = format!("{{replicas: {replicas}, placement: {{constraints: [node.labels.run==1]}}}}");
+        laptop.write(
+            "compose.yaml",
+            &format!("services: {{web: {{image: '{image}', stop_grace_period: 0s, deploy: {deploy}}}}}"),
+        );
+        format!(
+            "SWARM_TOKEN=$(swarm token create --stack {stack} {stack}) swarm deploy -p {stack} --with-registry-auth"
+        )
+    };
+    let allow = |host: u8| laptop.sh(&format!("swarm node update --label-add run=1 {}", cluster.node_name(host)));
+    allow(3);
+    laptop.sh(&deploy("shop", &image, 0));
+    drop(registry);
+    let holders = || laptop.sh("swarm image ls --cluster --format '{{.Copies}} {{.InUse}} {{.Nodes}}'");
+    wait_until("two nodes have it", SOON, || holders().starts_with("2 shop_web "));
+    let second = if holders().contains(&cluster.node_name(1)) { 1 } else { 2 };
+    cluster.power_off(3);
+    wait_until("the host is down", SOON, || {
+        String::from_utf8_lossy(&cluster.try_swarm(1, &["node", "ls"]).stdout).contains("Down")
+    });
+
+    allow(second);
+    laptop.sh("swarm service scale shop_web=1");
+    assert_eq!(laptop.sh("swarm service exec shop_web cat /www/index.html"), "private");
+    let pinned = laptop.sh("swarm service inspect -f '{{.Spec.TaskTemplate.ContainerSpec.Image}}' shop_web");
+    let said = laptop.sh(&(deploy("blog", &pinned, 0) + " 2>&1"));
+    assert!(said.contains("the cluster has no copy of") && said.contains(REGISTRY), "{said}");
+}

@@ -8,6 +8,7 @@
 
 pub mod file;
 pub mod host_paths;
+pub mod private_images;
 pub mod removal;
 
 use crate::backend::SubmitError;

@@ -175,6 +175,7 @@ pub static ROUTES: &[Route] = routes! { |call, server, name|
     GET    "stacks/*/volumes"          Read(Stacks),   Never     => stacks::volumes(call, name);
     POST   "stacks/*/deploy"           Write(Stacks),  Never     => stacks::deploy(call, name);
     GET    "stacks/*/file"             Write(Stacks),  Never     => stacks::file::kept(call, name);
+    POST   "stacks/*/fetch-images"     Write(Stacks),  Never     => stacks::private_images::fetch(call, name);
     POST   "stacks/*/plan"             Write(Stacks),  Never     => stacks::file::plan(call, name);
     POST   "stacks/*/apply"            Write(Stacks),  Never     => stacks::file::apply(call, name);
     POST   "stacks/*/rollback"         Write(Stacks),  Never     => stacks::rollback(call, name);

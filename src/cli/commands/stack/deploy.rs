@@ -8,8 +8,8 @@ use super::images::ImageArgs;
 use super::project::git;
 use super::{BRIEF, author, existing, path};
 use crate::Context;
-use crate::client::Client;
 use crate::client::registry_auth;
+use crate::client::{Client, decode};
 use crate::commands::build::BuildOptions;
 use crate::commands::build::images::Upload;
 use crate::commands::build::process::interruptible;
@@ -21,6 +21,7 @@ use crate::commands::service::stall::TimeoutOption;
 use crate::error::{CliError, Result};
 use crate::json::{int, list, list_mut, object_mut, set, set_some, text, texts};
 use crate::output::table::write_out;
+use api_types::images::Fetched;
 use clap::Args;
 use compose::{Canonical, Loaded, Places, Stack, StackService};
 use futures_util::future::try_join_all;
@@ -223,6 +224,14 @@ pub(super) async fn wait(client: &Client, args: &DeployArgs, stack: &Stack, resp
             false => error,
         }
     })?;
+    if args.with_registry_auth {
+        match client.post(&path(&stack.name, "/fetch-images"), &[], None).await.and_then(decode) {
+            Ok(Fetched { warnings }) => warnings.iter().for_each(|warning| eprintln!("warning: {warning}")),
+            // An earlier release keeps no copies.
+            Err(CliError::Daemon { status: 403 | 404, .. }) => {}
+            Err(error) => eprintln!("warning: cannot tell whether the cluster has the private images: {error}"),
+        }
+    }
     let has_routes = stack.services.iter().any(|service| !service.spec.endpoint.routes.is_empty());
     if has_routes { crate::commands::route::check_proxies(client, "/Stack", &stack.name).await } else { Ok(()) }
 }

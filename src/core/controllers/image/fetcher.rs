@@ -113,6 +113,11 @@ mod tests {
                 && image::resolve(&view, &format!("registry.example/app@{}", id(1))).is_none()
         );
         assert_eq!(crate::backup::plan::needed_images(&view).len(), 1);
+        let problems = crate::health::find(&view, true, &Default::default(), WallTime(601_000)).problems;
+        assert_eq!(
+            Vec::from_iter(problems.iter().filter(|it| it.code == "private-image").map(|it| &it.name)),
+            ["guess"]
+        );
         assert!(image::drop_unused(&view, true, WallTime(0)).is_empty());
 
         let changes = (1..=3).map(|number| Change::Delete(ObjectRef::Service(ServiceId(number)))).collect();

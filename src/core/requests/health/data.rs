@@ -6,6 +6,9 @@ use crate::model::{Advice, Remedy, TaskState, Volume, advise};
 use crate::store::View;
 use crate::{WallTime, backup, copies, image};
 
+/// After a deploy, for the first copy of a private image.
+const FETCH_TIME: std::time::Duration = std::time::Duration::from_secs(600);
+
 pub(super) fn problems(view: &View, now: WallTime) -> Vec<Problem> {
     let new = |kind, name: &str, code, message, list: Remedy| {
         Problem::advised(kind, name, code, now, message, advise!("see {}", list))
@@ -26,10 +29,18 @@ pub(super) fn problems(view: &View, now: WallTime) -> Vec<Problem> {
         });
     let images = image::copies::problems(view)
         .map(|(name, message)| new(Kind::Image, &name, "copies", message, Advice::image_ls()));
+    let mut unkept = image::kept::missing(view, now);
+    unkept.dedup_by_key(|missing| missing.service);
+    let unkept = unkept.into_iter().filter_map(|missing| {
+ let service = view.service(missing.service).filter(|it| now.since(it.spec_written.wall) > FETCH_TIME)?;
+ let message = format!("the cluster has no copy of its private image for {}, so it needs the registry and a valid login to start elsewhere", missing.architecture);
+ let remedy = "log in to the registry, and deploy again with --with-registry-auth";
+ Some(problem_of(view, service, "private-image", now, message, remedy.to_owned())) });
     let backups = backup::status::failures(view, now);
     volumes
         .chain(view.volumes().filter_map(|volume| separate_copy(view, volume, now)))
         .chain(images)
+        .chain(unkept)
         .chain(hidden)
         .chain(backups)
         .chain(backup::status::alarms(view, now))

@@ -61,6 +61,7 @@ pub const CODES: &[(Kind, &[&str])] = &[
             "sidecar",
             "volumes_from",
             "plugin",
+            "private-image",
             "hidden-data",
         ],
     ),

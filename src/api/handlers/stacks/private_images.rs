@@ -1,0 +1,31 @@
+//! `POST /stacks/{name}/fetch-images`: returns once nodes have the stack's private images.
+//!
+//! The leader fetches them anyway. But a pipeline's login ends with its job, so the job must be able to wait for that.
+
+use crate::executors::images::keep;
+use crate::peer::client::to_json;
+use crate::server::request::{Call, Outcome, ok};
+use api_types::images::Fetched;
+use futures_util::{StreamExt as _, stream};
+use std::collections::BTreeMap;
+use swarm_core::image::fetcher::Fetch;
+use swarm_core::image::kept::{self, Missing};
+
+const CONCURRENT_FETCHES: usize = 4;
+
+pub async fn fetch(call: Call, name: &str) -> Outcome {
+    if !call.scope.has(Some(name)) {
+        return Err(call.scope.outside(&format!("stack {name}")).into());
+    }
+    let ports = &call.unscoped;
+    let missing = kept::missing(&ports.cluster.read().await?, ports.cluster.now());
+    let own: BTreeMap<_, _> =
+        missing.into_iter().filter(|it| it.image.stack == name).map(|it| (it.key(), it)).collect();
+    let failures = stream::iter(own.into_values()).map(|Missing { image, nodes, .. }| async move {
+        let tag = image.name.split('@').next()?.to_owned();
+        let error = keep(ports.clone(), Fetch { node: *nodes.first()?, image }).await.err()?;
+        Some(format!("the cluster has no copy of {tag}, so it may not start once the login has expired: {error}"))
+    });
+    let failures: Vec<Option<String>> = failures.buffered(CONCURRENT_FETCHES).collect().await;
+    ok(to_json(&Fetched { warnings: failures.into_iter().flatten().collect() })?)
+}
