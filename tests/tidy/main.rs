@@ -396,7 +396,22 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
     ),
     ("pod", &["feature", "store"]),
     ("readiness", &["fabric", "maintenance", "store"]),
-    ("rehearsal", &["access", "dependency", "leader", "store"]),
+    (
+        "rehearsal",
+        &[
+            "access",
+            "backup",
+            "copies",
+            "dependency",
+            "image",
+            "leader",
+            "location",
+            "spec",
+            "store",
+            "units",
+            "volume",
+        ],
+    ),
     (
         "restore",
         &[

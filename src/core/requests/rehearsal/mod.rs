@@ -7,6 +7,7 @@
 
 mod agents;
 mod diary;
+pub mod loss;
 
 pub use diary::{Action, Deed, Place};
 
@@ -42,6 +43,8 @@ pub struct Rehearsal {
     now: WallTime,
     events: Vec<Event>,
     ids: Ids,
+    /// Services whose tasks wait for a lost node. Time goes on until they are complete again.
+    awaited: BTreeSet<ServiceId>,
 }
 
 /// Ids of what the rehearsal makes.
@@ -109,7 +112,7 @@ impl Rehearsal {
     /// Begins with the state `view`; ids are counted from `seed`.
     pub fn new(view: &View, now: WallTime, seed: u128) -> Self {
         let store = Store::from_view(view.clone());
-        Self { store, start: view.clone(), now, events: Vec::new(), ids: Ids(seed) }
+        Self { store, start: view.clone(), now, events: Vec::new(), ids: Ids(seed), awaited: BTreeSet::new() }
     }
 
     /// The state so far: the next part of the change is decided on it.
@@ -144,7 +147,7 @@ impl Rehearsal {
     pub fn run_while(mut self, may_go_on: &dyn Fn() -> bool) -> Rehearsed {
         let changed = self.view();
         let objects = objects(&self.start, &changed, &self.events);
-        let about = touched(&changed, &objects);
+        let about = &touched(&changed, &objects) | &self.awaited;
         let mut touched = about.clone();
         let mut diary = Diary::new(self.now);
         diary.note(self.now, &changed, &self.events);
@@ -209,7 +212,12 @@ impl Rehearsal {
             idle = if quiet { idle + 1 } else { 0 };
             let view = self.view();
             let is_near = |at: &WallTime| *at > self.now && at.since(self.now) <= wait_max(&view, touched);
-            match wake_at.filter(|at| is_near(at) && idle < IDLE_MAX && !rests(&view, touched)) {
+            let is_short = |service: &Arc<Service>| {
+                (loss::serving(&view, service.id).count() as u64) < view.wanted_replicas(service).unwrap_or(0)
+            };
+            let goes_on =
+                || !rests(&view, touched) || self.awaited.iter().filter_map(|id| view.service(*id)).any(is_short);
+            match wake_at.filter(|at| is_near(at) && idle < IDLE_MAX && goes_on()) {
                 Some(at) => self.now = at,
                 None => return true,
             }

@@ -15,6 +15,7 @@ mod history;
 mod incremental;
 mod job;
 mod lease;
+mod loss;
 mod maintenance;
 mod managers;
 mod members;

@@ -1,0 +1,114 @@
+//! Forecasts what the loss of a host would mean if nobody acted. The real orchestrator decides about the tasks, in a dry
+//! run in which the node is down.
+
+mod cluster;
+mod data;
+mod services;
+
+use super::Rehearsal;
+use crate::image::copies::is_ready;
+use crate::model::{Node, NodeState, NodeStatus, Task};
+use crate::store::{Change, Txn, View};
+use crate::{NodeId, ServiceId, WallTime};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// The worst first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Outcome {
+    NoQuorum,
+    DataLost,
+    Down,
+    CutOff,
+    Unknown,
+    Degraded,
+    Restarts,
+    Survives,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Kind {
+    Cluster,
+    Node,
+    Service,
+    Volume,
+    Directory,
+}
+
+/// What happens to one object.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Effect {
+    pub outcome: Outcome,
+    pub kind: Kind,
+    pub name: String,
+    pub message: String,
+    /// What to do beforehand. Empty if nothing is needed.
+    pub remedy: String,
+}
+
+impl Kind {
+    fn effect(self, name: &str, outcome: Outcome, message: impl Into<String>, remedy: impl Into<String>) -> Effect {
+        Effect { outcome, kind: self, name: name.to_owned(), message: message.into(), remedy: remedy.into() }
+    }
+}
+
+/// An item of the response to `GET /loss-plan`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Forecast {
+    #[serde(rename = "NodeID")]
+    pub node_id: String,
+    pub node: String,
+    pub effects: Vec<Effect>,
+}
+
+/// The tasks that are up on nodes that respond.
+pub(super) fn serving(view: &View, service: ServiceId) -> impl Iterator<Item = &Arc<Task>> {
+    let tasks = view.tasks_of_service(service).filter(|task| task.is_wanted() && task.is_up());
+    tasks.filter(|task| task.node.is_some_and(|node| is_ready(view, node)))
+}
+
+/// Once `may_go_on` returns false, the outcome for services is unknown.
+pub fn forecast(view: &View, node: &Node, now: WallTime, may_go_on: &dyn Fn() -> bool) -> Forecast {
+    let (mut effects, cut_off) = (cluster::effects(view, node, now), cluster::cut_off(view, node.id));
+    let lost: BTreeSet<NodeId> = cut_off.iter().map(|it| it.id).chain([node.id]).collect();
+    let tasks = lost
+        .iter()
+        .flat_map(|id| view.tasks_of_node(*id))
+        .filter(|task| task.is_wanted() && !task.status.state.is_terminal());
+    let affected: BTreeSet<ServiceId> = tasks.map(|task| task.service).collect();
+    let mut end = view.clone();
+    if effects.iter().any(|effect| effect.outcome == Outcome::NoQuorum) {
+        effects.extend(services::without_quorum(view, &lost, &affected));
+    } else if !affected.is_empty() {
+        let down = |node: &Node| Change::NodeStatus {
+            node: node.id,
+            status: NodeStatus { state: NodeState::Down, since: now, ..node.status.clone() },
+        };
+        let txn = Txn { wall: now, changes: cut_off.into_iter().chain([node]).map(down).collect(), ..Txn::default() };
+        // Its IDs count up from a number that no stored ID is near.
+        let mut rehearsal = Rehearsal { awaited: affected, ..Rehearsal::new(view, now, !node.id.0 >> 1) };
+        let played = (may_go_on() && rehearsal.apply(&txn).is_ok()).then(|| rehearsal.run_while(may_go_on));
+        match played.filter(|played| played.is_whole) {
+            Some(played) => {
+                effects.extend(services::after(view, &lost, &played));
+                end = played.view;
+            }
+            None => effects.push(Kind::Cluster.effect(
+                "services",
+                Outcome::Unknown,
+                "the dry run did not finish in time",
+                "ask for this node alone",
+            )),
+        }
+    }
+    effects.extend(services::dependants(view, &effects));
+    effects.extend(data::effects(view, &end, node, now));
+    effects.sort();
+    effects.dedup();
+    Forecast { node_id: node.id.to_string(), node: node.display_name(), effects }
+}
