@@ -78,6 +78,33 @@ paths:
       responses:
         "200": {description: The channels, schema: {type: array, items: {$ref: "#/definitions/Channel"}}}
         default: {$ref: "#/responses/error"}
+  /loss-plan:
+    get:
+      operationId: LossPlan
+      summary: "[Forecasts](failover.md#see-what-a-loss-would-mean) the loss of each node, or of `?node=`."
+      x-access: cluster read
+      parameters: [{name: node, in: query, type: string}]
+      responses:
+        "200":
+          description: The nodes by name, each with its worst effect first
+          schema:
+            type: array
+            items:
+              type: object
+              properties:
+                NodeID: {type: string}
+                Node: {type: string}
+                Effects:
+                  type: array
+                  items:
+                    type: object
+                    properties:
+                      Outcome: {type: string, enum: [no-quorum, data-lost, down, cut-off, unknown, degraded, restarts, survives]}
+                      Kind: {type: string, enum: [cluster, node, service, volume, directory]}
+                      Name: {type: string}
+                      Message: {type: string}
+                      Remedy: {type: string}
+        default: {$ref: "#/responses/error"}
   /notification-settings:
     get:
       operationId: NotificationSettings

@@ -185,21 +185,45 @@ impl Change {
 
     /// Plays it on a thread of its own, until the end, the deadline, or until the client has gone.
     async fn play(self) -> Result<Value, ApiError> {
-        let busy = |_| ApiError::unavailable("this manager is busy with other dry runs: try again");
-        let turn = tokio::time::timeout(2 * DEADLINE, turn(&self.scope)).await.map_err(busy)?;
-        let (end, gone) = (Instant::now() + DEADLINE, CancellationToken::new());
-        let _cancel_on_drop = gone.clone().drop_guard();
-        let told = tokio::task::spawn_blocking(move || {
-            let _turn = turn;
+        in_turn(&self.scope.clone(), move |may_go_on| {
             // What other stacks use decides whether a task fits, so a token's change is played on the whole state.
             let objects = self.rehearsal.objects();
-            let played =
-                self.whole.unwrap_or(self.rehearsal).run_while(&|| !gone.is_cancelled() && Instant::now() < end);
+            let played = self.whole.unwrap_or(self.rehearsal).run_while(may_go_on);
             write(&Rehearsed { objects, ..played.within(&self.scope) })
-        });
-        let told = told.await;
-        told.map_err(|error| ApiError::unavailable(format!("the dry run was aborted: {error}")))
+        })
+        .await
     }
+}
+
+/// Runs `play` on a thread, and tells it to stop at the deadline or when the client is gone.
+async fn in_turn(
+    scope: &Scope,
+    play: impl FnOnce(&dyn Fn() -> bool) -> Value + Send + 'static,
+) -> Result<Value, ApiError> {
+    let busy = |_| ApiError::unavailable("this manager is busy with other dry runs: try again");
+    let turn = tokio::time::timeout(2 * DEADLINE, turn(scope)).await.map_err(busy)?;
+    let (end, gone) = (Instant::now() + DEADLINE, CancellationToken::new());
+    let _cancel_on_drop = gone.clone().drop_guard();
+    let told = tokio::task::spawn_blocking(move || {
+        let _turn = turn;
+        play(&|| !gone.is_cancelled() && Instant::now() < end)
+    });
+    told.await.map_err(|error| ApiError::unavailable(format!("the dry run was aborted: {error}")))
+}
+
+/// `GET /loss-plan`: for each node, or for `?node=`.
+pub async fn loss(call: Call) -> Outcome {
+    let (view, now) = (call.view().await?, call.ports.cluster.now());
+    let mut nodes: Vec<_> = match call.query.text("node") {
+        "" => view.nodes().filter(|node| !node.has_left()).cloned().collect(),
+        name => vec![lookup::node(&view, name)?.clone()],
+    };
+    nodes.sort_by_cached_key(|node| node.display_name());
+    let forecast = swarm_core::rehearsal::loss::forecast;
+    ok(in_turn(&call.scope, move |may_go_on| {
+        nodes.iter().map(|node| json!(forecast(&view, node, now, may_go_on))).collect()
+    })
+    .await?)
 }
 
 /// Waits until fewer than two dry runs are playing. Tokens with the same stacks have one of them at most.

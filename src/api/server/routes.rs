@@ -141,6 +141,7 @@ pub static ROUTES: &[Route] = routes! { |call, server, name|
     GET    "nodes/*"                   Read(Stacks),   Never     => nodes::inspect(call, name);
     POST   "nodes/*/update"            Write(Cluster), Never     => nodes::update(call, name);
     DELETE "nodes/*"                   Write(Cluster), Never     => nodes::remove(call, name);
+    GET    "loss-plan"                 Read(Cluster),  Never     => dry_run::loss(call);
 
     // A run executes commands as root on the hosts. The lock alone allows no more than a drain does.
     GET    "maintenance"               Read(Cluster),  Never     => maintenance::inspect(call);

@@ -28,6 +28,7 @@ mod managers;
 pub mod network;
 pub mod node;
 mod notify;
+pub mod plan_loss;
 pub mod policy;
 mod proxy_settings;
 mod prune;

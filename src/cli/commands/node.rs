@@ -54,6 +54,8 @@ pub enum NodeCommand {
     Ps(NodePsArgs),
     /// Show the CPU, memory, network and disk usage of nodes
     Top(top::NodeTopArgs),
+    /// Show what the loss of each host would mean; changes nothing
+    PlanLoss(super::plan_loss::PlanLossArgs),
     /// Change a node's availability, role or labels
     Update(UpdateArgs),
     /// Promote workers to managers
@@ -138,6 +140,7 @@ pub async fn run(context: &Context, command: NodeCommand) -> Result<()> {
         NodeCommand::Ls(args) => list(&client, args).await,
         NodeCommand::Inspect(args) => inspect(&client, args).await,
         NodeCommand::Ps(args) => ps(&client, args).await,
+        NodeCommand::PlanLoss(args) => super::plan_loss::run(&client, &args).await,
         NodeCommand::Top(args) => top::nodes(&client, args).await,
         NodeCommand::Maintain(args) => maintenance::run(&client, args).await,
         NodeCommand::Lock(args) => lock::run(&client, args).await,
