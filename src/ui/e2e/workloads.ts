@@ -136,6 +136,7 @@ export async function shell(tab: Tab, manager: string) {
 export async function drain(tab: Tab) {
   const { name } = host((await tasks("{{.Node}}")).split("\n")[0] ?? "");
   await tab.go("Nodes", name);
+  await tab.page.getByText(/service shop_web: on /).waitFor();
   await tab.act("Drain", `swarm node update --availability drain ${name}`);
   await tab.page.getByText("Drained.").waitFor();
   await tab.go("Services", "shop_web");

@@ -23,6 +23,7 @@ import { href } from "../lib/url";
 import { param, setParams } from "../state/router";
 import { whyNot } from "../state/session";
 import { nodes, problems, tasksOfNode, volumes } from "../state/store";
+import { LossCard } from "./loss";
 import { RoleBadge } from "./nodes";
 import { ProblemCards } from "./problems";
 import { TaskList } from "./tasks";
@@ -80,6 +81,7 @@ export function NodePage({ id }: { id: string }) {
       <Card flush title="Tasks" actions={toggle}>
         <TaskList ofNode rows={rows} empty={<Empty icon={Box} title="No tasks on this node" />} />
       </Card>
+      {!whyNot("cluster read") && <LossCard node={node.ID} />}
     </Page>
   );
 }
