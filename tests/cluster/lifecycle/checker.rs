@@ -16,7 +16,7 @@ const GRACE: Duration = Duration::from_secs(20);
 /// How long a problem may take to clear by itself before its remedy is run.
 const ADVICE_DELAY: Duration = Duration::from_secs(8);
 /// How long the projects and the status have to recover after the event, or after the last remedy.
-const RECOVERY_LIMIT: Duration = Duration::from_secs(60);
+pub const RECOVERY_LIMIT: Duration = Duration::from_secs(60);
 
 /// The same while a backup has failed, which is tried again after one minute and then after two.
 const BACKUP_LIMIT: Duration = Duration::from_secs(200);
@@ -32,7 +32,7 @@ pub fn each<T: Send>(projects: &mut [Project], act: impl Fn(&mut Project) -> T +
     })
 }
 
-fn retry<E>(limit: Duration, mut attempt: impl FnMut() -> Result<(), E>) -> Result<(), E> {
+pub fn retry<E>(limit: Duration, mut attempt: impl FnMut() -> Result<(), E>) -> Result<(), E> {
     let started = Instant::now();
     loop {
         match attempt() {

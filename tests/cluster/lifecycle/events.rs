@@ -302,11 +302,13 @@ fn remove_and_add_node(site: &mut Site, projects: &mut [Project], host: u8) {
 
 /// The checker recovers from this by the advice of the status alone.
 fn lose_host(site: &mut Site, projects: &mut [Project], host: u8) {
+    let forecast = super::forecast::Forecast::of(site, host);
     site.destroy(host);
     for project in projects.iter().filter(|project| project.data_host == host) {
         lock(&project.client).rows = project.saved.clone();
     }
     outage_is_reported(site, projects, host);
+    forecast.check(site);
 }
 
 fn lose_all_hosts(site: &mut Site, projects: &mut [Project]) {

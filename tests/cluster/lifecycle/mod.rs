@@ -5,6 +5,7 @@
 mod checker;
 mod client;
 mod events;
+mod forecast;
 mod journal;
 mod known;
 mod project;
