@@ -7,7 +7,7 @@ from pathlib import Path
 
 from harness.deployment import SOURCES, Deployment, eventually
 from harness.images import ARCHIVES, INSTRUCTIONS
-from harness.process import check, check_equal
+from harness.process import check, check_equal, run
 from harness.project import Project
 from moves.site import OLD_HOST, Site
 
@@ -49,6 +49,8 @@ def move(project: Project, site: Site) -> None:
     site.checkout = deployment.checkout
     for checkout in (server, site.checkout):
         shutil.copytree(SOURCES / project.name, checkout)
+    run("git", "-C", site.checkout, "init", "--quiet")
+    run("git", "-C", site.checkout, "add", ".")
     project.prepare(server)
     for image in project.images:
         changes = [f"--change={instruction}" for instruction in INSTRUCTIONS[image]]
