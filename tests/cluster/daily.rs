@@ -143,6 +143,8 @@ fn every_replica_is_listed_with_its_health_and_its_data() {
     let line = |title: &str| said.lines().find(|line| line.starts_with(title)).unwrap_or_default();
     assert!(line("No backup").contains("{1..2}") && line("Data on").ends_with(" web"), "{said}");
     assert_eq!(laptop.sh("swarm compose ps").matches("(healthy)").count(), 2);
+    laptop.sh("swarm tag app:1 app:hotfix; swarm service update -d --no-resolve-image --image app:hotfix shop_web; swarm deploy -d");
+    assert_eq!(laptop.sh("swarm service ls --format '{{.Image}}'"), "app:1", "a deploy undoes a manual update");
     let stopped = laptop.sh("swarm compose stop >&2; swarm compose ps -a --format '{{.Name}} {{.State}}'");
     assert_eq!(stopped.trim(), "shop-web-1 exited\nshop-web-2 exited");
 }

@@ -12,7 +12,7 @@ use api_types::json::Pinned;
 use clap::{Args, ValueEnum};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
-use swarm_core::model::{LABEL_IMAGE, is_same_image_name};
+use swarm_core::model::{LABEL_IMAGE, is_overridden_image, is_same_image_name};
 
 /// For which images registries are asked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -116,7 +116,9 @@ fn unchanged(services: &[Value], specs: &[Value]) -> BTreeMap<String, String> {
     let image = |spec: &Value| {
         let old = services.iter().map(|service| &service["Spec"]).find(|old| old["Name"] == spec["Name"])?;
         let (label, wanted) = (object(old, "/Labels")?.get(LABEL_IMAGE)?.as_str()?, text(spec, &path));
-        is_same_image_name(label, text(old, &path), wanted).then(|| (text(spec, "/Name").to_owned(), wanted.to_owned()))
+        let is_overridden = !old["Swarm"]["Compose"].is_null() && is_overridden_image(text(old, &path), wanted);
+        (is_same_image_name(label, text(old, &path), wanted) && !is_overridden)
+            .then(|| (text(spec, "/Name").to_owned(), wanted.to_owned()))
     };
     specs.iter().filter_map(image).collect()
 }

@@ -19,10 +19,18 @@ pub fn is_same_image_name(label: &str, running: &str, wanted: &str) -> bool {
     label == wanted || !label.contains('@') && running.split('@').next() == Some(wanted)
 }
 
+/// Whether `service update` has given a service another image than `wanted`, which leaves [`LABEL_IMAGE`] as it was. A
+/// project's deploy undoes that, and `docker stack deploy` does not.
+pub fn is_overridden_image(running: &str, wanted: &str) -> bool {
+    let [running, wanted] = [running, wanted].map(|image| image.split('@').next()?.rsplit('/').next());
+    running != wanted
+}
+
 impl super::ServiceSpec {
     /// See [`is_same_image_name`].
     pub fn has_image_name(&self, wanted: &str) -> bool {
         self.labels.get(LABEL_IMAGE).is_some_and(|label| is_same_image_name(label, &self.task.container.image, wanted))
+            && (self.compose.is_none() || !is_overridden_image(&self.task.container.image, wanted))
     }
 }
 
