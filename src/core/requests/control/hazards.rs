@@ -21,7 +21,9 @@ fn new_hazards(before: &View, txns: &[Txn]) -> Vec<String> {
         let (Change::Create(Object::Service(new)) | Change::Replace(Object::Service(new))) = change else {
             return None;
         };
-        let is_exposed = !new.spec.task.container.mounts.is_empty() || !new.spec.endpoint.routes.is_empty();
+        let is_exposed = new.spec.task.container.keep_data
+            || !new.spec.task.container.mounts.is_empty()
+            || !new.spec.endpoint.routes.is_empty();
         Some(new).filter(|new| !new.removing && is_exposed)
     });
     let written: Vec<_> = written.collect();
@@ -43,10 +45,26 @@ fn new_hazards(before: &View, txns: &[Txn]) -> Vec<String> {
                 .chain(crate::route_auth::problem(&after, new))
                 .chain(replaced)
                 .chain(hidden)
+                .chain(old.into_iter().flat_map(|old| abandoned_volumes(before, old, &new.spec)))
                 .map(|hazard| format!("warning: service {}: {hazard}", new.spec.name)),
         );
     }
     warnings
+}
+
+/// The anonymous volumes of running tasks, if the service is to keep its data from now on. That begins with new volumes.
+fn abandoned_volumes(view: &View, old: &Service, new: &ServiceSpec) -> BTreeSet<String> {
+    let begins = new.task.container.keep_data && !old.spec.task.container.keep_data;
+    let paths = view.tasks_of_service(old.id).filter(|task| begins && task.is_wanted()).flat_map(|task| {
+        let anonymous = task
+            .spec
+            .container
+            .mounts
+            .iter()
+            .filter(|mount| matches!(&mount.source, MountSource::Volume { name, .. } if name.is_empty()));
+        task.status.image_volumes.iter().chain(anonymous.map(|mount| &mount.target))
+    });
+    paths.map(|path| format!("{path} starts empty, because its data is in an anonymous volume of the old task; copy it out with \"swarm cp\" before that task is removed")).collect()
 }
 
 /// A warning for each `VOLUME` of the task's image that no mount covers, and whether it hides part of a mount.

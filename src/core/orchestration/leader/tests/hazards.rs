@@ -247,3 +247,17 @@ fn the_list_for_a_move_releases_nothing_on_a_node_that_has_not_reported_since_a_
         assert_eq!(reservations.names.contains("data"), is_kept);
     }
 }
+
+#[test]
+fn a_service_that_begins_to_keep_its_data_is_told_what_starts_empty() {
+    let mut world = World::upgraded(1);
+    let db = world.create(replicated("db", "db:1", 1));
+    world.settle();
+    let (task, old) = (world.only(db), world.service(db));
+    let status = TaskStatus { image_volumes: vec!["/data".into()], ..task.status.clone() };
+    world.change(vec![Change::TaskStatus { task: task.id, status }]);
+    let mut spec = (*old.spec).clone();
+    spec.task.container.keep_data = true;
+    let txn = crate::control::update_service(&world.view(), db, old.meta.version, spec, world.now).unwrap();
+    assert!(data_warnings(&world.view(), &[txn]).concat().contains("/data starts empty"));
+}
