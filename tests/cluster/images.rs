@@ -214,6 +214,10 @@ fn each_service_of_a_project_keeps_its_image_until_it_is_pulled() {
     assert!(mixed[0] != first[0] && mixed[1] == first[1], "{mixed:?}");
     assert_eq!(up_after("down; swarm deploy --with-registry-auth"), mixed);
     assert_eq!(laptop.sh(outdated).trim(), "current shop_a\noutdated shop_b");
+    let pasted =
+        serde_json::json!({ "File": laptop.sh("cat compose.yaml"), "Dialect": "compose", "ResolveImage": "always" });
+    let plan = cluster.try_api(1, "POST", "/stacks/shop/plan", Some(&pasted)).unwrap().json();
+    assert!(mixed[0].ends_with(plan["Ticket"]["Images"][1]["Digest"].as_str().unwrap()), "{plan}");
     drop(registry);
     assert_eq!(laptop.sh(&format!("{outdated} || echo $?")).trim(), "unknown shop_a\nunknown shop_b\n1");
 }

@@ -4,7 +4,8 @@
 //! fingerprint of the request and of the stack. Applying requires the same fingerprint, so no manager keeps any state.
 
 use super::{Decide, Wish, decide_and_admit, write, write_revision};
-use crate::handlers::{dry_run, images};
+use crate::backend::RegistryAuth;
+use crate::handlers::{dry_run, images, registry};
 use crate::json::{Fields, Object, Pinned, stack_request};
 use crate::server::error::ApiError;
 use crate::server::request::{Call, Outcome, ok};
@@ -17,6 +18,7 @@ use std::hash::{DefaultHasher, Hasher as _};
 use std::time::Duration;
 use swarm_core::control::Deployment;
 use swarm_core::feature;
+use swarm_core::image_policy::repository;
 use swarm_core::model::{NetworkSpec, PastedFile, PullPolicy, StackRevision};
 use swarm_core::store::View;
 use tokio::sync::Semaphore;
@@ -294,7 +296,16 @@ async fn look_up(call: &Call, view: &View, loaded: &Loaded, resolve: Resolve, wa
     }
     let names: BTreeSet<String> = wanted.iter().map(|(_, image)| (*image).clone()).collect();
     let lookups = stream::iter(names).map(|image| async move {
-        let found = images::resolve(call, &image).await;
+        let found =
+            match stored_login(view, loaded, &image).filter(|_| swarm_core::image::resolve(view, &image).is_none()) {
+                Some(login) => call.ports.local.distribution(&image, Some(login)).await.ok(),
+                None => None,
+            };
+        // The login may have expired, and the image may be public.
+        let found = match found {
+            Some(info) => Ok(info),
+            None => images::resolve(call, &image).await,
+        };
         (image, found)
     });
     let lookups = lookups.buffer_unordered(CONCURRENT_LOOKUPS).take_until(tokio::time::sleep(RESOLVE_TIMEOUT));
@@ -315,6 +326,14 @@ async fn look_up(call: &Call, view: &View, loaded: &Loaded, resolve: Resolve, wa
         warnings.push(about(loaded, "services", service, "image", &message));
     }
     images
+}
+
+/// A browser has no login to send, so a service's own is used for its repository.
+fn stored_login(view: &View, loaded: &Loaded, image: &str) -> Option<RegistryAuth> {
+    let deployed = loaded.stack.services.iter().filter_map(|service| view.service_by_name(&service.spec.name));
+    let mut same =
+        deployed.map(|old| &old.spec.task.container).filter(|old| repository(&old.image) == repository(image));
+    same.find_map(|old| registry::parse(old.pull_auth.as_ref()?))
 }
 
 /// A deploy changes only the policy of a network that exists.
