@@ -49,14 +49,11 @@ pub async fn run(client: &Client, args: &OutdatedArgs) -> Result<()> {
     });
     TAGS.print(&rows.collect::<Vec<_>>(), &Output { quiet: args.quiet, format: args.format.as_deref() })?;
     if !args.quiet && with(TagStatus::Outdated).next().is_some() {
-        eprintln!("To update a project, run \"swarm deploy --pull\" in its directory.");
+        eprintln!("To update, deploy again as you did before. \"swarm deploy\" needs --pull for that.");
     }
     with(TagStatus::Unknown).for_each(|tag| eprintln!("cannot check {}: {}", tag.image, tag.error));
     match with(TagStatus::Unknown).count() {
         0 => Ok(()),
-        count => Err(CliError::hinted(
-            format!("{count} of {} images could not be checked", all.len()),
-            "a private registry is asked with the login of the last deploy with --with-registry-auth",
-        )),
+        count => Err(CliError::usage(format!("{count} of {} images could not be checked", all.len()))),
     }
 }

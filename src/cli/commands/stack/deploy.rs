@@ -219,7 +219,9 @@ impl Request<'_> {
 /// Waits until what the deploy with this response has asked for is running.
 pub(super) async fn wait(client: &Client, args: &DeployArgs, stack: &Stack, response: &Value) -> Result<()> {
     converge::wait_all(client, &waited(response, false), args.quiet, args.timeout).await.map_err(|error| {
-        match !args.with_registry_auth && error.to_string().contains("log in first") {
+        match !args.with_registry_auth
+            && ["log in first", "wrong credentials"].iter().any(|it| error.to_string().contains(it))
+        {
             true => CliError::hinted(error.to_string(), "nodes get your registry login only with --with-registry-auth"),
             false => error,
         }

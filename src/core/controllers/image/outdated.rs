@@ -1,10 +1,10 @@
 //! Decides which tags to look up in their registries, to tell whether the services' pinned images are outdated.
 
-use crate::model::{LABEL_IMAGE, LABEL_ONE_OFF, ServiceSpec};
+use crate::model::{ContainerSpec, LABEL_IMAGE, LABEL_ONE_OFF, ServiceSpec, TaskState};
 use crate::store::View;
 use crate::store::images::{Parts, pinned, resolve};
 use crate::{Sensitive, constraint};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A tag, and the services that run one version of it with one login.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,7 +32,20 @@ pub fn lookups(view: &View) -> Vec<Lookup> {
     let described = view.nodes().filter_map(|node| node.description.as_ref());
     let architectures = described.map(|it| constraint::architecture(&it.platform.architecture)).collect();
     let services = view.services().filter(|it| !it.removing && !it.spec.labels.contains_key(LABEL_ONE_OFF));
-    let mut all: Vec<Lookup> = services.filter_map(|service| lookup(view, &service.spec, &architectures)).collect();
+    let mut all = Vec::new();
+    for service in services {
+        // After a failed update, tasks still run the earlier image.
+        let running = view
+            .tasks_of_service(service.id)
+            .filter(|task| task.is_wanted() && task.status.state == TaskState::Running);
+        let mut versions: BTreeMap<_, _> =
+            running.map(|task| (&task.spec.container.image, &task.spec.container)).collect();
+        let wanted = &service.spec.task.container;
+        versions.insert(&wanted.image, wanted);
+        all.extend(
+            versions.into_values().filter_map(|container| lookup(view, &service.spec, container, &architectures)),
+        );
+    }
     all.sort_by(|a, b| (a.key(), &a.services).cmp(&(b.key(), &b.services)));
     all.dedup_by(|next, kept| {
         let is_same = next.key() == kept.key();
@@ -51,8 +64,12 @@ impl Lookup {
 }
 
 /// `None` for a cluster image, and for a digest that the user wrote.
-fn lookup(view: &View, spec: &ServiceSpec, architectures: &BTreeSet<String>) -> Option<Lookup> {
-    let container = &spec.task.container;
+fn lookup(
+    view: &View,
+    spec: &ServiceSpec,
+    container: &ContainerSpec,
+    architectures: &BTreeSet<String>,
+) -> Option<Lookup> {
     let parts = Parts::of(&container.image);
     let is_written = parts.tag.is_none() || spec.labels.get(LABEL_IMAGE) == Some(&container.image);
     if parts.digest.is_some() && is_written {
@@ -84,7 +101,7 @@ pub(super) mod tests {
     use super::*;
     use crate::ServiceId;
     use crate::controller::testing::cluster;
-    use crate::model::Service;
+    use crate::model::{Service, Task};
     use crate::store::Object;
 
     pub fn service(id: u128, image: &str, written: &str) -> Object {
@@ -96,7 +113,10 @@ pub(super) mod tests {
 
     #[test]
     fn each_version_is_looked_up_once_unless_the_user_chose_its_digest() {
+        let mut old = Task::new(crate::TaskId(1), ServiceId(2), 1, spec("db:17@sha256:a", None).task.into());
+        (old.desired, old.status.state) = (TaskState::Running, TaskState::Running);
         let store = cluster([
+            Object::Task(old.into()),
             service(1, "db:17@sha256:a", "db:17"),
             service(2, "db:17@sha256:b", "db:17"),
             service(3, "docker.io/library/db:17@sha256:a", ""),
@@ -107,6 +127,6 @@ pub(super) mod tests {
         let show =
             |it: &Lookup| format!("{} {} {}", it.tag, it.digest.as_deref().unwrap_or("?"), it.services.join(","));
         let found: Vec<String> = lookups(&store.view()).iter().map(show).collect();
-        assert_eq!(found, ["db:17 sha256:a s1,s3", "db:17 sha256:b s2", "web:latest ? s6"]);
+        assert_eq!(found, ["db:17 sha256:a s1,s2,s3", "db:17 sha256:b s2", "web:latest ? s6"]);
     }
 }
