@@ -66,6 +66,19 @@ pub fn private_image(view: &View, service: &Service) -> Option<NeededImage> {
     })
 }
 
+/// The service's images that are pulled with its login, and that cannot be kept: one without a digest, and those of init
+/// containers.
+pub fn unkeepable<'a>(view: &'a View, service: &'a Service) -> impl Iterator<Item = &'a String> {
+    let container = &service.spec.task.container;
+    let registry = |image: &'a str| image.split_once('/').map(|(first, _)| first);
+    let init = container.init_images().filter(move |it| {
+        **it != container.image && registry(it).is_some() && registry(it) == registry(&container.image)
+    });
+    let has_login = container.pull_auth.is_some() && container.pull_policy != PullPolicy::Never;
+    init.chain(Some(&container.image).filter(|it| !it.contains('@')))
+        .filter(move |it| has_login && pinned(view, it).is_none())
+}
+
 /// One for each service. O(services + nodes) while nothing is missing.
 pub fn missing(view: &View, now: WallTime) -> Vec<Missing> {
     let private: Vec<_> =

@@ -32,6 +32,7 @@ fn each_service_fares_as_forecast() {
         world.settle();
     };
     create("web", 1, |_| ());
+    create("private", 1, |task| task.container.pull_auth = Some(crate::Sensitive::new("login".into())));
     create("db", 1, |task| task.container.mounts = vec![super::volumes::mount("data")]);
     create("pinned", 1, |task| task.placement.constraints = vec!["node.hostname==host1".into()]);
     create("late", 1, |task| task.placement.replace_after = Some(ReplaceAfter::Delay(Duration::from_secs(600))));
@@ -42,7 +43,7 @@ fn each_service_fares_as_forecast() {
     world.pass(Duration::from_secs(10));
     assert_eq!(
         outcomes(&world, 1),
-        "data DataLost, db Down, never Down, pinned Down, large Degraded, late Restarts, web Restarts, agent Survives"
+        "data DataLost, db Down, never Down, pinned Down, private Unknown, large Degraded, late Restarts, web Restarts, agent Survives"
     );
 
     let forecast = effects(&world, 1);

@@ -84,9 +84,7 @@ fn of_service(view: &View, lost: &BTreeSet<NodeId>, played: &Rehearsed, service:
     }
     let nodes: BTreeSet<String> = new.iter().filter_map(|task| task.node).map(|node| view.node_name(node)).collect();
     nodes.first()?;
-    if stayed.is_empty()
-        && let Some(effect) = without_image(end, service)
-    {
+    if let Some(effect) = without_image(end, service, stayed.len(), before) {
         return Some(effect);
     }
     let delay = actions().map(|action| action.after).max().filter(|delay| *delay >= Duration::from_secs(10));
@@ -100,17 +98,26 @@ fn of_service(view: &View, lost: &BTreeSet<NodeId>, played: &Rehearsed, service:
 }
 
 /// The dry run's agents always get their images.
-fn without_image(end: &View, service: &Service) -> Option<Effect> {
+fn without_image(end: &View, service: &Service, left: usize, before: usize) -> Option<Effect> {
     let is_held = |image: &PlatformImage| image.holders.iter().any(|node| image::copies::is_ready(end, *node));
     let container = &service.spec.task.container;
     let mut uploaded = container.images().filter_map(|reference| image::pinned(end, reference));
     if uploaded.any(|version| !version.platforms.iter().any(is_held)) {
         return Some(short(
             service,
-            0,
-            0,
+            left,
+            before,
             "no other node holds its image",
             "wait until \"swarm image ls --cluster\" shows two copies",
+        ));
+    }
+    if let Some(image) = kept::unkeepable(end, service).next() {
+        let message = format!("it restarts only if the registry still accepts its login for {image}");
+        return Some(Kind::Service.effect(
+            &service.spec.name,
+            Outcome::Unknown,
+            message,
+            "upload that image with \"swarm load --cluster\"",
         ));
     }
     let is_kept = kept::find(end, &container.image).is_some_and(|record| record.contents().any(is_held));
