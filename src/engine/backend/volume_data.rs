@@ -167,8 +167,11 @@ impl VolumeData for BoundVolumeData {
             let volume = self.engine.volumes.inspect(name).await.map_err(|error| failure(error.into()))?;
             let live = live_users(containers, &volume.mountpoint).await.map_err(|error| internal(&error))?;
             let users = containers.binding(&volume.mountpoint).map_err(|error| internal(&error))?;
-            let is_task = |id: &String| containers.spec(id).is_ok_and(|spec| task_of(id, &spec).is_some());
-            if live.is_empty() && users.iter().all(is_task) {
+            let may_go = |id: &String| match containers.spec(id) {
+                Ok(spec) => task_of(id, &spec).is_some(),
+                Err(error) => matches!(error, Error::NotFound(_)),
+            };
+            if live.is_empty() && users.iter().all(may_go) {
                 for id in &users {
                     self.engine.remove_container(id).await.map_err(Failure::Internal)?;
                 }

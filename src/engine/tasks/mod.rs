@@ -144,7 +144,11 @@ impl LocalEngine {
     /// Kills a task's container if it runs, and removes it with all the task has on this host. The agent takes it for
     /// the task's end.
     pub async fn remove_container(&self, id: &str) -> Result<(), String> {
-        let spec = self.containers.spec(id).map_err(|error| node::error::chain(&error))?;
+        let spec = match self.containers.spec(id) {
+            // The agent removes ended tasks at the same time.
+            Err(Error::NotFound(_)) => return Ok(()),
+            spec => spec.map_err(|error| node::error::chain(&error))?,
+        };
         let task = task_of(id, &spec).ok_or_else(|| format!("container {id} does not belong to a task"))?;
         if matches!(self.containers.status(id).await, Ok(Status::Running { .. } | Status::Paused { .. })) {
             self.tell("kill", id, &[("signal", libc::SIGKILL.to_string())]);
