@@ -1,4 +1,4 @@
-//! The controller that has a node fetch each private image, and records it as [kept](super::kept).
+//! The controller that has a node fetch each private image, and records it as [kept].
 //!
 //! A late request only pulls an image that a service had. Its hold ends unless the store lists it.
 
