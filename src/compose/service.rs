@@ -83,6 +83,7 @@ pub(crate) fn service(context: &mut Context<'_>, entry: &Entry) -> StackService 
             networks: Vec::new(),
             log_driver: log_driver(context, node.get("logging"), &join(&path, "logging")),
             force_update: 0,
+            standby: None,
             at_most_one: lease(context, deploy, &join(&at, "x-at-most-one")),
             autonomous: deploy.is_some_and(|deploy| super::accessors::flag(deploy, "x-autonomous")),
             network_of: networks::lender(context, node, &path),

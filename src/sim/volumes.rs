@@ -285,7 +285,8 @@ impl Checks {
 /// Starts a restore, and creates the backup target if need be.
 pub fn restore(view: &View, name: &str, to: NodeId, now: WallTime) -> Result<Txn, Refusal> {
     let target = BackupTarget::new("target", TargetAccess::default());
-    let source = RestoreSource { target: target.name.clone(), volume: name.to_owned(), snapshot: String::new() };
+    let source =
+        RestoreSource { target: target.name.clone(), volume: name.to_owned(), snapshot: String::new(), standby: None };
     let mut txn = control::backup::start_restore(view, &[(name.to_owned(), source)], to, now)?;
     txn.changes.extend(view.backup_target(target.id).is_none().then(|| Change::Create(target.into())));
     Ok(txn)

@@ -219,7 +219,8 @@ message!(Placement => pb::Placement {
 message!(NetworkTarget => pb::NetworkTarget { target, aliases, driver_options, address, address6 });
 message!(LogDriver => pb::LogDriver { name, options });
 message!(TaskSpec => pb::TaskSpec {
-    networks, log_driver, force_update, at_most_one, autonomous, network_of, one_off; container, resources, restart, placement
+    networks, log_driver, force_update, at_most_one, autonomous, network_of, one_off, standby;
+    container, resources, restart, placement
 });
 enumeration!(FailureAction => pb::FailureAction { Pause, Continue, Rollback });
 enumeration!(UpdateOrder => pb::UpdateOrder { StopFirst, StartFirst });
@@ -332,8 +333,13 @@ enumeration!(GiveUpReason => pb::GiveUpReason { Released, Adoption, Restore, Unw
 message!(GivenUpCopy => pb::GivenUpCopy { disk, lineage, reason });
 message!(Volume => pb::Volume {
     id, name, node, owner, stale, forks, moving, error, released, current, disk, given_up, is_given_up,
-    restore_failed; meta
+    restore_failed, standby, promoted; meta
 });
+message!(StandbyPolicy => pb::StandbyPolicy { every, auto_promote_within, max_freeze, max_rate });
+message!(Standby => pb::Standby { since, copy, failures, error, image_error });
+message!(StandbyCopy => pb::StandbyCopy { node, lineage, time; cost });
+message!(RoundCost => pb::RoundCost { frozen, size_bytes, sent_bytes });
+message!(Promotion => pb::Promotion { started, from, lineage, copied, is_automatic });
 message!(CurrentCopy => pb::CurrentCopy { lineage, parent, generation, adopted, cancelled, is_empty });
 enumeration!(CopyOrigin => pb::CopyOrigin { Image, Local, Move });
 enumeration!(CopyContent => pb::CopyContent { Data, Empty, Removed });
@@ -355,7 +361,7 @@ message!(Repository => pb::Repository {
 });
 message!(RepositoryContent => pb::RepositoryContent { id, recreated, lineage, size_bytes, shrink });
 message!(Shrink => pb::Shrink { noticed, snapshot, size_bytes });
-message!(RestoreSource => pb::RestoreSource { target, volume, snapshot });
+message!(RestoreSource => pb::RestoreSource { target, volume, snapshot, standby });
 enumeration!(RestoreScope => pb::RestoreScope { Stack, Lost, Cluster, Volumes });
 enumeration!(RestoreStep => pb::RestoreStep { Queued, Downloading, Stopping, Installing, Starting, Done, Failed });
 message!(RestoreOrder => pb::RestoreOrder { scope, stack, copy, target, at, from });

@@ -425,6 +425,7 @@ fn task() -> impl Strategy<Value = TaskSpec> {
             networks: network.into_iter().collect(),
             log_driver,
             force_update,
+            standby: None,
             at_most_one: None,
             network_of: String::new(),
             one_off: None,

@@ -1,4 +1,5 @@
 //! Tasks that are to run once at most, also while hosts do not reach each other (`TaskSpec::at_most_one`).
+//! The writers of a volume whose [standby](crate::standby) is promoted unattended have the same lease.
 //!
 //! A node may run such a task for the lease, counted from when it *sent* the last heartbeat that a leader answered
 //! after a quorum confirmed that it leads (Raft section 6.4). Then the task is stopped, and killed after its grace
@@ -38,6 +39,11 @@ pub fn over_after(lease: Duration, stop_grace: Duration) -> Duration {
 
 /// As [`over_after`], of a task that has a lease and may have something on its node.
 pub fn task_over_after(task: &Task) -> Option<Duration> {
-    let lease = task.spec.at_most_one.filter(|_| task.occupies_node())?;
+    let lease = task.spec.lease().filter(|_| task.occupies_node())?;
     Some(over_after(lease, task.spec.container.stop_grace()))
+}
+
+/// What the task has its lease for, in messages.
+pub(crate) fn kind(task: &Task) -> &'static str {
+    if task.spec.at_most_one.is_some() { "at-most-one" } else { "standby" }
 }

@@ -1011,6 +1011,9 @@ pub struct TaskSpec {
     /// Feature level 3.
     #[prost(bool, tag = "141")]
     pub autonomous: bool,
+    /// Feature level 4.
+    #[prost(message, optional, tag = "160")]
+    pub standby: ::core::option::Option<StandbyPolicy>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct UpdateConfig {
@@ -1845,6 +1848,67 @@ pub struct Volume {
     pub is_given_up: bool,
     #[prost(int64, optional, tag = "15")]
     pub restore_failed: ::core::option::Option<i64>,
+    #[prost(message, optional, tag = "16")]
+    pub standby: ::core::option::Option<Standby>,
+    #[prost(message, optional, tag = "17")]
+    pub promoted: ::core::option::Option<Promotion>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StandbyPolicy {
+    #[prost(uint64, tag = "1")]
+    pub every: u64,
+    #[prost(uint64, optional, tag = "2")]
+    pub auto_promote_within: ::core::option::Option<u64>,
+    #[prost(uint64, tag = "3")]
+    pub max_freeze: u64,
+    #[prost(uint64, tag = "4")]
+    pub max_rate: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Standby {
+    #[prost(int64, tag = "1")]
+    pub since: i64,
+    #[prost(message, optional, tag = "2")]
+    pub copy: ::core::option::Option<StandbyCopy>,
+    #[prost(uint32, tag = "3")]
+    pub failures: u32,
+    #[prost(string, tag = "4")]
+    pub error: ::prost::alloc::string::String,
+    #[prost(string, tag = "5")]
+    pub image_error: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StandbyCopy {
+    #[prost(bytes = "vec", tag = "1")]
+    pub node: ::prost::alloc::vec::Vec<u8>,
+    #[prost(uint64, tag = "2")]
+    pub lineage: u64,
+    #[prost(int64, tag = "3")]
+    pub time: i64,
+    #[prost(message, optional, tag = "4")]
+    pub cost: ::core::option::Option<RoundCost>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RoundCost {
+    #[prost(uint64, tag = "1")]
+    pub frozen: u64,
+    #[prost(uint64, tag = "2")]
+    pub size_bytes: u64,
+    #[prost(uint64, tag = "3")]
+    pub sent_bytes: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Promotion {
+    #[prost(int64, tag = "1")]
+    pub started: i64,
+    #[prost(string, tag = "2")]
+    pub from: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "3")]
+    pub lineage: u64,
+    #[prost(int64, tag = "4")]
+    pub copied: i64,
+    #[prost(bool, tag = "5")]
+    pub is_automatic: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GivenUpCopy {
@@ -2441,6 +2505,9 @@ pub struct RestoreSource {
     pub volume: ::prost::alloc::string::String,
     #[prost(string, tag = "3")]
     pub snapshot: ::prost::alloc::string::String,
+    /// Feature level 4.
+    #[prost(message, optional, tag = "4")]
+    pub standby: ::core::option::Option<Promotion>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RestoreOrder {

@@ -207,6 +207,10 @@ fn service(text: &str, number: u64) -> Service {
             }),
             force_update: 12,
             at_most_one: Some(Duration::from_secs(13)),
+            standby: Some(StandbyPolicy {
+                auto_promote_within: Some(Duration::from_secs(900)),
+                ..StandbyPolicy::default()
+            }),
             network_of: text.into(),
             one_off: Some(OneOff { service: "web".into(), beside: Some(TaskId(9)) }),
             autonomous: false,
@@ -501,6 +505,25 @@ fn changes(text: &str, number: u64) -> Vec<Change> {
             moving: Some(VolumeMove { to: NodeId(4), phase: MovePhase::Cutover, started: WallTime(5), restore: None }),
             error: text.into(),
             released: vec![TaskId(6)],
+            standby: Some(Standby {
+                since: WallTime(1),
+                copy: Some(StandbyCopy {
+                    node: NodeId(2),
+                    lineage: 3,
+                    time: WallTime(4),
+                    cost: RoundCost { frozen: Duration::from_millis(5), size_bytes: 6, sent_bytes: 7 },
+                }),
+                failures: 8,
+                error: text.into(),
+                image_error: "gone".into(),
+            }),
+            promoted: Some(Promotion {
+                started: WallTime(1),
+                from: text.into(),
+                lineage: 2,
+                copied: WallTime(3),
+                is_automatic: true,
+            }),
             current: Some(current),
             disk: Some(swarm_core::DiskId(2)),
             given_up: vec![GivenUpCopy {
@@ -795,7 +818,7 @@ fn maintenance_run(action: MaintenanceAction, text: &str) -> MaintenanceRun {
 
 fn restore_run(text: &str, number: u64) -> RestoreRun {
     let (word, words) = (|| text.to_owned(), || vec![text.to_owned()]);
-    let source = RestoreSource { target: word(), volume: word(), snapshot: word() };
+    let source = RestoreSource { target: word(), volume: word(), snapshot: word(), standby: None };
     let (node, time, kept_on) = (NodeId(1), WallTime(2), Some(NodeId(3)));
     let volume = VolumeRestore {
         name: word(),

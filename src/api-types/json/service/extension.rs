@@ -33,6 +33,7 @@ pub(super) fn read_extension(mut object: Object, view: &View, spec: &mut Service
     spec.task.placement.priority = object.number("Priority", "a priority, -2147483648 to 2147483647")?;
     spec.task.placement.replace_after = read_replace_after(&mut object)?;
     spec.task.at_most_one = object.duration("AtMostOne")?.filter(|lease| !lease.is_zero());
+    spec.task.standby = object.object("Standby")?.map(read_standby).transpose()?;
     spec.task.autonomous = object.bool("Autonomous")?;
     spec.task.placement.scheduler = object.string("Scheduler")?;
     spec.task.network_of = object.string("NetworkOf")?;
@@ -209,6 +210,7 @@ pub(super) fn write_extension(spec: &ServiceSpec) -> Option<Value> {
         .filled("Priority", spec.task.placement.priority)
         .opt("ReplaceAfter", spec.task.placement.replace_after.map(write_replace_after))
         .opt("AtMostOne", spec.task.at_most_one.map(nanos))
+        .opt("Standby", spec.task.standby.map(write_standby))
         .filled("Autonomous", spec.task.autonomous)
         .filled("Scheduler", spec.task.placement.scheduler.as_str())
         .filled("NetworkOf", spec.task.network_of.as_str())
@@ -241,6 +243,26 @@ fn has_own_fields(spec: &ServiceSpec) -> bool {
         || container.shm_size_bytes > 0
         || spec.endpoint.ports.iter().any(|port| port.host_ip.is_some() || port.proxy_protocol)
         || spec.task.has_own_address()
+}
+
+fn read_standby(mut object: Object) -> Read<StandbyPolicy> {
+    let default = StandbyPolicy::default();
+    let policy = StandbyPolicy {
+        every: object.duration("Every")?.unwrap_or(default.every),
+        auto_promote_within: object.duration("AutoPromoteWithin")?,
+        max_freeze: object.duration("MaxFreeze")?.unwrap_or(default.max_freeze),
+        max_rate: object.opt_u64("MaxRate")?.unwrap_or(default.max_rate),
+    };
+    object.finish().map(|()| policy)
+}
+
+fn write_standby(policy: StandbyPolicy) -> Value {
+    Fields::new()
+        .set("Every", nanos(policy.every))
+        .opt("AutoPromoteWithin", policy.auto_promote_within.map(nanos))
+        .set("MaxFreeze", nanos(policy.max_freeze))
+        .set("MaxRate", policy.max_rate)
+        .into()
 }
 
 fn write_canary(update: &UpdateConfig) -> Value {
@@ -299,6 +321,7 @@ pub fn keep_extension(old: &ServiceSpec, new: &mut ServiceSpec) {
     new.task.placement.priority = old.task.placement.priority;
     new.task.placement.replace_after = old.task.placement.replace_after;
     new.task.at_most_one = old.task.at_most_one;
+    new.task.standby = old.task.standby;
     new.task.autonomous = old.task.autonomous;
     new.task.placement.scheduler.clone_from(&old.task.placement.scheduler);
     new.task.network_of.clone_from(&old.task.network_of);

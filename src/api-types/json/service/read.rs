@@ -119,6 +119,7 @@ fn read_task(mut object: Object, view: &View, is_job: bool, warnings: &mut Vec<S
         log_driver: object.object("LogDriver")?.map(|driver| read_log_driver(driver, warnings)).transpose()?,
         force_update: object.u64("ForceUpdate")?,
         at_most_one: None,
+        standby: None,
         autonomous: false,
         network_of: String::new(),
         one_off: None,

@@ -198,8 +198,12 @@ struct Chosen {
 
 impl Chosen {
     fn new(name: &str, target: &BackupTarget, volume: &str, snapshot: Snapshot) -> Self {
-        let source =
-            RestoreSource { target: target.name.clone(), volume: volume.to_owned(), snapshot: snapshot.id.clone() };
+        let source = RestoreSource {
+            target: target.name.clone(),
+            volume: volume.to_owned(),
+            snapshot: snapshot.id.clone(),
+            standby: None,
+        };
         Self { name: name.to_owned(), source, snapshot }
     }
 }

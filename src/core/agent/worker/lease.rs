@@ -6,6 +6,7 @@
 use super::{Command, Effects, Managed, Phase, Worker};
 use crate::model::TaskState;
 use crate::{Mono, TaskId, WallTime};
+use std::time::Duration;
 
 impl Worker {
     /// Until when a task may run; `None` when it needs no lease, or has none yet.
@@ -17,7 +18,7 @@ impl Worker {
     pub(super) fn leased(&mut self, now: Mono, wall: WallTime, sent: Mono, out: &mut Effects) {
         let mut renewed = Vec::new();
         for (id, managed) in &mut self.tasks {
-            let Some(lease) = managed.task.spec.at_most_one else { continue };
+            let Some(lease) = managed.lease_time() else { continue };
             let until = sent + lease;
             if managed.lapsed || until <= now || managed.lease.is_some_and(|known| known >= until) {
                 continue;
@@ -79,14 +80,23 @@ impl Worker {
 }
 
 impl Managed {
+    /// The volumes that an image declares are known here before the store adds them to the task. So a task never runs
+    /// without a lease while the leader believes that it has one.
+    fn lease_time(&self) -> Option<Duration> {
+        let spec = &self.task.spec;
+        let has_image_volumes = spec.container.keep_data && !self.status.image_volumes.is_empty();
+        spec.lease().or(spec.standby_lease().filter(|_| has_image_volumes))
+    }
+
     /// It is not paused, and has a lease if it needs one.
     pub(super) fn may_start(&self, now: Mono) -> bool {
         let is_leased = !self.lapsed && self.lease.is_some_and(|until| now < until);
-        !self.task.paused && (self.task.spec.at_most_one.is_none() || is_leased)
+        !self.task.paused && (self.lease_time().is_none() || is_leased)
     }
 
     pub(super) fn lapse_reason(&self) -> String {
-        let lease = self.task.spec.at_most_one.unwrap_or_default();
-        format!("at-most-one lease expired: no contact with a manager for {lease:?}, so the task was stopped")
+        let lease = self.lease_time().unwrap_or_default();
+        let kind = crate::lease::kind(&self.task);
+        format!("{kind} lease expired: no contact with a manager for {lease:?}, so the task was stopped")
     }
 }

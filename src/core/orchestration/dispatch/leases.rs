@@ -99,7 +99,7 @@ impl Dispatch {
                 state: TaskState::Orphaned,
                 timestamp: wall,
                 message: "orphaned".to_owned(),
-                err: "its node is unreachable and its at-most-one lease has expired".to_owned(),
+                err: format!("its node is unreachable and its {} lease has expired", crate::lease::kind(task)),
                 ..task.status.clone()
             };
             changes.push(Change::TaskStatus { task: task.id, status });

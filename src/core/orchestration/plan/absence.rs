@@ -72,7 +72,7 @@ fn is_shared_storage(mount: &Mount) -> bool {
 /// The change that takes a task on a down node out of its slot.
 pub(super) fn supersede(view: &View, slot: &Slot, task: &Task) -> Change {
     // A lease ends by itself, a static address goes to the replacement, and a job must not be counted twice.
-    let can_return = task.spec.at_most_one.is_none()
+    let can_return = task.spec.lease().is_none()
         && !task.spec.has_own_address()
         && task.job_iteration.is_none()
         && task.network_of.is_none();

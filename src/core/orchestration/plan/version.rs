@@ -55,12 +55,15 @@ pub(super) fn same_container(new: &TaskSpec, old: &TaskSpec) -> bool {
         autonomous,
         network_of,
         one_off: _,
+        standby: _,
     } = new;
     *force_update == old.force_update
         && container.image == old.container.image
         && *resources == old.resources
         && *at_most_one == old.at_most_one
-        && *autonomous == old.autonomous
+        // Only the old task has the mounts of its image's volumes.
+&& (new.standby_lease() == old.standby_lease() || crate::spec::written_sources(&old.container).next().is_none())
+&& *autonomous == old.autonomous
         && NetworkTarget::only_adds_aliases(networks, &old.networks)
         && *network_of == old.network_of
         && *log_driver == old.log_driver

@@ -26,6 +26,7 @@ pub(super) fn check(view: &View, scope: &Scope, task: &TaskSpec, before: Option<
         log_driver,
         force_update: _,
         at_most_one: _,
+        standby: _,
         autonomous: _,
         // Of its own stack or of none: see `dependency::network`.
         network_of,

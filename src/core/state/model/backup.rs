@@ -161,6 +161,9 @@ pub struct RestoreSource {
     /// The volume that was backed up.
     pub volume: String,
     pub snapshot: String,
+    /// The data is the standby on the move's target, and there is no backup target or snapshot. Feature level 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standby: Option<super::Promotion>,
 }
 
 impl TargetId {

@@ -192,6 +192,9 @@ pub struct TaskSpec {
     /// Feature level 3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub one_off: Option<super::OneOff>,
+    /// Changing it restarts a task only if that changes its [lease](Self::lease). Feature level 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standby: Option<super::StandbyPolicy>,
 }
 
 /// API `LogDriver`.

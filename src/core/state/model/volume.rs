@@ -100,6 +100,12 @@ pub struct Volume {
     /// When a restore last failed; `error` says why until the next move. Feature level 4.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore_failed: Option<WallTime>,
+    /// Feature level 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standby: Option<super::Standby>,
+    /// The promotion that the current data came from. Feature level 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub promoted: Option<super::Promotion>,
 }
 
 impl Volume {
@@ -121,6 +127,8 @@ impl Volume {
             given_up: Vec::new(),
             is_given_up: false,
             restore_failed: None,
+            standby: None,
+            promoted: None,
         }
     }
 
@@ -137,6 +145,17 @@ impl Volume {
     /// What is being restored in its place.
     pub fn restore(&self) -> Option<&super::RestoreSource> {
         self.moving.as_ref()?.restore.as_ref()
+    }
+
+    /// The promotion under way.
+    pub fn promotion(&self) -> Option<&super::Promotion> {
+        self.restore()?.standby.as_ref()
+    }
+
+    /// Its standby copy, unless a restore, an adoption or a move has made that useless.
+    pub fn standby_copy(&self) -> Option<super::StandbyCopy> {
+        let (copy, current) = (self.standby.as_ref()?.copy?, self.current.as_ref()?);
+        (copy.lineage == current.lineage && copy.node != self.node).then_some(copy)
     }
 }
 

@@ -5,7 +5,7 @@ use crate::model::{BackupMode, BackupPolicy, BackupTarget, Retention, ServiceSpe
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-const FREEZE: RangeInclusive<Duration> = Duration::from_millis(100)..=Duration::from_secs(600);
+pub(super) const FREEZE: RangeInclusive<Duration> = Duration::from_millis(100)..=Duration::from_secs(600);
 const TIMEOUT: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_secs(7 * 24 * 3600);
 const PASSPHRASE_BYTES: RangeInclusive<usize> = 12..=4096;
 const TEXT_BYTES_MAX: usize = 1024;

@@ -59,6 +59,11 @@ pub fn placed_sources(container: &ContainerSpec) -> impl Iterator<Item = &str> {
     container.mounts.iter().filter(|mount| !opts_out(mount)).filter_map(source)
 }
 
+/// Those of the [`placed_sources`] that the container can write to.
+pub fn written_sources(container: &ContainerSpec) -> impl Iterator<Item = &str> {
+    container.mounts.iter().filter(|mount| !mount.read_only && !opts_out(mount)).filter_map(source)
+}
+
 /// The ids of those [`placed_sources`] that are not templates.
 pub fn volume_ids(container: &ContainerSpec) -> impl Iterator<Item = VolumeId> {
     placed_sources(container).filter(|name| !is_template(name)).map(VolumeId::of)

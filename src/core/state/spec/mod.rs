@@ -35,6 +35,7 @@ mod secret_env;
 mod security;
 mod service;
 mod stack;
+mod standby;
 mod templates;
 mod userns;
 mod volume;
@@ -49,7 +50,7 @@ pub use ignored::{ignored_in_cluster, ignored_in_network, ignored_in_service};
 pub(crate) use image::is_reference;
 pub use local_volumes::{
     LocalVolume, host_path, host_paths, is_opted_out, is_singleton, local_volumes, placed_sources, stamped_volumes,
-    volume_ids, writes_host_directory,
+    volume_ids, writes_host_directory, written_sources,
 };
 pub use log::{log_driver, log_values, unheeded_log_options};
 pub use mounts::{is_tmpfs_option, mounts};
@@ -63,6 +64,7 @@ pub use secret_env::secret_variable;
 pub use security::security_profiles;
 pub use service::service;
 pub use stack::stack_name;
+pub use standby::{standby, standby_terms};
 pub use templates::{config_of, secret_of};
 pub use userns::userns_excludes;
 pub use volume::{volume_name, volume_options};

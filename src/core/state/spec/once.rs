@@ -51,6 +51,9 @@ pub fn outlasts_heartbeats(spec: &ServiceSpec, period: Duration) -> Result<(), R
     let least = LEASE_MIN.max(period.saturating_mul(LEASE_HEARTBEATS_MIN));
     match spec.task.at_most_one {
         Some(lease) if lease < least => invalid(out_of_range(lease, least)),
+        None if spec.task.standby_lease().is_some_and(|lease| lease < least) => invalid(format!(
+            "Swarm.ReplaceAfter: it is the lease of a task with a standby, and must be at least {least:?}"
+        )),
         Some(_) | None => Ok(()),
     }
 }

@@ -35,6 +35,7 @@ pub fn service(spec: &ServiceSpec) -> Result<(), Refusal> {
     restart(&spec.task.restart)?;
     dependencies(spec)?;
     at_most_one(spec)?;
+    super::standby(spec).or_else(|why| invalid(format!("Swarm.Standby: {why}")))?;
     super::plug::check(spec)?;
     super::compose::check(spec)?;
     network_of(spec)?;

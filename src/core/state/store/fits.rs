@@ -160,6 +160,9 @@ pub fn service(view: &View, spec: &ServiceSpec, id: ServiceId) -> Result<(), Ref
     if !spec.task.container.secret_env.is_empty() {
         feature::require_level(view, 4, "Swarm.SecretEnv")?;
     }
+    if spec.task.standby.is_some() {
+        feature::require_level(view, 4, "Swarm.Standby")?;
+    }
     if spec.deadline.is_some() {
         feature::require_level(view, 4, "Swarm.Deadline")?;
     }

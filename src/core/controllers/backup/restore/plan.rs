@@ -141,7 +141,12 @@ pub(super) fn volumes(
             node: node.ok_or_else(|| {
                 Refusal::NotNow(format!("no node can take volume {name}: all are down, paused or drained"))
             })?,
-            source: RestoreSource { target: target.clone(), volume: name.clone(), snapshot: snapshot.id.clone() },
+            source: RestoreSource {
+                target: target.clone(),
+                volume: name.clone(),
+                snapshot: snapshot.id.clone(),
+                standby: None,
+            },
             time: snapshot.time,
             size_bytes: snapshot.size_bytes,
             lineage: 0,

@@ -204,6 +204,7 @@ impl Wild {
 
     fn task(&mut self) -> TaskSpec {
         TaskSpec {
+            standby: None,
             container: self.container(),
             resources: ResourceRequirements {
                 limit_nano_cpus: self.signed(&[0, 1_000_000_000]),

@@ -178,6 +178,7 @@ impl Copier<'_> {
             compose.volumes_from.iter_mut().for_each(|name| self.rename_service(name));
         }
         let task = &mut new.task;
+        task.standby = None;
         task.network_of =
             if self.services.contains(&task.network_of) { self.name(&task.network_of) } else { String::new() };
         task.networks.retain_mut(|network| {

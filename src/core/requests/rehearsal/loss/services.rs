@@ -34,7 +34,7 @@ fn short(service: &Service, left: usize, before: usize, reason: &str, remedy: &s
 pub(super) fn without_quorum(view: &View, lost: &BTreeSet<NodeId>, affected: &BTreeSet<ServiceId>) -> Vec<Effect> {
     let effect = |service: &Service| {
         let before = serving(view, service.id).count();
-        let (left, reason) = match service.spec.task.at_most_one {
+        let (left, reason) = match service.task_spec().lease() {
             Some(_) if before > 0 => (0, "its lease cannot be renewed without a quorum"),
             _ if !affected.contains(&service.id) => return None,
             _ => (

@@ -1,0 +1,111 @@
+//! Standby volumes: what a service asks for, and what the store knows of each copy. Feature level 4.
+
+use super::{ReplaceAfter, TaskSpec};
+use crate::lease::LEASE_MAX;
+use crate::{NodeId, WallTime, spec};
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+/// Without `replace_after`. A reboot should take less.
+pub const PROMOTION_DELAY: Duration = Duration::from_secs(300);
+/// A lease must outlast an election, even if `replace_after` is 0.
+const STANDBY_LEASE_MIN: Duration = Duration::from_secs(10);
+
+/// Asks for a copy of a task's volumes on another node. It covers all of them, because the task needs all to start.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StandbyPolicy {
+    /// From the start of one round to the start of the next.
+    pub every: Duration,
+    /// The cluster promotes a copy by itself if it is at most this old.
+    pub auto_promote_within: Option<Duration>,
+    pub max_freeze: Duration,
+    /// In bytes per second.
+    pub max_rate: u64,
+}
+
+impl Default for StandbyPolicy {
+    fn default() -> Self {
+        Self {
+            every: Duration::from_secs(60),
+            auto_promote_within: None,
+            max_freeze: Duration::from_secs(5),
+            max_rate: 50 << 20,
+        }
+    }
+}
+
+impl StandbyPolicy {
+    /// The policy of volumes that are copied together: the one that loses the least data.
+    #[must_use]
+    pub fn merge(self, other: Self) -> Self {
+        Self {
+            every: self.every.min(other.every),
+            auto_promote_within: self.auto_promote_within.into_iter().chain(other.auto_promote_within).min(),
+            max_freeze: self.max_freeze.max(other.max_freeze),
+            max_rate: self.max_rate.max(other.max_rate),
+        }
+    }
+}
+
+/// How a volume's standby is doing.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Standby {
+    /// When the leader began to keep it.
+    pub since: WallTime,
+    /// From the last round that was recorded. Its node may have published a later one.
+    pub copy: Option<StandbyCopy>,
+    /// Of the rounds since then.
+    pub failures: u32,
+    pub error: String,
+    /// Why the copy's node lacks an image of the volume's tasks.
+    pub image_error: String,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StandbyCopy {
+    pub node: NodeId,
+    /// Of the volume when it was copied.
+    pub lineage: u64,
+    /// It has every write that was acknowledged before this time.
+    pub time: WallTime,
+    pub cost: RoundCost,
+}
+
+/// Of one round, for all its volumes together.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RoundCost {
+    pub frozen: Duration,
+    pub size_bytes: u64,
+    pub sent_bytes: u64,
+}
+
+/// The decision to put a standby in its volume's place.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Promotion {
+    pub started: WallTime,
+    /// The name of the node that had the volume, which may be removed since.
+    pub from: String,
+    /// Both as in the [`StandbyCopy`].
+    pub lineage: u64,
+    pub copied: WallTime,
+    pub is_automatic: bool,
+}
+
+impl TaskSpec {
+    /// The lease of a task that writes to a volume whose standby may be promoted unattended. It is as long as the wait for a
+    /// lost node: a shorter one would stop the task sooner when the quorum is lost, and gain nothing.
+    pub fn standby_lease(&self) -> Option<Duration> {
+        self.standby?.auto_promote_within?;
+        match self.placement.replace_after {
+            None => Some(PROMOTION_DELAY),
+            Some(ReplaceAfter::Delay(delay)) => Some(delay.clamp(STANDBY_LEASE_MIN, LEASE_MAX)),
+            Some(ReplaceAfter::Never) => None,
+        }
+    }
+
+    /// For how long the task may run without a manager. See [`crate::lease`].
+    pub fn lease(&self) -> Option<Duration> {
+        self.at_most_one
+            .or_else(|| self.standby_lease().filter(|_| spec::written_sources(&self.container).next().is_some()))
+    }
+}
