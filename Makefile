@@ -137,7 +137,7 @@ test-all: ## run `make test`, then the kernel, cluster, dashboard and simulator 
 
 test-release: ## run `make check test-all` and every long target; takes hours
 	$(MAKE) --keep-going SEEDS=1000 check test-all check-api check-workflow test-upgrade test-lifecycle test-long test-log-drivers test-timers test-optimized \
-	  test-ageing test-fleet test-docker test-buildx test-compose test-proxy-comparison test-webapps test-projects test-move-in test-windows test-wan chaos fuzz test-vm test-vm-arm64
+	  test-ageing test-fleet test-docker test-buildx test-compose test-proxy-comparison test-webapps test-projects test-move-in test-failover test-windows test-wan chaos fuzz test-vm test-vm-arm64
 
 test-unit: test-ui test-doc ## run each crate's and the dashboard's tests, without the cluster tests
 	scripts/test.sh profile default
@@ -264,6 +264,13 @@ test-move-in: ## move projects in from Docker 28, with interruptions; ONLY="word
 	tests/projects/setup.sh
 	$(if $(BINARY),,$(CARGO) build --locked --workspace --bin swarm)
 	$(AS_ROOT) scripts/isolate.sh python3 -B tests/projects/move_in.py $(or $(BINARY),target/debug/swarm) $(ONLY)
+
+.PHONY: test-failover
+test-failover: ## destroy each host under real applications with standby volumes
+	scripts/setup.sh test-projects test-failover
+	tests/projects/setup.sh
+	$(if $(BINARY),,$(CARGO) build --locked --workspace --bin swarm)
+	$(AS_ROOT) scripts/isolate.sh python3 -B tests/projects/failover.py $(or $(BINARY),target/debug/swarm)
 
 .PHONY: test-windows
 test-windows: ## build the Windows client, and use it under Wine against a daemon

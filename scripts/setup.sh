@@ -394,6 +394,8 @@ for part in "$@"; do
         test-projects) packages cc=gcc nft=nftables ip=iproute2 python3=python3 git=git /usr/lib/python3/dist-packages/pip=python3-pip
             apt_update; take_conda traefik traefik=3 || die "cannot get traefik without micromamba; put it into PATH"
             take_conda restic restic=0.18 || die "cannot get restic: install it, or micromamba" ;;
+        test-failover) packages busybox=busybox-static mkfs.ext4=e2fsprogs losetup=mount nsenter=util-linux
+            take_files keepalived keepalived || die "cannot get keepalived; put it into PATH" ;;
         bench-network) packages cc=gcc nft=nftables ip=iproute2 sysctl=procps iperf3=iperf3 ping=iputils-ping wg=wireguard-tools
             take_wireguard_go || die "cannot get wireguard-go from Debian testing or unstable; put it into target/tools"
             [ -x "$top/target/tools/boringtun-cli" ] || {
@@ -425,6 +427,6 @@ for part in "$@"; do
         check) packages cc=gcc; take_conda cargo-deny cargo-deny=0.19 || cargo_tool deny cargo-deny ;;
         # The fuzzer's engine is C++.
         fuzz) packages cc=gcc c++=g++; cargo_tool fuzz cargo-fuzz ;;
-        *) die "unknown part '$part'; known: build ui test test-quick test-upgrade docs test-docker test-proxy-comparison test-webapps test-projects check demo bench bench-network bench-proxy bench-dashboard bench-metrics bench-scale fuzz vm vm-systemd vm-arm64 cross dist client-linux client-macos client-windows wine check-dist check-api check-workflow publish lint-scripts lint-python wan" ;;
+        *) die "unknown part '$part'; known: build ui test test-quick test-upgrade docs test-docker test-proxy-comparison test-webapps test-projects test-failover check demo bench bench-network bench-proxy bench-dashboard bench-metrics bench-scale fuzz vm vm-systemd vm-arm64 cross dist client-linux client-macos client-windows wine check-dist check-api check-workflow publish lint-scripts lint-python wan" ;;
     esac
 done

@@ -12,11 +12,11 @@ NAME = "projects"
 
 
 class Cluster:
-    def __init__(self, binary: Path, work: Path, cleanup: ExitStack) -> None:
+    def __init__(self, binary: Path, work: Path, cleanup: ExitStack, *options: str) -> None:
         self.binary, self.work = binary, work
         self.hosts: list[dict[str, str]] = []
         cleanup.callback(self.destroy)
-        self.create()
+        self.create(*options)
 
     def create(self, *options: str) -> None:
         run(self.binary, "dev", "up", "--name", NAME, "--data-root", self.work / "data", *options)

@@ -28,9 +28,10 @@ def eventually(attempt: Callable[[], object], timeout: float = 120) -> None:
 
 
 class Deployment:
-    def __init__(self, cluster: Cluster, project: Project) -> None:
+    def __init__(self, cluster: Cluster, project: Project, *overrides: str) -> None:
         self.cluster, self.project = cluster, project
         self.checkout = cluster.work / project.name
+        self.files = [self.checkout / name for name in ("compose.yaml", *overrides)]
         self.records: list[str] = []
         self.release = 1
 
@@ -48,7 +49,7 @@ class Deployment:
 
     def deploy(self) -> None:
         (self.checkout / ".env").write_text(f"RELEASE={self.release}\n")
-        self.cluster.swarm("deploy", "-f", self.checkout / "compose.yaml")
+        self.cluster.swarm("deploy", *(f"--file={file}" for file in self.files))
 
     def write(self) -> None:
         record = f"record-{len(self.records)}"

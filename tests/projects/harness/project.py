@@ -28,6 +28,7 @@ class Project(ABC):
     headers: Mapping[str, str] = {}
     # Responds with 200 once the application is ready for `initialize`.
     ready_path: str
+    timeout: float = 60
 
     def prepare(self, checkout: Path) -> None:  # noqa: B027
         """Does what a user would do in a new checkout."""
@@ -47,7 +48,7 @@ class Project(ABC):
         check_equal(f"records at {host}", sorted(self.read(host)), sorted(records))
 
     def request(self, host: str, method: str, path: str, body: str | None = None, kind: str = "text/plain") -> str:
-        with closing(HTTPConnection(host, self.port, timeout=60)) as connection:
+        with closing(HTTPConnection(host, self.port, timeout=self.timeout)) as connection:
             connection.request(method, path, body, {"Content-Type": kind, **self.headers})
             response = connection.getresponse()
             text = response.read().decode()
