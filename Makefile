@@ -266,11 +266,12 @@ test-move-in: ## move projects in from Docker 28, with interruptions; ONLY="word
 	$(AS_ROOT) scripts/isolate.sh python3 -B tests/projects/move_in.py $(or $(BINARY),target/debug/swarm) $(ONLY)
 
 .PHONY: test-failover
-test-failover: ## destroy each host under real applications with standby volumes
+test-failover: ## destroy hosts and cut their power under databases with standby volumes; ONLY=hosts, ONLY=power-cuts or ONLY="leader send source-open" selects some
 	scripts/setup.sh test-projects test-failover
 	tests/projects/setup.sh
 	$(if $(BINARY),,$(CARGO) build --locked --workspace --bin swarm)
-	$(AS_ROOT) scripts/isolate.sh python3 -B tests/projects/failover.py $(or $(BINARY),target/debug/swarm)
+	$(if $(filter hosts,$(or $(ONLY),hosts)),$(AS_ROOT) scripts/isolate.sh python3 -B tests/projects/failover.py $(or $(BINARY),target/debug/swarm))
+	$(if $(filter-out hosts,$(or $(ONLY),power-cuts)),$(AS_ROOT) scripts/isolate.sh python3 -B tests/projects/power_cuts.py $(or $(BINARY),target/debug/swarm) $(filter-out hosts power-cuts,$(ONLY)))
 
 .PHONY: test-windows
 test-windows: ## build the Windows client, and use it under Wine against a daemon
