@@ -25,12 +25,12 @@ IDLE_SECONDS = 60
 
 
 class Node:
-    """The only host of a `swarm dev` cluster. It runs a copy of the binary, so that it shares no pages with others."""
+    """The first host of a `swarm dev` cluster. It runs a copy of the binary, so that it shares no pages with others."""
 
     IMAGE = "bench-idle:1"
 
-    def __init__(self, name: str, binary: Path, work: Path, cleanup: ExitStack, *options: str) -> None:
-        (work / name).mkdir()
+    def __init__(self, name: str, binary: Path, work: Path, cleanup: ExitStack, *options: str, nodes: int = 1) -> None:
+        (work / name).mkdir(exist_ok=True)
         self.binary = Path(shutil.copy(binary, work / name / "swarm"))
         run(
             self.binary,
@@ -39,16 +39,16 @@ class Node:
             "--name",
             name,
             "--nodes",
-            "1",
+            str(nodes),
             "--data-root",
             work / name / "data",
             "--",
             *options,
         )
         cleanup.callback(run, self.binary, "dev", "down", "--name", name)
-        host = json.loads(run(self.binary, "dev", "ls", "--name", name, "--format", "json"))
+        host = json.loads(run(self.binary, "dev", "ls", "--name", name, "--format", "json").splitlines()[0])
         self.socket: str = host["Socket"]
-        self.id = self.swarm("node", "ls", "--quiet").strip()
+        self.id = self.swarm("node", "inspect", "--format={{.ID}}", "self").strip()
         with self.connect() as connection:
             self.pid = connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED)
 
