@@ -61,8 +61,14 @@ impl Controller for Repair {
 /// The images that have too few holders, and for which there is another node.
 fn repairable(view: &View, now: Now) -> impl Iterator<Item = Key> {
     view.images().flat_map(move |record| {
+        // A deploy publishes no name for its files, but their upload has ended once a service has them.
+        let is_deployed = move |version| {
+            let own = record.reference(version);
+            super::users(view).any(|(it, _)| it == own)
+        };
         let versions = record.versions.iter();
-        let versions = versions.filter(move |it| it.published || now.host.since(it.uploaded) > UPLOAD_TIME);
+        let versions =
+            versions.filter(move |it| it.published || now.host.since(it.uploaded) > UPLOAD_TIME || is_deployed(it));
         let images = versions.flat_map(|version| &version.platforms);
         let short = images.filter(move |image| copies::is_repairable(view, image, now.leader));
         short.map(|image| (record.name.clone(), image.id.clone()))

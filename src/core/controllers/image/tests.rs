@@ -271,3 +271,25 @@ fn collection_leaves_the_image_of_a_backup_target_on_every_node() {
     let reports = (1..=3).map(|node| (NodeId(node), vec![loaded(1, "restic:own"), loaded(2, "other:1")])).collect();
     assert_eq!(Collector::new(&view, &reports).removable(NodeId(3), Duration::ZERO), [&loaded(2, "other:1")]);
 }
+
+#[test]
+fn a_fresh_upload_is_repaired_once_a_service_has_it() {
+    let mut world = World::new(2);
+    world
+        .commit(&stage(&world.view(), upload("files:1", None, vec![content(1, "amd64", &[1])]), NOW).unwrap())
+        .unwrap();
+    let is_repaired = |world: &World| {
+        let mut harness = crate::controller::testing::Harness::new(repair::Repair::default(), []);
+        (harness.store, harness.now.host) = (Store::from_view(world.view()), NOW);
+        let mut requests = 0;
+        harness.run(1, |_| {
+            requests += 1;
+            Ok(())
+        });
+        requests > 0
+    };
+    assert!(!is_repaired(&world));
+    let digest = world.view().images().next().unwrap().versions[0].digest.clone();
+    world.deploy(spec(&format!("files:1@{digest}"), None));
+    assert!(is_repaired(&world));
+}
