@@ -56,15 +56,21 @@ impl Stored {
         })
     }
 
-    fn from_meta(meta: &Value) -> Self {
-        Self {
+    fn from_meta(meta: &Value) -> Result<Self> {
+        let fallback: Option<_> = serde_json::from_value(meta["Metadata"]["Fallback"].clone()).map_err(|error| {
+            CliError::hinted(
+                format!("context {} has an invalid Fallback: {error}", text(meta, "/Name")),
+                "remove that field from its meta.json, and set it with \"swarm context fallback\"",
+            )
+        })?;
+        Ok(Self {
             name: text(meta, "/Name").to_owned(),
             description: text(meta, "/Metadata/Description").to_owned(),
             host: text(meta, "/Endpoints/docker/Host").to_owned(),
             skip_verify: flag(meta, "/Endpoints/docker/SkipTLSVerify"),
             tls: BTreeMap::new(),
-            fallback: serde_json::from_value(meta["Metadata"]["Fallback"].clone()).unwrap_or_default(),
-        }
+            fallback: fallback.unwrap_or_default(),
+        })
     }
 }
 
@@ -122,7 +128,7 @@ impl Store {
         let meta = read(&path)?.ok_or_else(|| absent(name))?;
         let meta: Value = serde_json::from_slice(&meta)
             .map_err(|error| CliError::usage(format!("{} is not a valid context file: {error}", path.display())))?;
-        let mut found = Stored { name: name.to_owned(), ..Stored::from_meta(&meta) };
+        let mut found = Stored { name: name.to_owned(), ..Stored::from_meta(&meta)? };
         for file in TLS_FILES {
             if let Some(contents) = read(&self.tls_place(name).join(file))? {
                 found.tls.insert(file.to_owned(), contents);
@@ -237,7 +243,7 @@ pub fn unpack(name: &str, archive: impl Read) -> Result<Stored> {
         }
     }
     let meta = meta.ok_or_else(|| CliError::usage("invalid context archive: meta.json is missing"))?;
-    Ok(Stored { name: name.to_owned(), tls, ..Stored::from_meta(&meta) })
+    Ok(Stored { name: name.to_owned(), tls, ..Stored::from_meta(&meta)? })
 }
 
 fn read(path: &Path) -> Result<Option<Vec<u8>>> {
@@ -285,6 +291,12 @@ pub fn endpoint(name: &str) -> Result<Endpoint> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_malformed_fallback_is_an_error() {
+        assert!(Stored::from_meta(&json!({ "Metadata": {} })).is_ok());
+        assert!(Stored::from_meta(&json!({ "Metadata": { "Fallback": "ssh://host2" } })).is_err());
+    }
 
     fn context(name: &str) -> Stored {
         let tls = BTreeMap::from([("ca.pem".to_owned(), b"ca".to_vec()), ("key.pem".to_owned(), b"key".to_vec())]);
