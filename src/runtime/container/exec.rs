@@ -65,6 +65,7 @@ impl Containers {
     /// Runs a process in a running container.
     pub async fn exec(&self, id: &str, process: &ProcessSpec) -> Result<ExecHandle> {
         let failed = |error: io::Error| self.link_error(id, error);
+        self.thawed(id).await;
         let mut link = self.link(id).await?;
         let _sweep = SweepOnDrop(self.run_dir(id));
         let mut ours = Vec::new();

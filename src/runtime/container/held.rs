@@ -5,8 +5,10 @@ use std::io;
 use std::time::Duration;
 
 use super::link::Link;
-use super::{Containers, Error, Result, blocking, check_id, io_error, write_private};
+use super::{Containers, Error, Result, Status, blocking, check_id, io_error, write_private};
 use crate::shim::protocol::{HELD_FILE as MARKER, Request, Response};
+
+const THAW_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Keeps a container frozen until it is dropped, or its limit has passed.
 pub struct Frozen {
@@ -41,12 +43,25 @@ impl Containers {
         Ok(Frozen { containers: self.clone(), id: id.to_owned(), _link: link })
     }
 
+    /// Whether its shim has frozen it for [`Self::freeze_for`]. Only the shim's marker is empty.
+    pub fn is_briefly_frozen(&self, id: &str) -> bool {
+        self.run_dir(id).join(MARKER).metadata().is_ok_and(|marker| marker.len() == 0)
+    }
+
+    /// Waits for the end of such a freeze. A standby's recurs every few seconds, and must not fail a user's command.
+    pub(super) async fn thawed(&self, id: &str) {
+        // A shim that has died thaws nothing.
+        while self.is_briefly_frozen(id) && matches!(self.status(id).await, Ok(Status::Paused { .. })) {
+            tokio::time::sleep(THAW_POLL_INTERVAL).await;
+        }
+    }
+
     /// As [`Self::pause`], until [`Self::resume`] or the next daemon's [`Self::let_go_all`].
     pub async fn hold(&self, id: &str) -> Result<()> {
         check_id(id)?;
         let path = self.run_dir(id).join(MARKER);
         // What does not run has no such directory, which is told in better words below.
-        match write_private(&path, b"") {
+        match write_private(&path, b"daemon") {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(io_error("write", &path)(error)),
             Ok(()) | Err(_) => {}
         }

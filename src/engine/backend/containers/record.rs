@@ -28,7 +28,13 @@ pub async fn record(engine: &LocalEngine, standalone: &Standalone, id: String) -
     let created_ns = ns(engine.containers.created_at_ms(&id).unwrap_or(0));
     let status = match engine.containers.is_being_created(&id) {
         true => Some(Status::Created { pid: 0 }),
-        false => engine.containers.status(&id).await.ok(),
+        false => match engine.containers.status(&id).await.ok() {
+            // Nobody has paused it, and proxies and health monitors must not take it for that in each round of a standby.
+            Some(Status::Paused { pid, started_at_ms }) if engine.containers.is_briefly_frozen(&id) => {
+                Some(Status::Running { pid, started_at_ms })
+            }
+            status => status,
+        },
     };
     let files = files(engine, &id, &spec);
     let mut record = described(id, spec);
