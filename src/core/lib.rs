@@ -21,7 +21,7 @@ pub use base::{backoff, error, ids, platform, sensitive, time, units};
 pub use cluster::{consensus, membership, trust};
 pub use controllers::{
     autoscale, backup, canary, certificate, controller, distribution, image, maintenance, managers, monitor, notify,
-    volume_move,
+    standby, volume_move,
 };
 pub use invariants::audit;
 pub use network::{dns, fabric, location, path, readiness, route, route_auth};

@@ -11,4 +11,5 @@ pub mod maintenance;
 pub mod managers;
 pub mod monitor;
 pub mod notify;
+pub mod standby;
 pub mod volume_move;

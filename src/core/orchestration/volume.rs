@@ -260,9 +260,25 @@ pub fn is_idle(view: &View, name: &str) -> bool {
     users(view, name).all(|task| !is_live(task))
 }
 
-/// Whether the volume's move may put its copy in place. A restore does not wait for the tasks of a lost node.
+/// The tasks that may be writing to the volume's current data, or are about to.
+pub fn live_writers<'a>(view: &'a View, name: &'a str) -> impl Iterator<Item = &'a Task> {
+    let writes = move |task: &&Task| {
+        let mut written =
+            task.spec.container.mounts.iter().filter(|it| !it.read_only).filter_map(|it| it.source.volume_name());
+        let mounted = spec::local_volumes(task);
+        written.any(|source| mounted.iter().any(|it| it.source == source && it.name == name))
+    };
+    users(view, name).map(|task| &**task).filter(|task| is_live(task)).filter(writes)
+}
+
+/// Whether the volume's move may put its copy in place. A restore that a user has asked for does not wait for the tasks of
+/// a lost node.
 pub fn is_ready_for_cutover(view: &View, name: &str) -> bool {
-    let is_given_up = |record: &Arc<Volume>| record.restore().is_some() && view.is_node_lost(record.node);
+    let is_given_up = |record: &Arc<Volume>| {
+        let must_wait =
+            record.promotion().is_some_and(|it| it.is_automatic) && live_writers(view, name).next().is_some();
+        record.restore().is_some() && view.is_node_lost(record.node) && !must_wait
+    };
     is_idle(view, name) || view.volume_by_name(name).is_some_and(is_given_up)
 }
 

@@ -51,8 +51,11 @@ fn needs(task: &Task, need: &Need) -> bool {
 impl<'a> Search<'a> {
     /// The error is the reason why the node gets nothing.
     pub(super) fn new(view: &'a View, node: NodeId, query: &'a Query) -> Result<Self, String> {
-        // The target of a volume move gets the images before the tasks are stopped.
-        let arriving = view.volumes().filter(|volume| volume.moving.as_ref().is_some_and(|moving| moving.to == node));
+        // The target of a volume move gets the images before the tasks are stopped, and so does a standby's node.
+        let arriving = view.volumes().filter(|volume| {
+            volume.moving.as_ref().is_some_and(|moving| moving.to == node)
+                || volume.standby_copy().is_some_and(|copy| copy.node == node)
+        });
         let mut tasks = view.tasks_of_node(node).chain(arriving.flat_map(|volume| view.tasks_of_volume(volume.id)));
         let task = tasks.find(|task| needs(task, &query.need));
         let service = task.map(|task| task.service).or_else(|| kept::fetched_for(view, node, &query.need));

@@ -52,6 +52,14 @@ impl Tracker {
         for incident in &mut record.incidents {
             incident.problems.retain_mut(|old| {
                 let id = old.id();
+                // A second promotion is news, although the first is still reported.
+                if live
+                    .get(&id)
+                    .is_some_and(|new| new.code == crate::standby::status::PROMOTED && new.since > old.since)
+                {
+                    self.found.insert(id, (now.mono, now.leader));
+                    return false;
+                }
                 if let Some(new) = live.get(&id).map(|new| stored(new, old.since)) {
                     let has_new_figures = may_refresh && new.is_observed && new.message != old.message;
                     if has_new_figures

@@ -426,3 +426,17 @@ fn a_service_on_a_silent_node_does_not_count_as_complete() {
         assert_eq!(health.services_complete, complete);
     }
 }
+
+#[test]
+fn each_automatic_promotion_is_announced() {
+    let mut world = World::new();
+    for write in [crate::store::Change::Create, crate::store::Change::Replace] {
+        let started = world.harness.now.leader;
+        let promoted =
+            Some(Promotion { started, from: "host1".into(), lineage: 1, copied: WallTime(0), is_automatic: true });
+        let changes = vec![write(Volume { promoted, ..Volume::new("data", NodeId(2)) }.into())];
+        world.harness.commit(&crate::store::Txn { changes, ..Default::default() });
+        world.run(20, |_, _| {});
+    }
+    assert_eq!(world.notices(), ["opened", "resolved", "opened"].map(|event| format!("{event} volume/data/promoted")));
+}

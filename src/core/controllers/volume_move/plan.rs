@@ -55,7 +55,7 @@ impl Move {
         self.names.iter().map(phase).collect::<Option<Vec<_>>>()?.pop()
     }
 
-    fn id(&self) -> String {
+    pub(super) fn id(&self) -> String {
         VolumeMove { to: self.to, phase: MovePhase::Copy, started: self.started, restore: None }.id(self.from)
     }
 
@@ -246,6 +246,9 @@ pub fn expected(view: &View) -> BTreeMap<NodeId, Expected> {
         if let Some(record) = view.volume_by_name(&subject.volume).filter(|_| is_frozen) {
             nodes.entry(record.node).or_default().shadows.insert(record.name.clone());
         }
+    }
+    for group in crate::standby::groups(view) {
+        nodes.entry(group.node).or_default().shadows.extend(group.names);
     }
     // Data that a service will be bound to when its next task starts, or that one of its replicas has written.
     let named = view.services().flat_map(|service| spec::placed_sources(&service.spec.task.container));

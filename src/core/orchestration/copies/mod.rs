@@ -143,7 +143,7 @@ pub(crate) fn explain(view: &View, record: &Volume) -> Option<Remedy> {
                 let adopt = adopt(&view.node_name(node));
                 advise!("; {} uses a copy from a move, without the data that was written since", adopt)
             });
-            advise!("bring its disk back, or {}{}", loss_advice(name), old.unwrap_or_default())
+            advise!("bring its disk back, or {}{}", way_on(record), old.unwrap_or_default())
         }
         CopyMismatch::HandedOver { to } => advise!(
             "bring {} back, which received the data, or run {} to use the old copy, without what was written since the move",
@@ -178,6 +178,17 @@ pub fn is_unwritten(view: &View, record: &Volume) -> bool {
 /// The ways to continue without a volume's copy, the one that keeps its data first.
 pub fn loss_remedy(name: &str) -> String {
     loss_advice(name).text
+}
+
+/// [`loss_advice`], unless the volume has a standby, which is newer than a backup.
+pub(crate) fn way_on(record: &Volume) -> Remedy {
+    match record.standby_copy() {
+        Some(_) => advise!(
+            "run {} to use its standby, without the data that was written since",
+            Advice::volume_promote(&record.name)
+        ),
+        None => loss_advice(&record.name),
+    }
 }
 
 pub(crate) fn loss_advice(name: &str) -> Remedy {

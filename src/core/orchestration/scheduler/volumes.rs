@@ -129,7 +129,8 @@ impl NewHomes {
             Some(obstacle) if view.node(node).is_none() => Binding::Wait(format!(
                 "{}; {}",
                 volume::waiting_for(view, name, node, obstacle),
-                copies::loss_remedy(name)
+                view.volume_by_name(name)
+                    .map_or_else(|| copies::loss_remedy(name), |record| copies::way_on(record).text)
             )),
             Some(obstacle) => Binding::Wait(volume::waiting_for(view, name, node, obstacle)),
             None => Binding::To(node, format!("volume {name}")),

@@ -170,7 +170,12 @@ pub fn finish_move_with(view: &View, name: &str, stamp: Option<&CopyStamp>, now:
     let disk = view.disk(moving.to).and_then(|disk| disk.id);
     let mut new = Volume { node: moving.to, stale, moving: None, current, disk, ..old.clone() };
     let mut disowned = Vec::new();
+    // Its standby may need a first copy again, which is not late yet.
+    if let Some(standby) = new.standby.as_mut() {
+        (standby.since, standby.failures, standby.error) = (now, 0, String::new());
+    }
     if moving.restore.is_some() {
+        new.promoted = old.promotion().cloned();
         disowned = copies::give_up(view, old, &mut new, GiveUpReason::Restore, |node, _| node != moving.to);
     }
     let mut finish = replace(new, now);
@@ -186,7 +191,8 @@ pub fn cancel_move(view: &View, name: &str, error: &str, now: WallTime) -> Resul
 
 /// As [`cancel_move`], when nobody has asked for that. A restore that fails means that a backup may be useless.
 pub fn fail_move(view: &View, name: &str, error: &str, now: WallTime) -> Result<Txn, Refusal> {
-    let restore_failed = find(view, name)?.restore().filter(|_| feature::level(view) >= 4).map(|_| now);
+    let restore_failed =
+        find(view, name)?.restore().filter(|it| it.standby.is_none() && feature::level(view) >= 4).map(|_| now);
     Ok(replace(Volume { restore_failed, ..without_move(view, name, error)? }, now))
 }
 

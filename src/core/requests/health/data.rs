@@ -43,12 +43,13 @@ pub(super) fn problems(view: &View, now: WallTime) -> Vec<Problem> {
         .chain(unkept)
         .chain(hidden)
         .chain(backups)
+        .chain(crate::standby::status::problems(view, now))
         .chain(backup::status::alarms(view, now))
         .collect()
 }
 
 fn of_volume(view: &View, volume: &Volume) -> Option<Remedy> {
-    let removed = || advise!("its node was removed; join that host again, or {}", copies::loss_advice(&volume.name));
+    let removed = || advise!("its node was removed; join that host again, or {}", copies::way_on(volume));
     copies::explain(view, volume).or_else(|| view.node(volume.node).is_none().then(removed))
 }
 

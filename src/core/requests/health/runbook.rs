@@ -37,7 +37,7 @@ pub const CODES: &[(Kind, &[&str])] = &[
             "configuration",
         ],
     ),
-    (Kind::Volume, &["copy", "separate", "shrunk", "move"]),
+    (Kind::Volume, &["copy", "separate", "shrunk", "move", "standby", "promoted"]),
     (Kind::Image, &["copies"]),
     (Kind::Backup, &["backup", "restore", "slow-restore"]),
     (

@@ -97,6 +97,7 @@ commands! {
         stack_rollback(stack) = ["stack", "rollback", stack];
         system_df() = ["system", "df", "--verbose"];
         volume_export(node, file, volume) = ["volume", "export", "--node", node, "-o", file, volume];
+        volume_standbys() = ["volume", "standbys"];
         volume_ls() = ["volume", "ls", "--cluster"];
         volume_move_cancel(volume) = ["volume", "move", "--cancel", volume];
     }
@@ -106,6 +107,7 @@ commands! {
         force_new_cluster() = ["init", "--force-new-cluster"];
         node_rm(node) = ["node", "rm", node];
         volume_adopt(volume, node) = ["volume", "adopt", volume, node];
+        volume_promote(volume) = ["volume", "promote", volume];
         volume_release(volume) = ["volume", "release", volume];
         volume_restore(snapshot, volume) = ["volume", "restore", "--snapshot", snapshot, volume];
         volume_rm(node, volume) = ["volume", "rm", "--node", node, volume];

@@ -1,15 +1,11 @@
 //! Standby volumes: what a service asks for, and what the store knows of each copy. Feature level 4.
 
-use super::{ReplaceAfter, TaskSpec};
-use crate::lease::LEASE_MAX;
-use crate::{NodeId, WallTime, spec};
+use crate::{NodeId, WallTime};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
 /// Without `replace_after`. A reboot should take less.
 pub const PROMOTION_DELAY: Duration = Duration::from_secs(300);
-/// A lease must outlast an election, even if `replace_after` is 0.
-const STANDBY_LEASE_MIN: Duration = Duration::from_secs(10);
 
 /// Asks for a copy of a task's volumes on another node. It covers all of them, because the task needs all to start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -89,23 +85,4 @@ pub struct Promotion {
     pub lineage: u64,
     pub copied: WallTime,
     pub is_automatic: bool,
-}
-
-impl TaskSpec {
-    /// The lease of a task that writes to a volume whose standby may be promoted unattended. It is as long as the wait for a
-    /// lost node: a shorter one would stop the task sooner when the quorum is lost, and gain nothing.
-    pub fn standby_lease(&self) -> Option<Duration> {
-        self.standby?.auto_promote_within?;
-        match self.placement.replace_after {
-            None => Some(PROMOTION_DELAY),
-            Some(ReplaceAfter::Delay(delay)) => Some(delay.clamp(STANDBY_LEASE_MIN, LEASE_MAX)),
-            Some(ReplaceAfter::Never) => None,
-        }
-    }
-
-    /// For how long the task may run without a manager. See [`crate::lease`].
-    pub fn lease(&self) -> Option<Duration> {
-        self.at_most_one
-            .or_else(|| self.standby_lease().filter(|_| spec::written_sources(&self.container).next().is_some()))
-    }
 }

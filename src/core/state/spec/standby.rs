@@ -1,13 +1,15 @@
-//! Validation of `Swarm.Standby`.
+//! Validation of `Swarm.Standby`, and the lease that follows from it.
 
-use crate::lease::over_after;
-use crate::model::{ReplaceAfter, ServiceSpec, StandbyPolicy, TaskSpec};
+use crate::lease::{LEASE_MAX, over_after};
+use crate::model::{PROMOTION_DELAY, ReplaceAfter, ServiceSpec, StandbyPolicy, TaskSpec};
 use crate::units::format_duration;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
 const EVERY: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_secs(24 * 3600);
 const RATE_MIN: u64 = 64 << 10;
+/// A lease must outlast an election, even if `replace_after` is 0.
+const STANDBY_LEASE_MIN: Duration = Duration::from_secs(10);
 
 /// What is wrong with the service's policy. The message uses the keys of compose files.
 pub fn standby(spec: &ServiceSpec) -> Result<(), String> {
@@ -52,4 +54,23 @@ pub fn standby_terms(policy: StandbyPolicy) -> Result<(), String> {
         ),
     ];
     rules.into_iter().find(|(holds, _)| !holds).map_or(Ok(()), |(_, rule)| Err(rule.to_owned()))
+}
+
+impl TaskSpec {
+    /// The lease of a task that writes to a volume whose standby may be promoted unattended. It is as long as the wait for a
+    /// lost node: a shorter one would stop the task sooner when the quorum is lost, and gain nothing.
+    pub fn standby_lease(&self) -> Option<Duration> {
+        self.standby?.auto_promote_within?;
+        match self.placement.replace_after {
+            None => Some(PROMOTION_DELAY),
+            Some(ReplaceAfter::Delay(delay)) => Some(delay.clamp(STANDBY_LEASE_MIN, LEASE_MAX)),
+            Some(ReplaceAfter::Never) => None,
+        }
+    }
+
+    /// For how long the task may run without a manager. See [`crate::lease`].
+    pub fn lease(&self) -> Option<Duration> {
+        self.at_most_one
+            .or_else(|| self.standby_lease().filter(|_| super::written_sources(&self.container).next().is_some()))
+    }
 }

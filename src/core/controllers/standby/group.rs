@@ -1,0 +1,104 @@
+//! Finds the volumes that are copied and promoted as one: those that tasks or pods mount together, directly or through others.
+
+use crate::backup::coverage::volumes_in_slot;
+use crate::copies::{self, Verdict};
+use crate::image::copies::is_ready;
+use crate::model::{StandbyCopy, StandbyPolicy, Task, Volume};
+use crate::store::View;
+use crate::volume_move::plan::with_companions;
+use crate::{NodeId, volume};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Group {
+    pub node: NodeId,
+    /// Sorted, and not empty.
+    pub names: Vec<String>,
+    pub policy: StandbyPolicy,
+}
+
+/// The groups that are to have a standby. A volume that holds only project files needs none of its own.
+pub fn groups(view: &View) -> Vec<Group> {
+    let mut all: Vec<Group> = Vec::new();
+    for service in view.services().filter(|it| !it.removing && it.spec.task.one_off.is_none()) {
+        let Some(policy) = service.spec.task.standby else { continue };
+        let main = view.main_of(service).unwrap_or(service);
+        // A stopped service keeps its standby, and a mistyped count must not cost a pass for each replica.
+        let slots = main.wanted_replicas().unwrap_or(1).min(view.volumes().count() as u64).max(1);
+        for slot in 1..=slots {
+            let mounted = view.sidecars_of(main).chain([main]).flat_map(|member| volumes_in_slot(member, slot));
+            let mut by_node: BTreeMap<NodeId, Vec<String>> = BTreeMap::new();
+            for record in mounted.filter_map(|(name, _)| view.volume_by_name(&name)) {
+                by_node.entry(record.node).or_default().extend(with_companions(view, record));
+            }
+            by_node.into_iter().for_each(|(node, names)| add(&mut all, Group { node, names, policy }));
+        }
+    }
+    for group in &mut all {
+        group.names.retain(|name| view.volume_by_name(name).is_some_and(|it| !copies::is_removed(view, it)));
+    }
+    all.retain(|group| group.records(view).any(|record| !copies::is_unwritten(view, record)));
+    all.sort_by(|one, other| one.names.cmp(&other.names));
+    all
+}
+
+fn add(all: &mut Vec<Group>, mut new: Group) {
+    let overlaps =
+        |other: &mut Group| other.node == new.node && other.names.iter().any(|name| new.names.contains(name));
+    for other in all.extract_if(.., overlaps).collect::<Vec<_>>() {
+        new.names.extend(other.names);
+        new.policy = new.policy.merge(other.policy);
+    }
+    new.names.sort();
+    new.names.dedup();
+    all.push(new);
+}
+
+/// The volume's group. A lost volume keeps its standby after its policy has gone, and then has the default one.
+pub fn group_of(view: &View, record: &Volume) -> Group {
+    let found = groups(view).into_iter().find(|group| group.names.contains(&record.name));
+    found.unwrap_or_else(|| Group {
+        node: record.node,
+        names: with_companions(view, record),
+        policy: StandbyPolicy::default(),
+    })
+}
+
+/// Whether the volume is at rest on a node that responds and has its data. Otherwise its standby may be all there is.
+pub(super) fn is_healthy(view: &View, record: &Volume) -> bool {
+    record.moving.is_none()
+        && record.current.is_some()
+        && is_ready(view, record.node)
+        && copies::judge(view, record) == Verdict::Use
+}
+
+/// The lineages that were given up while their disk was out of reach. A standby may be the last copy of one.
+pub(super) fn orphaned<'a>(view: &'a View, record: &'a Volume) -> impl Iterator<Item = u64> {
+    let is_present = |disk| view.disks().any(|it| it.id == Some(disk) && !view.is_node_lost(it.node));
+    let is_promoted = |lineage| record.promoted.as_ref().is_some_and(|it| it.lineage == lineage);
+    let is_current = |lineage| record.current.as_ref().is_some_and(|it| it.lineage == lineage);
+    let away = record.given_up.iter().filter(move |it| !is_present(it.disk)).map(|it| it.lineage);
+    away.filter(move |lineage| !is_promoted(*lineage) && !is_current(*lineage))
+}
+
+impl Group {
+    pub fn records<'a>(&'a self, view: &'a View) -> impl Iterator<Item = &'a Volume> {
+        self.names.iter().filter_map(|name| view.volume_by_name(name)).map(|record| &**record)
+    }
+
+    /// The tasks that use the volumes or wait to. One may come several times.
+    pub fn tasks<'a>(&'a self, view: &'a View) -> impl Iterator<Item = &'a Arc<Task>> {
+        self.names.iter().flat_map(|name| volume::users(view, name))
+    }
+
+    /// The oldest of the volumes' copies, if each has one and all are on one node.
+    pub fn copy(&self, view: &View) -> Option<StandbyCopy> {
+        let all: Vec<StandbyCopy> = self.records(view).map(Volume::standby_copy).collect::<Option<_>>()?;
+        all.iter().copied().min_by_key(|copy| copy.time).filter(|oldest| all.iter().all(|it| it.node == oldest.node))
+    }
+
+    pub fn is_healthy(&self, view: &View) -> bool {
+        self.records(view).all(|record| is_healthy(view, record))
+    }
+}

@@ -1,0 +1,42 @@
+//! Standby volumes: a recent, consistent copy of each [`Group`] of volumes on another node.
+//!
+//! The [`Replicator`] runs a round for each group. The target keeps two [generations](Generations) of a volume, patches
+//! the spare one and then publishes it, so an interrupted round never damages the standby. A [promotion] is a restore
+//! whose data is already on its node: it adds no rule about which copy wins.
+
+mod generations;
+mod group;
+pub mod promotion;
+mod protocol;
+mod replicator;
+mod round;
+pub mod status;
+mod survey;
+#[cfg(test)]
+mod tests;
+
+pub use generations::{Generations, Manifest, Published};
+pub use group::{Group, group_of, groups};
+pub use protocol::{Captured, Listing, Operation, Reply, Transfer};
+pub use replicator::{Replicator, Request};
+
+use crate::WallTime;
+use crate::model::{Standby, Volume};
+use crate::store::{Change, ObjectRef, Precondition, Txn};
+
+/// Sets each record's standby to what `change` makes of it. Records that would stay the same are not written.
+fn update<'a>(
+    records: impl IntoIterator<Item = &'a Volume>,
+    now: WallTime,
+    change: impl Fn(&Volume, Standby) -> Option<Standby>,
+) -> Txn {
+    let mut txn = Txn { wall: now, ..Txn::default() };
+    for old in records {
+        let standby = change(old, old.standby.clone().unwrap_or(Standby { since: now, ..Standby::default() }));
+        if standby != old.standby {
+            txn.preconditions.push(Precondition::Version(ObjectRef::Volume(old.id), old.meta.version));
+            txn.changes.push(Change::Replace(Volume { standby, ..old.clone() }.into()));
+        }
+    }
+    txn
+}

@@ -1,0 +1,149 @@
+//! Decides whether a standby may take its volume's place. The [mover](crate::volume_move::mover) then installs it.
+//!
+//! # Why an unattended promotion never makes a second writer
+//! It starts only when the store shows that every task which could write to the old copy has ended. For a node that is
+//! lost, the store shows that only once the task's [lease](crate::lease) has passed. The move starts at its cutover, in
+//! which no task is assigned, and it checks for writers again before it finishes.
+
+use super::Group;
+use crate::control::Refusal;
+use crate::copies::{self, Doubt, Verdict};
+use crate::image::copies::is_ready;
+use crate::model::*;
+use crate::store::{Change, ObjectRef, Precondition, Txn, View};
+use crate::units::{format_duration, rough_duration};
+use crate::volume_move::plan::check_target;
+use crate::{WallTime, lease, maintenance, volume};
+use std::time::Duration;
+
+/// Why the cluster does not promote a standby by itself.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Obstacle {
+    #[error("its x-standby has no auto_promote_within")]
+    Manual,
+    #[error("it has no complete copy")]
+    NoCopy,
+    #[error("no task needs it")]
+    Unused,
+    #[error("a task of {0} writes to it without a lease")]
+    NoLease(String),
+    #[error("service {0} also writes to a host directory, which has no standby")]
+    HostDirectory(String),
+    #[error("{0}")]
+    Target(String),
+    #[error("the copy would be {} old, and auto_promote_within is {}", rough_duration(*.age), format_duration(*.within))]
+    TooOld { age: Duration, within: Duration },
+    #[error("its node is in maintenance")]
+    Maintenance,
+    #[error("it is being moved, or its data may still be on a node that is up")]
+    NotLost,
+}
+
+/// The copy that would be promoted at the time `at`, as far as that does not depend on the volumes' node.
+pub fn check(view: &View, group: &Group, at: WallTime) -> Result<StandbyCopy, Obstacle> {
+    let within = group.policy.auto_promote_within.ok_or(Obstacle::Manual)?;
+    let copy = group.copy(view).ok_or(Obstacle::NoCopy)?;
+    if !group.tasks(view).any(|task| task.is_wanted()) {
+        return Err(Obstacle::Unused);
+    }
+    if let Some(task) = writers(view, group).find(|task| task.spec.lease().is_none()) {
+        return Err(Obstacle::NoLease(task.service_name.clone()));
+    }
+    // Writes would be given up for a task that could not start anyway.
+    let is_bound = |task: &Task| task.spec.container.keep_data && volume::host_node(view, task) == Some(group.node);
+    if let Some(task) = group.tasks(view).find(|task| is_bound(task) || volume::sidecar_anchor(view, task).is_some()) {
+        return Err(Obstacle::HostDirectory(task.service_name.clone()));
+    }
+    check_target(view, &group.names, copy.node).map_err(Obstacle::Target)?;
+    let age = at.since(copy.time);
+    if age > within { Err(Obstacle::TooOld { age, within }) } else { Ok(copy) }
+}
+
+fn writers<'a>(view: &'a View, group: &'a Group) -> impl Iterator<Item = &'a Task> {
+    group.names.iter().flat_map(|name| volume::live_writers(view, name))
+}
+
+/// For how long a node that is down may merely be rebooting.
+fn delay(view: &View, group: &Group) -> Duration {
+    let services = group.tasks(view).filter_map(|task| view.service(task.service));
+    let delays = services.filter_map(|service| match service.spec.task.placement.replace_after {
+        Some(ReplaceAfter::Delay(delay)) => Some(delay),
+        Some(ReplaceAfter::Never) | None => None,
+    });
+    delays.max().unwrap_or(PROMOTION_DELAY)
+}
+
+/// About how long after the loss of its node the group is promoted.
+pub fn wait(view: &View, group: &Group) -> Duration {
+    writers(view, group).filter_map(lease::task_over_after).fold(delay(view, group), Duration::max)
+}
+
+/// The promotion of a group whose node is lost. `None` while it is too early.
+pub fn automatic(view: &View, group: &Group, now: WallTime) -> Result<Option<Txn>, Obstacle> {
+    let copy = check(view, group, now)?;
+    if !view.is_node_lost(group.node) || !group.records(view).all(|it| crate::backup::recovery::is_lost(view, it)) {
+        return Err(Obstacle::NotLost);
+    }
+    if maintenance::is_away(view, group.node) {
+        return Err(Obstacle::Maintenance);
+    }
+    let node = view.node(group.node);
+    if node.is_some_and(|node| now < node.status.since + delay(view, group)) || writers(view, group).next().is_some() {
+        return Ok(None);
+    }
+    let mut txn = start(view, group, copy, true, now);
+    // A node that is back before this is committed keeps its volumes.
+    txn.preconditions.extend(node.map(|node| Precondition::Version(ObjectRef::Node(node.id), node.meta.version)));
+    Ok(Some(txn))
+}
+
+/// The promotion that a user asks for. It waits for no lease: the user vouches that the old task has ended.
+pub fn manual(view: &View, group: &Group, now: WallTime) -> Result<Txn, Refusal> {
+    let (names, source) = (group.names.join(", "), view.node_name(group.node));
+    let cannot = |why: String| Err(Refusal::NotNow(format!("cannot promote the standby of {names}: {why}")));
+    for record in group.records(view) {
+        let name = &record.name;
+        if record.moving.is_some() {
+            return cannot(format!(
+                "a move, a restore or a promotion is under way; wait, or run \"swarm volume move --cancel {name}\""
+            ));
+        }
+        if record.standby_copy().is_none() {
+            return cannot(format!("volume {name} has none; see \"swarm volume standbys\""));
+        }
+        if let Verdict::Follow(node, _) | Verdict::Wait(Doubt::Unreported(node)) = copies::judge(view, record) {
+            return cannot(format!("{} may have newer data; try again once it is ready or down", view.node_name(node)));
+        }
+    }
+    let Some(copy) = group.copy(view) else { return cannot("their copies are on different nodes".to_owned()) };
+    let target = view.node_name(copy.node);
+    // This also keeps a repeated command from promoting the next standby.
+    if group.is_healthy(view) && super::status::failure(view, group).is_none() {
+        let first = &group.names[0];
+        return cannot(format!(
+            "{source} is up and has the data; \"swarm volume move {first} {target}\" loses no writes"
+        ));
+    }
+    if !is_ready(view, group.node) && !view.is_node_lost(group.node) {
+        return cannot(format!("{source} may be restarting; try again once \"swarm node ls\" shows it as down"));
+    }
+    match volume::obstacle(view, copy.node) {
+        Some(obstacle) => cannot(format!("it is on {target}, which {obstacle}")),
+        None => Ok(start(view, group, copy, false, now)),
+    }
+}
+
+pub(crate) fn start(view: &View, group: &Group, copy: StandbyCopy, is_automatic: bool, now: WallTime) -> Txn {
+    let mut txn =
+        Txn { wall: now, preconditions: vec![Precondition::Present(ObjectRef::Node(copy.node))], ..Txn::default() };
+    for (old, own) in group.records(view).filter_map(|record| Some((record, record.standby_copy()?))) {
+        let from = view.node_name(old.node);
+        let standby = Some(Promotion { started: now, from, lineage: own.lineage, copied: own.time, is_automatic });
+        let source =
+            RestoreSource { target: String::new(), volume: old.name.clone(), snapshot: String::new(), standby };
+        let moving = Some(VolumeMove { to: copy.node, phase: MovePhase::Cutover, started: now, restore: Some(source) });
+        txn.preconditions.push(Precondition::Version(ObjectRef::Volume(old.id), old.meta.version));
+        txn.changes.push(Change::Replace(Volume { moving, error: String::new(), ..old.clone() }.into()));
+    }
+    txn
+}

@@ -1,0 +1,182 @@
+use super::promotion::{self, Obstacle};
+use super::*;
+use crate::controller::testing::Harness;
+use crate::controller::{CallError, CallErrorKind};
+use crate::model::*;
+use crate::rehearsal::loss::forecast;
+use crate::store::{Object, View};
+use crate::{NodeId, ServiceId, TaskId};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// Service `db` runs on node 1 with the volumes `data` and `wal`.
+struct Scene {
+    harness: Harness<Replicator>,
+    disks: BTreeMap<NodeId, Listing>,
+    failing: Option<NodeId>,
+}
+
+impl Scene {
+    /// After its first rounds.
+    fn new(auto_promote_within: Option<Duration>) -> Self {
+        let mut spec = ServiceSpec::new("db", ServiceMode::Replicated { replicas: 1 }, ContainerSpec::default());
+        spec.task.standby = Some(StandbyPolicy { every: 10 * SECOND, auto_promote_within, ..StandbyPolicy::default() });
+        spec.task.placement.replace_after = Some(ReplaceAfter::Delay(20 * SECOND));
+        let mut objects: Vec<Object> = vec![Disk::new(NodeId(2)).into()];
+        for name in ["data", "wal"] {
+            spec.task.container.mounts.push(Mount {
+                target: format!("/{name}"),
+                source: MountSource::volume(name),
+                read_only: false,
+            });
+            let current = Some(CurrentCopy::of(&CopyStamp::new(7, CopyOrigin::Local)));
+            objects.push(Volume { current, owner: "db".into(), ..Volume::new(name, NodeId(1)) }.into());
+        }
+        let mut task = Task::new(TaskId(1), ServiceId(1), 1, spec.task.clone().into());
+        (task.node, task.status.state, task.desired) = (Some(NodeId(1)), TaskState::Running, TaskState::Running);
+        objects.extend([Object::Service(Service::new(ServiceId(1), spec).into()), Object::Task(task.into())]);
+        let mut scene =
+            Self { harness: Harness::new(Replicator::default(), objects), disks: BTreeMap::new(), failing: None };
+        scene.run(12);
+        scene
+    }
+
+    fn run(&mut self, seconds: u64) {
+        for _ in 0..seconds {
+            self.harness.now.leader = self.harness.now.leader + SECOND;
+            self.harness.run(1, |request| {
+                let (node, operation) = match request {
+                    Request::Node(node, operation) => (node, operation),
+                    Request::Send { .. } => return Ok(Reply::Sent { bytes: 1 }),
+                    Request::FetchImages(..) => return Ok(Reply::Done),
+                };
+                let disk = self.disks.entry(node).or_default();
+                match operation {
+                    _ if self.failing == Some(node) => {
+                        return Err(CallError { node, kind: CallErrorKind::Failed, message: "no space".into() });
+                    }
+                    Operation::List => return Ok(Reply::Listed(disk.clone())),
+                    Operation::Open { .. } => return Ok(Reply::Opened { round: 1 }),
+                    Operation::Capture { .. } => return Ok(Reply::Captured(Captured::default())),
+                    Operation::Publish { round, lineages, time } => {
+                        disk.extend(lineages.into_iter().map(|(name, lineage)| {
+                            (name, Some(Published { round, generation: 0, lineage, time, labels: Labels::new() }))
+                        }))
+                    }
+                    Operation::Discard { name, .. } => drop(disk.remove(&name)),
+                    Operation::Stage { .. } => panic!("the mover stages"),
+                }
+                Ok(Reply::Done)
+            });
+        }
+    }
+
+    fn view(&self) -> View {
+        self.harness.store.view()
+    }
+    fn now(&self) -> WallTime {
+        self.harness.now.leader
+    }
+    fn group(&self) -> Group {
+        groups(&self.view()).remove(0)
+    }
+    fn target(&self) -> Option<u128> {
+        self.group().copy(&self.view()).map(|copy| copy.node.0)
+    }
+    fn promoted(&self) -> usize {
+        self.view().volumes().filter(|it| it.promotion().is_some()).count()
+    }
+    fn problems(&self) -> String {
+        status::problems(&self.view(), self.now()).into_iter().map(|it| it.message).collect()
+    }
+
+    fn change(&mut self, change: Change) {
+        self.harness.commit(&Txn { wall: self.now(), changes: vec![change], ..Txn::default() });
+    }
+
+    fn lose_source(&mut self) {
+        self.change(Change::NodeStatus {
+            node: NodeId(1),
+            status: NodeStatus { state: NodeState::Down, since: self.now(), ..NodeStatus::default() },
+        });
+    }
+
+    fn end_lease(&mut self) {
+        self.change(Change::TaskStatus {
+            task: TaskId(1),
+            status: TaskStatus { state: TaskState::Orphaned, ..TaskStatus::default() },
+        });
+        let next = Task::new(TaskId(2), ServiceId(1), 1, self.view().task(TaskId(1)).unwrap().spec.clone());
+        self.change(Change::Create(Object::Task(next.into())));
+    }
+}
+
+#[test]
+fn a_promotion_waits_for_both_the_lease_and_the_delay() {
+    for (lease, rest) in [(40, 2), (5, 16)] {
+        let mut scene = Scene::new(Some(120 * SECOND));
+        scene.lose_source();
+        scene.run(lease);
+        scene.end_lease();
+        scene.run(rest - 2);
+        assert_eq!(scene.promoted(), 0);
+        scene.run(3);
+        assert_eq!(scene.promoted(), 2);
+    }
+}
+
+#[test]
+fn a_copy_that_has_fallen_behind_is_reported_and_left_to_a_user() {
+    let mut scene = Scene::new(Some(120 * SECOND));
+    assert_eq!(scene.problems(), "");
+    scene.failing = Some(NodeId(1));
+    scene.run(110);
+    assert!(scene.problems().contains("no space"), "{}", scene.problems());
+    scene.lose_source();
+    scene.end_lease();
+    scene.run(30);
+    assert!(matches!(promotion::automatic(&scene.view(), &scene.group(), scene.now()), Err(Obstacle::TooOld { .. })));
+    assert!(scene.promoted() == 0 && scene.problems().contains("auto_promote_within is 2m"));
+    promotion::manual(&scene.view(), &scene.group(), scene.now()).unwrap();
+}
+
+#[test]
+fn a_healthy_volume_is_moved_and_not_promoted() {
+    let scene = Scene::new(None);
+    let refusal = promotion::manual(&scene.view(), &scene.group(), scene.now()).unwrap_err();
+    assert!(refusal.to_string().contains("swarm volume move data"), "{refusal}");
+}
+
+#[test]
+fn a_full_target_is_replaced_and_then_emptied() {
+    let mut scene = Scene::new(None);
+    assert_eq!(scene.target(), Some(2));
+    scene.failing = Some(NodeId(2));
+    scene.run(20);
+    scene.failing = None;
+    scene.run(20);
+    assert_eq!((scene.target(), scene.disks[&NodeId(2)].len()), (Some(3), 0));
+}
+
+#[test]
+fn the_standby_of_a_lost_volume_is_found_after_the_store_forgot_it() {
+    let mut scene = Scene::new(None);
+    scene.lose_source();
+    scene.harness.commit(&update(scene.group().records(&scene.view()), scene.now(), |_, _| None));
+    assert_eq!(scene.target(), None);
+    scene.run(40);
+    assert_eq!((scene.target(), scene.disks[&NodeId(2)].len(), scene.promoted()), (Some(2), 2, 0));
+}
+
+#[test]
+fn the_forecast_knows_who_promotes() {
+    for (within, expected) in [(None, "Down"), (Some(120 * SECOND), "Restarts")] {
+        let scene = Scene::new(within);
+        let effects = forecast(&scene.view(), scene.view().node(NodeId(1)).unwrap(), scene.now(), &|| true).effects;
+        let of = |name: &str| effects.iter().find(|it| it.name == name).unwrap();
+        assert_eq!(format!("{:?}", of("db").outcome), expected, "{effects:?}");
+        assert!(of("wal").message.contains("since its standby"), "{effects:?}");
+    }
+}
