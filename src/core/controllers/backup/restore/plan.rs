@@ -184,7 +184,9 @@ impl<'a> Survey<'a> {
         for subject in targets.iter().flat_map(|target| all.values().filter(|it| it.target.id == target.id)) {
             let Some(stack) = subject.unit() else { continue };
             let is_wanted = match order.scope.is_recovery() {
-                true => view.volume_by_name(&subject.volume).is_some_and(|record| recovery::is_lost(view, record)),
+                true => view
+                    .volume_by_name(&subject.volume)
+                    .is_some_and(|it| recovery::is_lost(view, it) && !recovery::has_newer_standby(view, it)),
                 false => stack == order.stack,
             };
             if is_wanted && seen.insert(&subject.volume) {
@@ -386,6 +388,11 @@ impl<'a> Survey<'a> {
             "has no backup".to_owned()
         };
         let volumes = lost.filter(|name| !is_wanted(name)).map(|name| {
+            if view.volume_by_name(&name).is_some_and(|record| recovery::has_newer_standby(view, record)) {
+                return format!(
+                    "volume {name} is not restored, because its standby is newer; run \"swarm volume promote {name}\""
+                );
+            }
             format!(
                 "volume {name} is lost and {place}; \"swarm volume release {name}\" starts its tasks without its data"
             )
