@@ -22,6 +22,8 @@ pub enum BackupLoss {
     Mode,
     #[error("no longer has its backups verified")]
     Verification,
+    #[error("no longer has a standby; that copy is deleted")]
+    Standby,
 }
 
 /// The policy for the volume of `old` that is most like it.
@@ -83,7 +85,7 @@ pub(super) fn keep_stronger(failed: &ServiceSpec, previous: &mut ServiceSpec) {
                 }
                 BackupLoss::Target(target) => new.target = target,
                 // Of two consistent modes, only the previous one is known to work with the previous image.
-                BackupLoss::Mode | BackupLoss::Verification | BackupLoss::Ended => {}
+                BackupLoss::Mode | BackupLoss::Verification | BackupLoss::Ended | BackupLoss::Standby => {}
             }
         }
     }

@@ -1,5 +1,5 @@
 //! Guards: the settings that protect an application or its data. They are a route's password, allow list, forward auth
-//! and rate limit, and a volume's backups.
+//! and rate limit, and a volume's backups and standby.
 //!
 //! A guard is an ordinary field of a spec, so any older spec or other file can drop it. This module has the one
 //! comparison that plans, the audit log, token checks and automatic rollbacks use to notice that. A change that cannot be
@@ -119,6 +119,13 @@ pub fn weakened(view: &View, txns: &[Txn]) -> Vec<Weakening> {
                     for how in routes::losses((&old.options, &before), (&new.options, &after)) {
                         add(Loss::Route { address: new.to_string(), how });
                     }
+                }
+            }
+            if spec.task.standby.is_some()
+                && after.specs().any(|new| new.name == spec.name && new.task.standby.is_none())
+            {
+                for record in view.volumes().filter(|it| it.owner == spec.name && it.standby.is_some()) {
+                    add(Loss::Backup { volume: record.name.clone(), how: BackupLoss::Standby });
                 }
             }
             let has_image_volumes = view.service_by_name(&spec.name).is_some_and(|it| !it.image_volumes.is_empty());
