@@ -3,6 +3,7 @@
 use super::{Effect, Kind, Outcome};
 use crate::backup::coverage::writes;
 use crate::model::Node;
+use crate::standby::{self, Group, promotion};
 use crate::store::View;
 use crate::units::rough_duration;
 use crate::{WallTime, copies, spec};
@@ -20,17 +21,37 @@ pub(super) fn since_backup(backup: Option<WallTime>, now: WallTime) -> String {
     }
 }
 
+fn since_standby(view: &View, group: &Group, name: &str, now: WallTime) -> Option<Effect> {
+    let copy = group.copy(view).filter(|copy| !view.is_node_lost(copy.node))?;
+    let (node, age) = (view.node_name(copy.node), rough_duration(now.since(copy.time)));
+    let remedy = match promotion::check(view, group, now + promotion::wait(view, group)) {
+        Ok(_) => "shorten x-standby's every to lose less".to_owned(),
+        Err(obstacle) => format!("you would have to run \"swarm volume promote {name}\", because {obstacle}"),
+    };
+    let message = format!("what was written since its standby on {node} was copied, {age} ago");
+    Some(Kind::Volume.effect(name, Outcome::DataLost, message, remedy))
+}
+
 /// `end` is the state after the dry run.
 pub(super) fn effects(view: &View, end: &View, node: &Node, now: WallTime) -> Vec<Effect> {
-    let (mut effects, mut seen) = (Vec::new(), BTreeSet::new());
+    let (mut effects, mut seen, groups) = (Vec::new(), BTreeSet::new(), standby::groups(view));
     for record in view.volumes().filter(|it| it.node == node.id && it.released.is_empty()) {
         let (name, backup) = (&record.name, last_backup(view, &record.name));
         seen.insert(name);
         if copies::is_unwritten(view, record) {
             continue;
         }
-        let remedy =
-            if backup.is_some() { "back it up more often, or replicate it in the application" } else { "add x-backup" };
+        if let Some(effect) =
+            groups.iter().find(|it| it.names.contains(name)).and_then(|group| since_standby(view, group, name, now))
+        {
+            effects.push(effect);
+            continue;
+        }
+        let remedy = match (&record.standby, backup) {
+            (Some(_), _) => "its standby is not usable; see \"swarm volume standbys\"",
+            (None, Some(_)) => "add x-standby, or replicate it in the application",
+            (None, None) => "add x-backup and x-standby",
+        };
         effects.push(match end.volume(record.id).is_some_and(|it| it.node == node.id && it.released.is_empty()) {
             true => Kind::Volume.effect(name, Outcome::DataLost, since_backup(backup, now), remedy),
             false => Kind::Volume.effect(

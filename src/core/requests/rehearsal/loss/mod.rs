@@ -4,6 +4,7 @@
 mod cluster;
 mod data;
 mod services;
+mod standbys;
 
 use super::Rehearsal;
 use crate::image::copies::is_ready;
@@ -92,10 +93,11 @@ pub fn forecast(view: &View, node: &Node, now: WallTime, may_go_on: &dyn Fn() ->
         let txn = Txn { wall: now, changes: cut_off.into_iter().chain([node]).map(down).collect(), ..Txn::default() };
         // Its IDs count up from a number that no stored ID is near.
         let mut rehearsal = Rehearsal { awaited: affected, ..Rehearsal::new(view, now, !node.id.0 >> 1) };
-        let played = (may_go_on() && rehearsal.apply(&txn).is_ok()).then(|| rehearsal.run_while(may_go_on));
-        match played.filter(|played| played.is_whole) {
-            Some(played) => {
-                effects.extend(services::after(view, &lost, &played));
+        let played = (may_go_on() && rehearsal.apply(&txn).is_ok())
+            .then(|| (standbys::promote(&mut rehearsal, &lost, now), rehearsal.run_while(may_go_on)));
+        match played.filter(|(_, played)| played.is_whole) {
+            Some((waits, played)) => {
+                effects.extend(services::after(view, &lost, &played, &waits));
                 end = played.view;
             }
             None => effects.push(Kind::Cluster.effect(

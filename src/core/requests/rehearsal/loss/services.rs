@@ -7,7 +7,7 @@ use crate::model::{DependencyCondition, PlatformImage, Service, Task};
 use crate::store::View;
 use crate::units::rough_duration;
 use crate::{NodeId, ServiceId, volume};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 fn is_on(task: &Task, nodes: &BTreeSet<NodeId>) -> bool {
@@ -48,12 +48,26 @@ pub(super) fn without_quorum(view: &View, lost: &BTreeSet<NodeId>, affected: &BT
 }
 
 /// Also for services that give way to one of a higher priority.
-pub(super) fn after(view: &View, lost: &BTreeSet<NodeId>, played: &Rehearsed) -> Vec<Effect> {
+pub(super) fn after(
+    view: &View,
+    lost: &BTreeSet<NodeId>,
+    played: &Rehearsed,
+    waits: &BTreeMap<ServiceId, Duration>,
+) -> Vec<Effect> {
     let services = played.services.iter().filter_map(|outlook| view.service(outlook.service.id));
-    services.filter(|it| is_server(it)).filter_map(|service| of_service(view, lost, played, service)).collect()
+    services
+        .filter(|it| is_server(it))
+        .filter_map(|service| of_service(view, lost, played, service, waits.get(&service.id).copied()))
+        .collect()
 }
 
-fn of_service(view: &View, lost: &BTreeSet<NodeId>, played: &Rehearsed, service: &Service) -> Option<Effect> {
+fn of_service(
+    view: &View,
+    lost: &BTreeSet<NodeId>,
+    played: &Rehearsed,
+    service: &Service,
+    promotion: Option<Duration>,
+) -> Option<Effect> {
     let (name, end) = (&service.spec.name, &played.view);
     let here: Vec<_> =
         view.tasks_of_service(service.id).filter(|task| task.is_wanted() && volume::is_live(task)).collect();
@@ -71,10 +85,16 @@ fn of_service(view: &View, lost: &BTreeSet<NodeId>, played: &Rehearsed, service:
         let waits =
             actions().find_map(|action| if let Deed::Wait { reason } = &action.deed { Some(reason) } else { None });
         let placement = &service.spec.task.placement;
+        let mut records = here.iter().flat_map(|task| volume::claims(view, task)).filter_map(|it| view.volume(it.id));
+        let has_standby = records.any(|record| record.standby_copy().is_some());
         let (reason, remedy) = match waits {
-            _ if is_bound => {
-                ("it waits for its data", "keep a backup to restore, or replicate the data in the application")
-            }
+            _ if is_bound && promotion.is_none() => match has_standby {
+                true => ("it waits until you promote its standby", "see its volume"),
+                false => (
+                    "it waits for its data",
+                    "add x-standby with auto_promote_within, or replicate the data in the application",
+                ),
+            },
             Some(reason) if placement.replace_after != Some(crate::model::ReplaceAfter::Never) => {
                 (reason.as_str(), "add a host that fits, or relax its constraints and reservations")
             }
@@ -87,9 +107,14 @@ fn of_service(view: &View, lost: &BTreeSet<NodeId>, played: &Rehearsed, service:
     if let Some(effect) = without_image(end, service, stayed.len(), before) {
         return Some(effect);
     }
-    let delay = actions().map(|action| action.after).max().filter(|delay| *delay >= Duration::from_secs(10));
+    let delay = actions()
+        .map(|action| action.after)
+        .max()
+        .map(|after| after + promotion.unwrap_or_default())
+        .filter(|delay| *delay >= Duration::from_secs(10));
     let delay = delay.map(|delay| format!(" after {}", rough_duration(delay))).unwrap_or_default();
     let (meanwhile, remedy) = match stayed.len() {
+        0 if promotion.is_some() => ("it is down".to_owned(), "shorten x-replace-after to shorten the gap"),
         0 => ("it is down".to_owned(), "run a second replica on another host to avoid the gap"),
         count => (format!("{count} of {before} replicas remain"), ""),
     };
