@@ -77,7 +77,7 @@ pub(super) async fn live_users(containers: &Containers, path: &Path) -> Result<V
 pub(super) fn failure(error: TransferError) -> Failure {
     let message = node::error::chain(&error);
     match error {
-        TransferError::Volume(VolumeError::NotFound(_)) => Failure::NotFound(message),
+        TransferError::Volume(VolumeError::NotFound(_)) | TransferError::NoStandby { .. } => Failure::NotFound(message),
         TransferError::Volume(VolumeError::Name(_)) | TransferError::Archive { .. } => Failure::Invalid(message),
         TransferError::Volume(VolumeError::UsedMeanwhile(_))
         | TransferError::Mounted { .. }

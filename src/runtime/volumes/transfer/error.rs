@@ -21,6 +21,8 @@ pub enum TransferError {
     Exists { name: String },
     #[error("volume {name} is not empty; import under another name, or remove it first, which deletes its data")]
     NotEmpty { name: String },
+    #[error("it has no standby of volume {name} that is as recent as recorded")]
+    NoStandby { name: String },
     /// The staged copy changed after this pass was prepared. A new pass can succeed.
     #[error("the copy was superseded by a newer one")]
     Superseded,

@@ -6,6 +6,7 @@
 use super::error::{Result, TransferError, at, malformed};
 use super::format::{CHUNK_BYTES, Chunk, INDEX_MAGIC, digest, read_frame, read_magic, write_bytes, write_frame};
 use super::walk::{Step, walk};
+use crate::pieces::Archive;
 use nix::errno::Errno;
 use nix::unistd::{Whence, lseek};
 use serde::{Deserialize, Serialize};
@@ -50,8 +51,13 @@ enum Item {
 impl Index {
     /// Reads and hashes every file below `root`.
     pub fn scan(root: &OwnedFd) -> Result<Self> {
+        Self::scan_in(root, CHUNK_BYTES)
+    }
+
+    /// As [`Self::scan`], for a sender with chunks of this size.
+    pub fn scan_in(root: &OwnedFd, chunk_bytes: usize) -> Result<Self> {
         let mut index = Self::default();
-        let mut buffer = vec![0; CHUNK_BYTES];
+        let mut buffer = vec![0; chunk_bytes];
         walk(root, |path, step| {
             let Step::File(inode) = step else { return Ok(()) };
             let mut chunks = Vec::new();
@@ -74,6 +80,14 @@ impl Index {
             write_frame(out, &Item::End)?;
         }
         write_frame(out, &Item::End)
+    }
+
+    /// Gives the index a new ID, which expires the streams that were computed against it, and encodes it.
+    pub fn offer(&mut self) -> Result<Archive> {
+        self.id = rand::random();
+        let mut encoded = Vec::new();
+        self.write(&mut encoded)?;
+        Ok(Box::pin(futures_util::stream::iter([Ok(encoded.into())])))
     }
 
     pub fn read(input: impl Read) -> Result<Self> {
@@ -106,6 +120,7 @@ impl Index {
 }
 
 /// Calls `visit` for each chunk of the first `size` bytes of a file, skipping holes. The file may shrink meanwhile.
+/// Chunks have the size of `buffer`.
 pub(super) fn read_chunks(
     file: &File,
     size: u64,
@@ -123,7 +138,7 @@ pub(super) fn read_chunks(
         offset = seek(offset, Whence::SeekData)?;
         let hole = seek(offset, Whence::SeekHole)?;
         while offset < hole {
-            let end = hole.min((offset + 1).next_multiple_of(CHUNK_BYTES as u64));
+            let end = hole.min((offset + 1).next_multiple_of(buffer.len() as u64));
             let length = file.read_at(&mut buffer[..(end - offset) as usize], offset).map_err(at(path))?;
             if length == 0 {
                 return Ok(());

@@ -20,6 +20,7 @@ mod restore;
 mod send;
 mod shadow;
 mod staging;
+mod standby;
 #[cfg(test)]
 mod tests;
 mod walk;
@@ -63,7 +64,8 @@ pub struct Transfers {
     in_use: InUse,
     incoming: Mutex<BTreeMap<String, Arc<Incoming>>>,
     reserved: Mutex<Reservations>,
-    shadows: Mutex<BTreeMap<String, shadow::Stamps>>,
+    shadows: Mutex<BTreeMap<String, shadow::Shadow>>,
+    standbys: standby::Standbys,
     pinned_shadows: Mutex<BTreeSet<String>>,
 }
 
@@ -88,6 +90,8 @@ struct Stage {
 struct Ready {
     volume: Volume,
     watch: Watch,
+    /// The copy is the standby of this round, and not in the staging directory.
+    standby: Option<u64>,
 }
 
 /// The result of a pass.
@@ -119,6 +123,7 @@ impl Transfers {
             reserved: Mutex::new(reserved),
             shadows: Mutex::default(),
             pinned_shadows: Mutex::default(),
+            standbys: standby::Standbys::default(),
         }
     }
 
@@ -136,7 +141,7 @@ impl Transfers {
         drop(changing);
         stage.ready.begin_pass();
         stage.restored = None;
-        let mut index = match stage.index.take() {
+        let index = match stage.index.take() {
             Some(index) => index,
             None => {
                 let root = staging::open_data(&self.volumes.incoming_dir().join(name))?;
@@ -150,11 +155,7 @@ impl Transfers {
                 index
             }
         };
-        index.id = rand::random();
-        let mut encoded = Vec::new();
-        index.write(&mut encoded)?;
-        stage.index = Some(index);
-        Ok(Some(Box::pin(futures_util::stream::iter([Ok(encoded.into())]))))
+        stage.index.insert(index).offer().map(Some)
     }
 
     /// On the source: what differs from `index`. A `last` pass fails if a container uses the volume at any time during
@@ -197,7 +198,7 @@ impl Transfers {
         let ticket = header.last.then(rand::random::<u128>);
         if let Some(ticket) = ticket {
             let volume = Volume { labels: header.labels, created_at: header.created_at, ..self.new_volume(name) };
-            stage.ready.issue(ticket, Ready { volume, watch: self.volumes.watches.watch(name) });
+            stage.ready.issue(ticket, Ready { volume, watch: self.volumes.watches.watch(name), standby: None });
         }
         Ok(Received { data_bytes: applied.data_bytes, changes: applied.changes, ticket })
     }
@@ -222,6 +223,9 @@ impl Transfers {
         })?;
         (stage.index, stage.restored) = (None, None);
         arrival.keep_as.as_deref().map(check).transpose()?;
+        if let Some(round) = ready.standby {
+            return self.install_standby(&ready, arrival, round);
+        }
         let staging = self.volumes.incoming_dir().join(name);
         let stamp = || self.check_replaceable(name, arrival).map(|()| arrival.stamp.clone());
         self.volumes.swap_in(&staging, &ready.volume, &arrival.move_id, arrival.keep_as.as_deref(), &ready.watch, stamp)

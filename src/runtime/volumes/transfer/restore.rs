@@ -69,7 +69,7 @@ impl Transfers {
         }
         let (ticket, volume) = (rand::random(), Volume { labels: old.labels, ..self.new_volume(name) });
         stage.ready.begin_pass();
-        stage.ready.issue(ticket, Ready { volume, watch: self.volumes.watches.watch(name) });
+        stage.ready.issue(ticket, Ready { volume, watch: self.volumes.watches.watch(name), standby: None });
         Ok(Restored::Staged(ticket))
     }
 

@@ -42,8 +42,18 @@ impl Pass<'_> {
     /// Writes the stream. `confirm` runs after the last read and can still fail the pass. A failure on this side is
     /// reported in the stream, so an error is returned only if the stream itself broke.
     pub fn send(&self, out: &mut impl Write, confirm: impl FnOnce() -> Result<()>) -> Result<()> {
+        self.send_in(CHUNK_BYTES, out, confirm)
+    }
+
+    /// As [`Self::send`], in chunks of at most [`CHUNK_BYTES`].
+    pub fn send_in(
+        &self,
+        chunk_bytes: usize,
+        out: &mut impl Write,
+        confirm: impl FnOnce() -> Result<()>,
+    ) -> Result<()> {
         write_bytes(out, STREAM_MAGIC)?;
-        let mut buffer = vec![0; CHUNK_BYTES];
+        let mut buffer = vec![0; chunk_bytes];
         let sent = walk(self.root, |path, step| self.step(out, path, step, &mut buffer)).and_then(|()| confirm());
         write_frame(out, &sent.map_or_else(|error| Record::Abort(error.one_line()), |()| Record::Done))
     }

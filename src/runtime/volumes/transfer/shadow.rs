@@ -1,16 +1,18 @@
-//! Shadow copies, `.transfer/shadow/NAME`, from which a backup is uploaded while the volume's containers run on.
+//! Shadow copies, `.transfer/shadow/NAME`, from which a backup or a standby is sent while the volume's containers run on.
 //!
 //! An update copies the files whose [stamp](super::send) has changed: by a reflink where the file system has them, and
 //! otherwise by rewriting the blocks that differ. Nothing is synced. The stamps are in memory, so after a restart every
 //! file is copied again.
 
-use super::error::{Result, at};
+use super::error::{Result, TransferError, at};
+use super::index::Index;
 use super::inode::{Attributes, Inode};
-use super::send::{SETTLE, has_settled, stamp, track_mapped_writes};
+use super::send::{Pass, SETTLE, has_settled, stamp, track_mapped_writes};
 use super::walk::{Step, split, walk};
-use super::{Transfers, entries, lock, staging};
-use crate::image::layer::in_root::{create_file, hard_link};
+use super::{Transfers, entries, lock, staging, standby, stream};
+use crate::image::layer::in_root::{create_file, hard_link, open_host_dir};
 use crate::image::tree::{self, children, os};
+use crate::pieces::Archive;
 use crate::volumes::watch::Watch;
 use crate::volumes::{DATA, failed};
 use nix::errno::Errno;
@@ -22,11 +24,26 @@ use std::io;
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 const BLOCK_BYTES: usize = 64 << 10;
 
 /// The regular files of a shadow copy by the digest of their path, each with its source's stamp if that can be trusted.
-pub(super) type Stamps = HashMap<u128, Option<u128>>;
+type Stamps = HashMap<u128, Option<u128>>;
+
+/// A shadow copy that is not being updated.
+pub(super) struct Shadow {
+    stamps: Stamps,
+    /// The standby round whose freeze it shows.
+    round: Option<u64>,
+}
+
+/// Makes the directory `root` equal to `source`, where `old` describes it.
+pub(super) fn mirror(source: &OwnedFd, root: &OwnedFd, old: Stamps) -> Result<Stamps> {
+    let mut update = Update { root, directories: Vec::new(), old, new: Stamps::new() };
+    walk(source, |path, step| update.step(path, step).map_err(at(path)))?;
+    Ok(update.new)
+}
 
 /// Tells whether a container has been given the volume since this was created.
 pub struct NewUsers(Watch);
@@ -59,16 +76,45 @@ impl Transfers {
     /// Makes the shadow copy equal to the volume. It is exact only if nothing writes to the volume meanwhile.
     pub fn update_shadow(&self, name: &str) -> Result<()> {
         let (volume, source) = self.open_source(name)?;
-        let old = lock(&self.shadows).remove(name).unwrap_or_default();
+        let old = lock(&self.shadows).remove(name).map(|shadow| shadow.stamps).unwrap_or_default();
         let root = staging::open_data(&self.shadows_dir().join(name))?;
-        let mut update = Update { root: &root, directories: Vec::new(), old, new: Stamps::new() };
-        walk(&source, |path, step| update.step(path, step).map_err(at(path)))?;
+        let stamps = mirror(&source, &root, old)?;
         // A volume that is removed meanwhile would look like one whose files were all deleted.
         if self.volumes.read(name)? != volume {
             return Err(crate::volumes::VolumeError::NotFound(name.to_owned()).into());
         }
-        lock(&self.shadows).insert(name.to_owned(), update.new);
+        lock(&self.shadows).insert(name.to_owned(), Shadow { stamps, round: None });
         Ok(())
+    }
+
+    /// Whether the next update copies only what has changed.
+    pub fn has_shadow(&self, name: &str) -> bool {
+        lock(&self.shadows).contains_key(name)
+    }
+
+    /// Notes that the shadow copy is exact, and belongs to a standby's round until its next update.
+    pub fn assign_shadow(&self, name: &str, round: u64) {
+        if let Some(shadow) = lock(&self.shadows).get_mut(name) {
+            shadow.round = Some(round);
+        }
+    }
+
+    /// On the source of a standby: what differs between the round's shadow copy and `index`. The stream fails if a backup
+    /// or another round updates the shadow copy meanwhile.
+    pub fn send_shadow(self: &Arc<Self>, name: &str, round: u64, index: impl io::Read) -> Result<Archive> {
+        let index = Index::read(io::BufReader::new(index))?;
+        self.check_round(name, round)?;
+        let (volume, path, this) = (self.volumes.read(name)?, self.shadow_path(name), Arc::clone(self));
+        let root = open_host_dir(&path).map_err(failed("open", &path))?;
+        stream(move |out| {
+            let pass = Pass { volume: &volume, root: &root, index: &index, last: false, settle: SETTLE };
+            pass.send_in(standby::CHUNK_BYTES, out, || this.check_round(&volume.name, round))
+        })
+    }
+
+    fn check_round(&self, name: &str, round: u64) -> Result<()> {
+        let is_assigned = lock(&self.shadows).get(name).is_some_and(|shadow| shadow.round == Some(round));
+        if is_assigned { Ok(()) } else { Err(TransferError::Superseded) }
     }
 
     /// Deletes the shadow copies of all volumes but `wanted`, and of those that a backup is using.

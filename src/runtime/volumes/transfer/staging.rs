@@ -121,7 +121,7 @@ pub(super) fn open_data(staging: &Path) -> Result<OwnedFd> {
     Ok(created.and_then(|()| open_host_dir(&data)).map_err(failed("create", &data))?)
 }
 
-fn write_synced(path: &Path, content: &[u8]) -> io::Result<()> {
+pub(super) fn write_synced(path: &Path, content: &[u8]) -> io::Result<()> {
     let mut file = File::create(path)?;
     file.write_all(content)?;
     file.sync_all()

@@ -4,6 +4,7 @@ mod archives;
 mod installs;
 mod passes;
 mod shadows;
+mod standbys;
 
 use super::inode::Attributes;
 use super::walk::{Step, walk};

@@ -1,0 +1,242 @@
+//! The standbys that this host keeps for other hosts' volumes, by the rules of [`Generations`].
+//!
+//! `.transfer/standby/NAME/0` and `1` each have the layout of a volume, and `.transfer/standbys.json` says which one is
+//! published. That file is read for each decision: after a failed write, only the disk knows what it says.
+
+use super::error::{Result, TransferError, at};
+use super::index::Index;
+use super::{Ready, Transfers, lock, read_json, receive, shadow, staging};
+use crate::image::layer::in_root::open_host_dir;
+use crate::pieces::Archive;
+use crate::volumes::{DATA, Volume, check, failed, stamps};
+use fsutil::Fsync;
+use nix::fcntl::{RenameFlags, renameat2};
+use nix::unistd::syncfs;
+use std::collections::{BTreeMap, HashMap};
+use std::fs::{self, File};
+use std::io::{self, BufReader, Read};
+use std::os::fd::AsRawFd;
+use std::path::PathBuf;
+use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, Mutex};
+use swarm_core::WallTime;
+use swarm_core::model::Promotion;
+use swarm_core::standby::{Generations, Listing, Manifest, Published};
+use swarm_core::volume_move::Arrival;
+
+/// A quarter of a move's. A database changes scattered pages, and the spare generation lacks those of two rounds.
+pub(super) const CHUNK_BYTES: usize = 32 << 10;
+const MANIFEST: &str = "standbys.json";
+/// In the directory of a promoted volume: the round that it came from.
+const ROUND: &str = "standby-round";
+
+/// Of both generations, where known. It is locked while the spare one is read or written, and before `rounds`.
+type Indexes = Mutex<[Option<Index>; 2]>;
+
+#[derive(Default)]
+pub(super) struct Standbys {
+    /// Also locked while the manifest or a published generation changes. It is never held during a transfer.
+    rounds: Mutex<Generations>,
+    indexes: Mutex<BTreeMap<String, Arc<Indexes>>>,
+}
+
+impl Transfers {
+    /// The directory with both generations.
+    pub fn standby_path(&self, name: &str) -> PathBuf {
+        self.volumes.transfer_dir().join("standby").join(name)
+    }
+
+    pub fn list_standbys(&self) -> Result<Listing> {
+        let (_rounds, dir) = (lock(&self.standbys.rounds), self.standby_path(""));
+        let mut listing = Listing::new();
+        for entry in fsutil::if_present(fs::read_dir(&dir)).map_err(failed("read", &dir))?.into_iter().flatten() {
+            let name = entry.map_err(failed("read", &dir))?.file_name().to_string_lossy().into_owned();
+            listing.insert(name.clone(), self.published(&name)?);
+        }
+        Ok(listing)
+    }
+
+    /// Begins a round, and returns its ID.
+    pub fn open_round(&self, names: &[String], orphaned: &[u64]) -> Result<u64> {
+        let (mut rounds, round, dir) = (lock(&self.standbys.rounds), rand::random(), self.volumes.transfer_dir());
+        // A daemon may have died before its last manifest was durable. A power cut would then publish the spare generation.
+        fs::create_dir_all(&dir).and_then(|()| File::open(&dir)?.sync_all()).map_err(failed("sync", &dir))?;
+        for name in names {
+            check(name)?;
+            self.keep_if_orphaned(name, orphaned)?;
+            rounds.open(name, round);
+        }
+        Ok(round)
+    }
+
+    /// The index of the spare generation, for [`Self::send_shadow`].
+    pub fn standby_index(&self, name: &str, round: u64) -> Result<Archive> {
+        let indexes = self.indexes(name)?;
+        let mut indexes = lock(&indexes);
+        let spare = self.begin_write(name, round)?;
+        let (dir, other) = (self.generation(name, spare), self.generation(name, 1 - spare).join(DATA));
+        let is_new = !dir.join(DATA).exists();
+        let index = match indexes[spare].take().filter(|_| !is_new) {
+            Some(index) => index,
+            None => {
+                let root = staging::open_data(&dir)?;
+                // This only saves sending the whole volume a second time. The scan finds what is really there.
+                if let Some(published) = open_host_dir(&other).ok().filter(|_| is_new) {
+                    shadow::mirror(&published, &root, HashMap::new())?;
+                }
+                // Nothing has synced the new directories, or what an interrupted round wrote.
+                syncfs(root.as_raw_fd()).map_err(at(b""))?;
+                Index::scan_in(&root, CHUNK_BYTES)?
+            }
+        };
+        indexes[spare].insert(index).offer()
+    }
+
+    /// Applies a stream to the spare generation, and syncs it.
+    pub fn receive_standby(&self, name: &str, round: u64, stream: impl Read) -> Result<()> {
+        let mut stream = BufReader::new(stream);
+        let header = receive::read_header(&mut stream)?;
+        let indexes = self.indexes(name)?;
+        let mut indexes = lock(&indexes);
+        let spare = self.begin_write(name, round)?;
+        let base = indexes[spare].take_if(|index| index.id == header.base).ok_or(TransferError::Superseded)?;
+        let data = self.generation(name, spare).join(DATA);
+        let root = open_host_dir(&data).map_err(failed("open", &data))?;
+        let applied = receive::apply(stream, &header, &root, base, &AtomicU64::new(0))?;
+        indexes[spare] = Some(Index { id: rand::random(), ..applied.index });
+        lock(&self.standbys.rounds).end_write(name, round, header.labels).ok_or(TransferError::Superseded)
+    }
+
+    /// Atomically and durably makes the round's data the standby of all these volumes.
+    pub fn publish_round(&self, round: u64, lineages: &BTreeMap<String, u64>, time: WallTime) -> Result<()> {
+        let mut rounds = lock(&self.standbys.rounds);
+        self.write_manifest(&rounds.publish(self.manifest()?, round, lineages, time).ok_or(TransferError::Superseded)?)
+    }
+
+    /// Deletes both generations, unless the standby is no longer the `listed` one.
+    pub fn discard_standby(&self, name: &str, listed: Option<&Published>, orphaned: &[u64]) -> Result<()> {
+        let indexes = self.indexes(name)?;
+        let (mut indexes, mut rounds) = (lock(&indexes), lock(&self.standbys.rounds));
+        if self.published(name)?.as_ref() != listed {
+            return Err(TransferError::Superseded);
+        }
+        self.keep_if_orphaned(name, orphaned)?;
+        rounds.close(name);
+        *indexes = [None, None];
+        let mut manifest = self.manifest()?;
+        if let Some(published) = manifest.remove(name) {
+            // The spare generation frees the space for the manifest, which must never name a half-deleted directory.
+            self.volumes.discard(&self.generation(name, usize::from(published.generation == 0)));
+            self.write_manifest(&manifest)?;
+        }
+        self.volumes.discard(&self.standby_path(name));
+        Ok(())
+    }
+
+    /// A ticket to install the standby. `None` if the move has done that. It ends the open round, so that the other
+    /// volumes of the group stay at the same round.
+    pub fn stage_standby(&self, name: &str, move_id: &str, promotion: &Promotion) -> Result<Option<u128>> {
+        check(name)?;
+        let incoming = self.incoming(name);
+        let (mut stage, mut rounds) = (lock(&incoming.stage), lock(&self.standbys.rounds));
+        if self.volumes.was_installed_by(name, move_id) {
+            return self.volumes.sync_dir().map(|()| None);
+        }
+        rounds.close(name);
+        let published = self.published(name)?.filter(|published| published.suits(promotion));
+        let published = published.ok_or_else(|| TransferError::NoStandby { name: name.to_owned() })?;
+        let (ticket, volume) = (rand::random(), Volume { labels: published.labels, ..self.new_volume(name) });
+        stage
+            .ready
+            .issue(ticket, Ready { volume, watch: self.volumes.watches.watch(name), standby: Some(published.round) });
+        Ok(Some(ticket))
+    }
+
+    /// Renames the published generation to the volume. After a crash between any two steps, it can be done again.
+    pub(super) fn install_standby(&self, ready: &Ready, arrival: &Arrival, round: u64) -> Result<()> {
+        let (_rounds, name) = (lock(&self.standbys.rounds), &ready.volume.name);
+        let published = self.published(name)?.filter(|it| it.round == round).ok_or(TransferError::Superseded)?;
+        let (generation, place) = (self.generation(name, published.generation), self.volumes.dir.join(name));
+        let exists = || TransferError::Exists { name: name.clone() };
+        let changing = self.volumes.changing.blocking_lock();
+        if self.swappable(name)?.is_some() {
+            let aside = match generation.try_exists().map_err(failed("read", &generation))? {
+                true => self.volumes.dir.join(arrival.keep_as.as_ref().ok_or_else(exists)?),
+                false => generation.clone(),
+            };
+            let rename = || renameat2(None, &place, None, &aside, RenameFlags::RENAME_NOREPLACE);
+            let renamed = self
+                .volumes
+                .watches
+                .unless_used(&ready.watch, rename)
+                .ok_or_else(|| TransferError::InUse { name: name.clone() })?;
+            renamed.map_err(io::Error::from).map_err(failed("create", &aside))?;
+            tracing::info!(volume = name, path = %aside.display(), "moved a copy aside for a standby");
+            // Its stamp describes it as a copy of the other volume.
+            let _ = fs::remove_file(aside.join(stamps::STAMP));
+        }
+        drop(changing);
+        staging::write_synced(&generation.join(ROUND), round.to_string().as_bytes())
+            .map_err(failed("write", &generation))?;
+        let stamp = || self.swappable(name)?.map_or(Ok(arrival.stamp.clone()), |_| Err(exists()));
+        self.volumes.swap_in(&generation, &ready.volume, &arrival.move_id, None, &ready.watch, stamp)
+    }
+
+    /// The standby, if its data exists. A cancelled promotion may have made it a volume that no task has used.
+    fn published(&self, name: &str) -> Result<Option<Published>> {
+        let Some(published) = self.manifest()?.remove(name) else { return Ok(None) };
+        let (data, marker) =
+            (self.generation(name, published.generation).join(DATA), self.volumes.dir.join(name).join(ROUND));
+        if data.try_exists().map_err(failed("read", &data))? {
+            return Ok(Some(published));
+        }
+        let _changing = self.volumes.changing.blocking_lock();
+        let round = fsutil::if_present(fs::read_to_string(&marker)).map_err(failed("read", &marker))?;
+        let is_installed = round == Some(published.round.to_string());
+        Ok((is_installed && self.volumes.held(name)?.is_some_and(|it| it.stamp.is_restored)).then_some(published))
+    }
+
+    /// A release, an adoption or a restore deletes no data, and the standby may be the last copy of what it gave up.
+    fn keep_if_orphaned(&self, name: &str, orphaned: &[u64]) -> Result<()> {
+        let Some(published) = self.manifest()?.remove(name).filter(|it| orphaned.contains(&it.lineage)) else {
+            return Ok(());
+        };
+        let (generation, kept) =
+            (self.generation(name, published.generation), format!("{name}-standby-{}", published.time.0));
+        if !generation.try_exists().map_err(failed("read", &generation))? {
+            return Ok(());
+        }
+        tracing::info!(volume = name, kept, "keeping the standby of data that was given up as a volume");
+        let (watch, volume) =
+            (self.volumes.watches.watch(&kept), Volume { labels: published.labels, ..self.new_volume(&kept) });
+        let is_free = || self.swappable(&kept)?.map_or(Ok(None), |_| Err(TransferError::Exists { name: kept.clone() }));
+        self.volumes.swap_in(&generation, &volume, "", None, &watch, is_free)
+    }
+
+    fn begin_write(&self, name: &str, round: u64) -> Result<usize> {
+        let mut rounds = lock(&self.standbys.rounds);
+        rounds.begin_write(&self.manifest()?, name, round).ok_or(TransferError::Superseded)
+    }
+
+    fn indexes(&self, name: &str) -> Result<Arc<Indexes>> {
+        check(name)?;
+        Ok(Arc::clone(lock(&self.standbys.indexes).entry(name.to_owned()).or_default()))
+    }
+
+    fn generation(&self, name: &str, number: usize) -> PathBuf {
+        self.standby_path(name).join(number.to_string())
+    }
+
+    fn manifest(&self) -> Result<Manifest> {
+        let path = self.volumes.transfer_dir().join(MANIFEST);
+        Ok(read_json(&path).map_err(failed("read", &path))?)
+    }
+
+    fn write_manifest(&self, manifest: &Manifest) -> Result<()> {
+        let path = self.volumes.transfer_dir().join(MANIFEST);
+        let write = |json: Vec<u8>| {
+            fsutil::replace(&path, &path.with_extension("tmp"), &json, fsutil::DEFAULT_MODE, Fsync::FileAndDirectory)
+        };
+        Ok(serde_json::to_vec(manifest).map_err(io::Error::from).and_then(write).map_err(failed("write", &path))?)
+    }
+}
