@@ -78,6 +78,30 @@ paths:
       responses:
         "200": {description: The channels, schema: {type: array, items: {$ref: "#/definitions/Channel"}}}
         default: {$ref: "#/responses/error"}
+  /standbys:
+    get:
+      operationId: StandbyList
+      summary: "Lists the groups of [standby volumes](standby.md)."
+      x-access: cluster read
+      responses:
+        "200":
+          description: The groups
+          schema: {type: array, items: {$ref: "#/definitions/StandbyGroup"}}
+        default: {$ref: "#/responses/error"}
+  /cluster-volumes/{id}/promote:
+    post:
+      operationId: ClusterVolumePromote
+      summary: "Starts to [promote](standby.md#promote-a-standby) the standby of the volume's group."
+      x-access: full
+      parameters:
+        - {$ref: "#/parameters/id"}
+        - {name: check, in: query, type: boolean, description: Change nothing}
+        - {name: node, in: query, type: string, description: The ID of the node that must still have the standby}
+      responses:
+        "200":
+          description: The group before its promotion
+          schema: {$ref: "#/definitions/StandbyGroup"}
+        default: {$ref: "#/responses/error"}
   /loss-plan:
     get:
       operationId: LossPlan
@@ -1832,6 +1856,27 @@ paths:
         "200": {description: "On a manager, also the task containers of other nodes, with the label com.docker.swarm.node.name"}
 
 definitions:
+  StandbyGroup:
+    type: object
+    properties:
+      Volumes: {type: array, items: {type: string}}
+      Node: {type: string, description: The node that has the volumes}
+      Copy:
+        type: object
+        x-nullable: true
+        properties:
+          NodeID: {type: string}
+          Node: {type: string}
+          Time: {type: integer, format: int64, description: Unix milliseconds. The copy has every earlier write.}
+          AgeMs: {type: integer, format: int64}
+          FrozenMs: {type: integer, format: int64}
+          SentBytes: {type: integer, format: int64}
+          SizeBytes: {type: integer, format: int64}
+      IsAutomatic: {type: boolean}
+      IsMoving: {type: boolean}
+      MayHaveWriters: {type: boolean, description: A task on the volumes' node may still be writing}
+      Error: {type: string, description: Why the last round failed}
+      Problem: {type: string, description: What the status reports}
   AuditRecord:
     type: object
     required: [ID, Time, User, Address, Dashboard, Node, Action, Object, Stack, Fields, Detail, Result, Status, Count]
@@ -2745,6 +2790,7 @@ definitions:
       Node: {type: string}
       Tasks: {type: array, items: {type: string}}
       Error: {type: string, description: Why the last move failed}
+      StandbyNode: {type: string, x-nullable: true}
       Removed: {type: boolean, description: A user has removed or pruned the current copy}
       Generation: {type: integer, format: int64, x-nullable: true, description: Of the current copy as far as it is known}
       Move:
@@ -2756,6 +2802,7 @@ definitions:
           Phase: {type: string, enum: [copy, cutover]}
           CopiedBytes: {type: integer, format: int64, description: -1 if the target is unreachable}
           Snapshot: {type: string, x-nullable: true, description: Set for a restore}
+          IsPromotion: {type: boolean}
           Progress: {$ref: "#/definitions/BackupProgress"}
       Copies:
         type: array
@@ -2989,6 +3036,14 @@ definitions:
       Priority: {type: integer}
       ReplaceAfter: {type: integer, format: int64, description: -1 for never}
       AtMostOne: {type: integer, format: int64, description: The length of the lease}
+      Standby:
+        type: object
+        description: "Keeps a [standby](standby.md) of the service's volumes"
+        properties:
+          Every: {type: integer, format: int64}
+          AutoPromoteWithin: {type: integer, format: int64}
+          MaxFreeze: {type: integer, format: int64}
+          MaxRate: {type: integer, format: int64, description: In bytes per second}
       Autonomous: {type: boolean, description: "A node that is cut off [keeps and restarts the tasks](nat.md#edge-nodes)"}
       NetworkOf: {type: string, description: The service whose network namespace the tasks share}
       RestartBackoffMax: {type: integer, format: int64}

@@ -11,6 +11,7 @@ pub mod json;
 pub mod lookup;
 pub mod notifications;
 pub mod records;
+pub mod standbys;
 
 pub use error::ApiError;
 

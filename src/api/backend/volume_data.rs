@@ -1,6 +1,7 @@
 //! The content of one node's volumes: archives, and the passes of a move.
 
 use super::{Answer, Archive, Failure, Upload};
+use swarm_core::standby::{Operation, Reply, Transfer};
 
 pub use swarm_core::volume_move::{Arrival, Expected, Inventory, NeededImage, Pass, Seal, VolumeCopy};
 
@@ -44,4 +45,18 @@ pub trait VolumeData: Send + Sync + 'static {
         drop(seal);
         Box::pin(std::future::ready(Err(Failure::Invalid(format!("this node cannot seal volume {name}")))))
     }
+}
+
+/// One node's part in standby volumes. Failures are as for [`VolumeData`].
+pub trait Standbys: Send + Sync + 'static {
+    fn operate(&self, operation: Operation) -> Answer<'_, Reply>;
+
+    /// On the target: the index of the spare generation.
+    fn index(&self, transfer: Transfer) -> Answer<'_, Archive>;
+
+    /// On the source: what differs between the round's shadow copy and the index.
+    fn changes(&self, name: String, round: u64, index: Upload) -> Answer<'_, Archive>;
+
+    /// On the target: patches the spare generation.
+    fn apply(&self, name: String, round: u64, changes: Upload) -> Answer<'_, ()>;
 }

@@ -37,6 +37,11 @@ pub trait Volumes: Send + Sync + 'static {
         Err(Failure::NotImplemented("running backups"))
     }
 
+    /// This host's part in standby volumes.
+    fn standbys(&self) -> Result<Arc<dyn super::Standbys>, Failure> {
+        Err(Failure::NotImplemented("standby volumes"))
+    }
+
     /// The volume plugins that answer now. One that hangs delays the answer.
     fn volume_drivers(&self) -> Answer<'_, Vec<String>> {
         Box::pin(async { Ok(Vec::new()) })

@@ -3,6 +3,7 @@
 pub mod backups;
 pub mod images;
 pub mod monitor;
+pub mod standbys;
 pub(crate) mod unfenced;
 pub mod volumes;
 

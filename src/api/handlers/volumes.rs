@@ -3,6 +3,7 @@
 pub mod archive;
 pub mod cluster;
 pub mod peer;
+pub mod standby;
 
 use crate::backend::{Failure, SwarmState, VolumeRecord};
 use crate::json::{Fields, rfc3339_ns, strings};

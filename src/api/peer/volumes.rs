@@ -4,15 +4,15 @@ use super::Elsewhere;
 use super::client::{Peer, download, escape, to_json};
 use crate::Ports;
 use crate::backend::{
-    Answer, Archive, Arrival, Expected, Failure, Inventory, NeededImage, Pass, Seal, Upload, VolumeData,
+    Answer, Archive, Arrival, Expected, Failure, Inventory, NeededImage, Pass, Seal, Standbys, Upload, VolumeData,
 };
 use axum::body::Body;
 use axum::http::{Method, StatusCode};
 use std::sync::Arc;
-use swarm_core::NodeId;
 use swarm_core::backup::choice::Catalog;
 use swarm_core::backup::snapshot::Snapshot;
 use swarm_core::backup::{Location, Operation, Reply};
+use swarm_core::{NodeId, standby};
 
 /// At a time. Each runs restic.
 const LISTINGS_MAX: usize = 4;
@@ -21,6 +21,14 @@ const LISTINGS_MAX: usize = 4;
 pub fn volumes_of(ports: &Ports, node: NodeId) -> Result<Arc<dyn VolumeData>, Failure> {
     if ports.cluster.status().node == Some(node) {
         return ports.local.volume_data();
+    }
+    Ok(Arc::new(Peer::new(ports, node, Elsewhere::volume_data)))
+}
+
+/// As [`volumes_of`], for standbys.
+pub fn standbys_of(ports: &Ports, node: NodeId) -> Result<Arc<dyn Standbys>, Failure> {
+    if ports.cluster.status().node == Some(node) {
+        return ports.local.standbys();
     }
     Ok(Arc::new(Peer::new(ports, node, Elsewhere::volume_data)))
 }
@@ -124,5 +132,31 @@ impl VolumeData for Peer {
     fn install<'a>(&'a self, name: &'a str, arrival: &'a Arrival, ticket: &'a str) -> Answer<'a, ()> {
         let path = format!("/{}/install?{}&ticket={}", escape(name), query(arrival), escape(ticket));
         Box::pin(async move { self.request(Method::POST, path, Body::empty()).await.map(drop) })
+    }
+}
+
+impl Standbys for Peer {
+    fn operate(&self, operation: standby::Operation) -> Answer<'_, standby::Reply> {
+        Box::pin(async move {
+            let body = to_json(&operation)?.to_string().into();
+            self.json(self.request(Method::POST, "/standby".to_owned(), body).await?).await
+        })
+    }
+
+    fn index(&self, transfer: standby::Transfer) -> Answer<'_, Archive> {
+        Box::pin(async move {
+            let body = to_json(&transfer)?.to_string().into();
+            self.request(Method::POST, "/standby-index".to_owned(), body).await.map(download)
+        })
+    }
+
+    fn changes(&self, name: String, round: u64, index: Upload) -> Answer<'_, Archive> {
+        let path = format!("/{}/changes?round={round}", escape(&name));
+        Box::pin(async move { self.request(Method::POST, path, Body::from_stream(index)).await.map(download) })
+    }
+
+    fn apply(&self, name: String, round: u64, changes: Upload) -> Answer<'_, ()> {
+        let path = format!("/{}/apply?round={round}", escape(&name));
+        Box::pin(async move { self.request(Method::POST, path, Body::from_stream(changes)).await.map(drop) })
     }
 }

@@ -71,6 +71,10 @@ impl Volumes for BoundLocal {
         Ok(Arc::new(self.backups.clone()))
     }
 
+    fn standbys(&self) -> Result<Arc<dyn api::backend::Standbys>, Failure> {
+        Ok(Arc::new(self.backups.clone()))
+    }
+
     fn volume_drivers(&self) -> Answer<'_, Vec<String>> {
         Box::pin(async { Ok(self.engine.volumes.drivers().await) })
     }

@@ -1,7 +1,7 @@
 //! Starts the daemon's supervised tasks, and registers the leader duties whose executors are in `api`.
 
 use api::Ports;
-use api::executors::{backups, discard_binary, images, monitor, volumes};
+use api::executors::{backups, discard_binary, images, monitor, standbys, volumes};
 use engine::proxy::Proxy;
 use node::certificates::RunTask;
 use node::node::Node;
@@ -15,6 +15,7 @@ use swarm_core::image::{daily_check::DailyCheck, fetcher::Fetcher, repair::Repai
 use swarm_core::maintenance::cleanup::UpgradeCleanup;
 use swarm_core::monitor::Monitor;
 use swarm_core::notify::Notifier;
+use swarm_core::standby::Replicator;
 use swarm_core::volume_move::{mover::Mover, reserver::Reserver};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
@@ -40,6 +41,7 @@ impl Background<'_> {
         controllers.register(Analyst::default, ports.clone(), monitor::read_canaries);
         controllers.register(Mover::default, ports.clone(), volumes::transfer);
         controllers.register(Reserver::default, ports.clone(), volumes::send_list);
+        controllers.register(Replicator::default, ports.clone(), standbys::run);
         controllers.register(Runner::default, ports.clone(), backups::run);
         controllers.register(Restorer::default, ports.clone(), backups::restore);
         controllers.register(Repair::default, ports.clone(), images::replicate);

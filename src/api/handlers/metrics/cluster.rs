@@ -148,6 +148,14 @@ impl Reading {
             of.add("swarm_volume_moving", "Whether a move is in progress.", volume.moving.is_some());
             of.add("swarm_volume_move_failed", "Whether the last move failed.", !volume.error.is_empty());
             of.add("swarm_volume_stale_copies", "Copies that moves left on other nodes.", volume.stale.len());
+            if volume.standby.is_some() {
+                let time = volume.standby_copy().map_or(swarm_core::WallTime(0), |copy| copy.time);
+                of.add(
+                    "swarm_volume_standby_timestamp_seconds",
+                    "When its standby was copied; 0 if it has none.",
+                    time,
+                );
+            }
         }
     }
 

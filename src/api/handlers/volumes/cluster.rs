@@ -35,7 +35,7 @@ pub fn write(view: &View, volume: &Volume) -> Value {
             MovePhase::Copy => "copy",
             MovePhase::Cutover => "cutover",
         };
-        json!({ "NodeID": moving.to.to_string(), "Node": view.node_name(moving.to), "Phase": phase, "Snapshot": moving.restore.as_ref().map(|it| &it.snapshot) })
+        json!({ "NodeID": moving.to.to_string(), "Node": view.node_name(moving.to), "Phase": phase, "Snapshot": moving.restore.as_ref().map(|it| &it.snapshot), "IsPromotion": volume.promotion().is_some() })
     });
     let binds = !swarm_core::plan::is_about_to_be_released(view, volume.id);
     let users = volume::users(view, &volume.name).filter(|task| binds && task.is_wanted());
@@ -47,6 +47,7 @@ pub fn write(view: &View, volume: &Volume) -> Value {
         "Tasks": bound.map(|task| task.id.to_string()).collect::<Vec<_>>(),
         "Move": moving,
         "Error": volume.error,
+        "StandbyNode": volume.standby_copy().map(|copy| view.node_name(copy.node)),
         "Removed": swarm_core::copies::is_removed(view, volume),
         "Generation": volume.current.as_ref().map(|current| current.generation),
     })

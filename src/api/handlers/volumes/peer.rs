@@ -102,6 +102,31 @@ pub async fn remove(mut call: Call, name: &str) -> Outcome {
     empty(StatusCode::NO_CONTENT)
 }
 
+pub async fn standby(mut call: Call) -> Outcome {
+    let operation = from_json(call.value().await?)?;
+    ok(to_json(&call.ports.local.standbys()?.operate(operation).await?)?)
+}
+
+pub async fn standby_index(mut call: Call) -> Outcome {
+    let transfer = from_json(call.value().await?)?;
+    stream(call.ports.local.standbys()?.index(transfer).await?)
+}
+
+fn round(call: &Call) -> Result<u64, ApiError> {
+    call.query.text("round").parse().map_err(|error| ApiError::bad(format!("invalid round: {error}")))
+}
+
+pub async fn changes(mut call: Call, name: &str) -> Outcome {
+    accept(&mut call)?;
+    stream(call.ports.local.standbys()?.changes(name.to_owned(), round(&call)?, upload(&mut call)).await?)
+}
+
+pub async fn apply(mut call: Call, name: &str) -> Outcome {
+    accept(&mut call)?;
+    call.ports.local.standbys()?.apply(name.to_owned(), round(&call)?, upload(&mut call)).await?;
+    empty(StatusCode::NO_CONTENT)
+}
+
 pub async fn not_found(mut call: Call) -> Outcome {
     accept(&mut call)?;
     Err(ApiError::page_not_found())

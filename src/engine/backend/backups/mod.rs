@@ -1,9 +1,11 @@
 //! Implements the API's port for backups on this host: restic runs in a helper container, on directories that are
 //! prepared here.
 
+mod freeze;
 mod restic;
 mod restore;
 mod save;
+mod standby;
 
 use super::{helper, on_own_thread};
 use crate::tasks::LocalEngine;

@@ -2,13 +2,12 @@
 
 use super::restic::Restic;
 use super::{BoundBackups, Turn, within};
-use crate::backend::volume_data::live_users;
-use crate::backend::{internal, on_own_thread, usage};
-use crate::tasks::{Notes, Role, container_id};
+use crate::backend::{internal, on_own_thread};
+use crate::tasks::container_id;
 use api::backend::{Failure, FileContent};
 use backup::envelope::FileKey;
 use futures_util::TryStreamExt as _;
-use runtime::container::{ExecStreams, Frozen, Status};
+use runtime::container::ExecStreams;
 use runtime::spec::ProcessSpec;
 use runtime::volumes::transfer::Scratch;
 use std::collections::BTreeSet;
@@ -18,8 +17,7 @@ use std::time::{Duration, Instant};
 use swarm_core::TaskId;
 use swarm_core::backup::snapshot::{DUMP, DUMP_FILE, IMAGE_FILE, SCHEDULED, STATE_FILE, Snapshot, cluster_tag};
 use swarm_core::backup::{Location, Save, Saved, manifest};
-use swarm_core::model::{BackupMode, BackupPolicy, CopyContent};
-use swarm_core::units::format_duration;
+use swarm_core::model::{BackupMode, BackupPolicy};
 use time::OffsetDateTime;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
 use tokio_util::io::StreamReader;
@@ -28,8 +26,6 @@ const SPOOL_BYTES: usize = 256 << 10;
 /// Of a failed command's stderr.
 const ERROR_BYTES: usize = 512;
 const AFTER_TIMEOUT: Duration = Duration::from_secs(300);
-/// For the shim to notice that it may thaw.
-const THAW_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Directories to upload, in the order of the request's volumes.
 struct Captured {
@@ -87,7 +83,7 @@ impl BoundBackups {
 
     async fn capture(&self, save: &Save, turns: &[Arc<Turn>]) -> Result<Captured, Failure> {
         let (mut time, mut frozen, mut dump) = (OffsetDateTime::now_utc(), Duration::ZERO, None);
-        let mut directories = self.current_copies(save).await?;
+        let mut directories = self.current_copies(&save.volumes).await?;
         match save.policy.mode {
             BackupMode::Live => {}
             BackupMode::Command => {
@@ -111,101 +107,13 @@ impl BoundBackups {
                 for _ in 0..2 {
                     self.update_shadows(turns).await?;
                 }
-                (time, frozen) = self.copy_frozen(save, &directories, turns).await?;
+                (time, frozen) = self.copy_frozen(save.policy.max_freeze, &directories, turns).await?;
                 directories = shadows;
             }
         }
         // A restore or a move may have taken the volume's place meanwhile.
-        self.current_copies(save).await?;
+        self.current_copies(&save.volumes).await?;
         Ok(Captured { directories, time, frozen, _dump: dump })
-    }
-
-    /// The volumes' directories. Fails unless each is the copy that the cluster has recorded.
-    async fn current_copies(&self, save: &Save) -> Result<Vec<PathBuf>, Failure> {
-        let (volumes, mut directories) = (&self.engine.volumes, Vec::new());
-        for (name, current) in &save.volumes {
-            let held = volumes.copy(name).await.map_err(|error| internal(&error))?;
-            let stamp = held.as_ref().filter(|held| held.content != CopyContent::Removed).map(|held| &held.stamp);
-            current.check(stamp).map_err(|why| Failure::Conflict(format!("volume {name} on its node {why}")))?;
-            let volume = volumes.inspect(name).await.map_err(|error| internal(&error))?;
-            if !volume.options.is_empty() {
-                return Err(Failure::Conflict(format!("volume {name} has driver options, and cannot be backed up")));
-            }
-            directories.push(volume.mountpoint);
-        }
-        Ok(directories)
-    }
-
-    async fn check_shadow_space(&self, volumes: Vec<PathBuf>, shadows: Vec<PathBuf>) -> Result<(), Failure> {
-        let size = |directories: &[PathBuf]| directories.iter().map(|it| usage::bytes(it).unsigned_abs()).sum::<u64>();
-        let needed = self.on_disk(move |transfers| {
-            Ok(if transfers.has_reflinks()? { 0 } else { size(&volumes).saturating_sub(size(&shadows)) })
-        });
-        self.check_space(needed.await?, "the mode freeze keeps a second copy of the volume, which")
-    }
-
-    async fn update_shadows(&self, turns: &[Arc<Turn>]) -> Result<(), Failure> {
-        // The thread keeps the turns, because it runs on if the request is dropped.
-        let turns = turns.to_vec();
-        self.on_disk(move |transfers| turns.iter().try_for_each(|turn| transfers.update_shadow(&turn.volume))).await
-    }
-
-    /// Updates the shadow copies while nothing writes to the volumes. Returns when that was, and how long containers
-    /// were frozen. A write that is in flight has not been acknowledged, so it may be in the copy or not, as in a crash.
-    async fn copy_frozen(
-        &self,
-        save: &Save,
-        directories: &[PathBuf],
-        turns: &[Arc<Turn>],
-    ) -> Result<(OffsetDateTime, Duration), Failure> {
-        let new_users: Vec<_> = turns.iter().map(|turn| self.transfers.watch_users(&turn.volume)).collect();
-        let (containers, limit, began) = (&self.engine.containers, save.policy.max_freeze, Instant::now());
-        let users = self.users(directories).await?;
-        let mut freeze = Freeze { backups: self.clone(), frozen: Vec::new() };
-        for (id, _) in users.iter().filter(|(_, is_running)| *is_running) {
-            let frozen = containers.freeze_for(id, limit).await;
-            freeze
-                .frozen
-                .push((id.clone(), frozen.map_err(|error| Failure::Conflict(format!("cannot freeze {error}")))?));
-            self.engine.tell("pause", id, &[]);
-        }
-        let time = OffsetDateTime::now_utc();
-        let limit_or_never = if freeze.frozen.is_empty() { save.policy.timeout } else { limit };
-        let copied = tokio::time::timeout(limit_or_never, self.update_shadows(turns)).await;
-        let is_alone = self
-            .users(directories)
-            .await?
-            .iter()
-            .all(|(id, is_running)| !is_running && users.iter().any(|(known, _)| known == id));
-        let is_intact = freeze.frozen.iter().all(|(_, frozen)| frozen.is_intact());
-        let frozen = if freeze.frozen.is_empty() { Duration::ZERO } else { began.elapsed() };
-        drop(freeze);
-        if frozen >= limit {
-            return Err(Failure::Conflict(format!(
-                "copying the changed files took longer than max_freeze ({}), so the service was thawed; raise \
-                 max_freeze, use the mode command, or keep the volume on a file system with reflinks",
-                format_duration(limit)
-            )));
-        }
-        copied.map_err(|error| internal(&error))??;
-        if !is_intact || !is_alone || new_users.iter().any(|users| users.exist()) {
-            return Err(Failure::Conflict("a container of the volume started or stopped during the copy".to_owned()));
-        }
-        Ok((time, frozen))
-    }
-
-    /// The containers that mount the directories and have not ended, each with whether its processes can run.
-    async fn users(&self, directories: &[PathBuf]) -> Result<BTreeSet<(String, bool)>, Failure> {
-        let (containers, mut users) = (&self.engine.containers, BTreeSet::new());
-        for directory in directories {
-            for id in live_users(containers, directory).await.map_err(|error| internal(&error))? {
-                let is_still =
-                    matches!(containers.status(&id).await, Ok(Status::Created { .. } | Status::Paused { .. }));
-                let is_helper = containers.spec(&id).is_ok_and(|spec| Notes::of(&spec).role == Role::Helper);
-                users.extend((!is_helper).then_some((id, !is_still)));
-            }
-        }
-        Ok(users)
     }
 
     /// Runs a command in the task's container, with its stdout in a file or discarded. Dropped, it is killed.
@@ -344,29 +252,5 @@ impl After {
 impl Drop for After {
     fn drop(&mut self) {
         self.spawn();
-    }
-}
-
-/// Frozen containers. Their probes wait for the event that follows the thaw.
-struct Freeze {
-    backups: BoundBackups,
-    frozen: Vec<(String, Frozen)>,
-}
-
-impl Drop for Freeze {
-    fn drop(&mut self) {
-        let (engine, ids) = (self.backups.engine.clone(), self.frozen.drain(..).map(|(id, _)| id).collect::<Vec<_>>());
-        let announce = async move {
-            let deadline = Instant::now() + THAW_TIMEOUT;
-            for id in ids {
-                while engine.containers.is_paused(&id) && Instant::now() < deadline {
-                    tokio::time::sleep(Duration::from_millis(2)).await;
-                }
-                engine.tell("unpause", &id, &[]);
-            }
-        };
-        if let Ok(runtime) = tokio::runtime::Handle::try_current() {
-            runtime.spawn(announce);
-        }
     }
 }

@@ -1,0 +1,48 @@
+//! Lists standby volumes, and promotes them.
+
+use crate::handlers::services::decide_and_submit;
+use crate::peer::client::to_json;
+use crate::server::error::ApiError;
+use crate::server::request::{Call, Outcome, ok};
+use api_types::standbys::StandbyGroup;
+use axum::http::StatusCode;
+use swarm_core::control::volume::find;
+use swarm_core::standby::{group_of, groups, promotion};
+use swarm_core::store::View;
+
+pub async fn list(call: Call) -> Outcome {
+    let (view, now) = (call.view().await?, call.ports.cluster.now());
+    let mut all = groups(&view);
+    // A lost volume keeps its standby after its services are removed.
+    for record in view.volumes().filter(|record| record.standby_copy().is_some()) {
+        if all.iter().all(|group| !group.names.contains(&record.name)) {
+            all.push(group_of(&view, record));
+        }
+    }
+    ok(to_json(&all.iter().map(|group| StandbyGroup::of(&view, group, now)).collect::<Vec<_>>())?)
+}
+
+/// Starts the promotion. With `check=1` it changes nothing, and with `node=ID` the standby must still be on that node.
+pub async fn promote(call: Call, name: &str) -> Outcome {
+    let decide = |view: &View, now| {
+        let group = group_of(view, find(view, name)?);
+        let conflict = |message: String| ApiError::new(StatusCode::CONFLICT, message);
+        let txn = promotion::manual(view, &group, now).map_err(|refusal| conflict(refusal.to_string()))?;
+        let (shown, expected) = (StandbyGroup::of(view, &group, now), call.query.text("node"));
+        match shown.copy.as_ref().filter(|copy| !expected.is_empty() && copy.node_id != expected) {
+            Some(copy) => Err(conflict(format!("volume {name} was not promoted: its standby is now on {}", copy.node))),
+            None => Ok((txn, shown)),
+        }
+    };
+    let (_, shown) = decide(&call.view().await?, call.ports.cluster.now())?;
+    if !call.query.flag("check") {
+        decide_and_submit(&call, |view, now| Ok(decide(view, now)?.0)).await?;
+        let age_ms = shown.copy.as_ref().map(|copy| copy.age_ms);
+        tracing::warn!(
+            volumes = shown.volumes.join(", "),
+            age_ms,
+            "a user promotes a standby; later writes are given up"
+        );
+    }
+    ok(to_json(&shown)?)
+}
