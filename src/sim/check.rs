@@ -85,6 +85,7 @@ pub struct Checks {
     pub volumes: Volumes,
     pub disks: crate::controllers::volumes::Disks,
     pub target: crate::controllers::backups::Target,
+    pub standbys: crate::controllers::standbys::Standbys,
     pub recovery: crate::recovery::Recovery,
     pub exemptions: crate::exemptions::Exemptions,
     pub attempts: Attempts,
@@ -195,6 +196,7 @@ impl Checks {
                 self.fail(crate::binding::BOUND_WHOLE, violation);
             }
             self.disks.applied(before, after);
+            self.standbys_promoted(events);
             if self.volumes.applied(events, entry.source == Source::User, &self.hosts) {
                 self.recovery.checkpoints.clear();
             }
@@ -287,7 +289,7 @@ impl Checks {
         let (state, was) = (new.status.state, old.status.state);
         let node = old.node.and_then(|id| before.node(id));
         let unreachable = node.is_none_or(|node| node.status.state == NodeState::Down);
-        let is_once = new.spec.at_most_one.is_some();
+        let is_once = new.spec.lease().is_some();
         if is_once && state.is_terminal() && self.runs(new.id) {
             self.fail_for(&[new.id], OVER, format!("task {} is {}", new.id, state.as_str()));
         }

@@ -148,6 +148,7 @@ impl Checks {
         }
         self.has_its_units(host, task, resources);
         self.starts_with_volume(host, task);
+        self.starts_unfenced(id);
         let once = task.spec.at_most_one.map(|_| task.service);
         let twin = self.on_nodes.runs.iter().find(|(_, run)| run.runs && run.once.is_some() && run.once == once);
         if let Some((twin, run)) = twin {

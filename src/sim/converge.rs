@@ -161,6 +161,7 @@ impl World {
         found.extend(volumes::unsettled(&view).chain(images::unsettled(&view)).chain(backups::unsettled(&view)));
         found.extend(certificates::unsettled(&view, self.wall(leader)));
         found.extend(canaries::unsettled(&view));
+        found.extend(self.standbys_unsettled(&view));
         self.election_settled(&view, &mut found);
         for service in view.services() {
             self.service_settled(&view, service, &mut found);

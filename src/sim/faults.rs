@@ -207,9 +207,14 @@ impl World {
         }
     }
 
-    /// Now and then a host with a task that is to run once at most is cut off or loses its daemon, for about as long as
+    /// Now and then a host with a task that has a lease is cut off or loses its daemon, for about as long as
     /// leases last: with the kind of fault, and how long.
     fn leased_host(&mut self) -> Option<(HostId, Kind, u64)> {
+        if self.settings.asks.standbys && self.chance(50) {
+            let source = swarm_core::standby::groups(self.check.newest()).choose(&mut self.rng)?.node;
+            let kind = [Kind::Daemon, Kind::Host, Kind::Alone, Kind::Alone][self.rng.random_range(0..4)];
+            return Some((*self.nodes.get(&source)?, kind, self.draw(12 * SECOND, 40 * SECOND)));
+        }
         let any = self.settings.trouble == Trouble::Any;
         if !any || !self.settings.asks.once || !self.chance(25) {
             return None;

@@ -4,7 +4,7 @@
 //! nothing of it is in the product.
 
 use crate::check;
-use crate::controllers::{alerts, backups, canaries, certificates, images, volumes};
+use crate::controllers::{alerts, backups, canaries, certificates, images, standbys, volumes};
 use std::fmt;
 
 /// One thing broken.
@@ -76,10 +76,12 @@ pub enum Mutation {
     IgnoreRefusal,
     /// A node stops reporting its broken disk once an incident has been announced.
     HideFailedWrite,
+    /// A standby is promoted without waiting for the old task's lease.
+    PromoteEarly,
 }
 
 impl Mutation {
-    pub const ALL: [Self; 33] = [
+    pub const ALL: [Self; 34] = [
         Self::VoteTwice,
         Self::SkipFsync,
         Self::IgnoreParallelism,
@@ -113,6 +115,7 @@ impl Mutation {
         Self::UnreadableIsAbsent,
         Self::IgnoreRefusal,
         Self::HideFailedWrite,
+        Self::PromoteEarly,
     ];
 
     pub fn name(self) -> &'static str {
@@ -150,6 +153,7 @@ impl Mutation {
             Self::UnreadableIsAbsent => "unreadable-is-absent",
             Self::IgnoreRefusal => "ignore-refusal",
             Self::HideFailedWrite => "hide-failed-write",
+            Self::PromoteEarly => "promote-early",
         }
     }
 
@@ -180,6 +184,7 @@ impl Mutation {
             Self::ExpirePieces => &[backups::LAST_WHOLE],
             Self::InstallEarly => &[backups::STOPPED_FIRST],
             Self::UnreadableIsAbsent => &[backups::LOST_ONLY, volumes::LIVE_KEPT],
+            Self::PromoteEarly => &[standbys::ALONE],
             Self::IgnoreRefusal => &[alerts::TOLD],
             Self::HideFailedWrite => &[alerts::RESOLVED_RIGHTLY],
             Self::IgnoreHolders => &[images::LAST_COPY_KEPT],

@@ -13,7 +13,7 @@ impl World {
     /// The agent of `host` reports this.
     pub fn check_pause(&mut self, host: HostId, task: TaskId, status: &TaskStatus) {
         let engine = &self.hosts[host].engine;
-        let shim_stops_it = self.check.newest().task(task).is_none_or(|task| task.spec.at_most_one.is_some());
+        let shim_stops_it = self.check.newest().task(task).is_none_or(|task| task.spec.lease().is_some());
         let is_unhealthy = status.container.as_ref().is_some_and(|container| container.health == Health::Unhealthy);
         let is_wrong = match engine.is_frozen(task) {
             true => is_unhealthy || status.pause == PauseState::Unpaused,

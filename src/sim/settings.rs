@@ -110,6 +110,8 @@ pub struct Asks {
     pub backups: bool,
     /// A single volume that goes back and forth between two hosts, and is never pruned. Only in runs about data.
     pub shuttle: bool,
+    /// Standby volumes, whose hosts are often lost for longer than a lease. Only in runs about data.
+    pub standbys: bool,
 }
 
 /// Of a host's clock at most, in millionths: half of what leases allow one clock to go ahead of another.
@@ -146,6 +148,7 @@ impl Asks {
             alerts: some() && some(),
             backups: false,
             shuttle: false,
+            standbys: false,
         };
         // Without records a volume does not outlive its service.
         let old_node = asks.old_node && !asks.volumes;
@@ -160,7 +163,17 @@ impl Asks {
 impl Settings {
     /// The run of this seed.
     pub fn draw(seed: u64) -> Self {
-        if seed % 8 == 7 { Self::about_data(seed) } else { Self::general(seed) }
+        match seed % 8 {
+            7 => Self::about_data(seed),
+            3 => Self::about_standbys(seed),
+            _ => Self::general(seed),
+        }
+    }
+
+    fn about_standbys(seed: u64) -> Self {
+        let drawn = Self::about_data(seed);
+        let asks = Asks { standbys: true, shuttle: false, ..drawn.asks };
+        Self { asks, fault_every_us: 8 * SECOND, faults_us: 180 * SECOND, ..drawn }
     }
 
     fn about_data(seed: u64) -> Self {
@@ -286,6 +299,7 @@ impl Settings {
                 Mutation::SkipSeal | Mutation::SkipCopyCheck | Mutation::HideCopies | Mutation::ReserveRecordedOnly,
             ) => data(true, false),
             Some(Mutation::SkipReadAfterTickets) => data(false, false).shuttle(),
+            Some(Mutation::PromoteEarly) => Self { mutation, ..Self::about_standbys(seed) },
             Some(Mutation::IgnoreHolders) => scripted(&controllers::LOST_HOLDER),
             Some(Mutation::ForgetOrder) => scripted(&controllers::OPEN_ORDER),
             Some(Mutation::TolerateErrors) => scripted(&controllers::ANALYSED_RELEASES),

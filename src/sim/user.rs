@@ -242,6 +242,12 @@ impl World {
             Action::Create | Action::Volume if asks.backups && view.backup_targets().next().is_none() => {
                 self.word_restore(host, view)
             }
+            Action::Volume if asks.standbys && rng.random_bool(0.1) => {
+                let group = swarm_core::standby::group_of(view, view.volumes().choose(rng)?);
+                Some(swarm_core::standby::promotion::manual(view, &group, now))
+            }
+            // Most of these would keep rounds and promotions from running.
+            Action::Volume | Action::Scale | Action::Restore if asks.standbys && rng.random_bool(0.85) => None,
             // Most moves would keep backups from running.
             Action::Volume if asks.backups && rng.random_bool(0.8) => None,
             Action::Volume if asks.shuttle => crate::data::shuttle(rng, view, now),
@@ -256,6 +262,9 @@ impl World {
                 } else {
                     spec::service(rng, asks, view, self.hosts.len())
                 };
+                if asks.standbys && spec.name != "ring" {
+                    crate::controllers::standbys::ask_for_standby(&mut spec);
+                }
                 if asks.binding {
                     crate::binding::hand_over(rng, &mut spec);
                 }

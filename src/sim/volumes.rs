@@ -179,6 +179,12 @@ impl Volumes {
         self.reported(view);
     }
 
+    /// The tasks that were given the volume on the host.
+    pub fn tasks_on(&self, name: &str, host: HostId) -> Vec<TaskId> {
+        let assigned = self.data.get(name).into_iter().flat_map(|data| &data.assigned);
+        assigned.filter(|(_, at)| **at == Some(host)).map(|(task, _)| *task).collect()
+    }
+
     /// The hosts that have the newest write.
     pub fn newest_holders(&self, name: &str) -> Vec<HostId> {
         let data = self.data.get(name).filter(|data| data.newest != 0 && !self.forgotten.contains(name));

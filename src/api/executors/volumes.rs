@@ -2,15 +2,15 @@
 
 use super::on;
 use crate::Ports;
-use crate::backend::Inventory;
+use crate::backend::{Inventory, Pass};
 use crate::peer::fan_out::within;
-use crate::peer::volumes::{run_backup, volumes_of};
+use crate::peer::volumes::{run_backup, standbys_of, volumes_of};
 use std::time::{Duration, Instant};
-use swarm_core::NodeId;
 use swarm_core::backup::{Operation, Reply};
 use swarm_core::controller::CallError;
 use swarm_core::volume_move::mover::{Request, Response};
 use swarm_core::volume_move::reserver::SendList;
+use swarm_core::{NodeId, standby};
 
 const LIST_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -31,6 +31,13 @@ pub async fn transfer(ports: Ports, request: Request) -> Result<Response, CallEr
             let staged = staged.map_err(|error| CallError { message: format!("reading {path}: {error}"), ..error })?;
             if let Reply::Staged(Some(pass)) = staged {
                 return Ok(Response::Copied { name, pass });
+            }
+        }
+        Request::Promote { node, name, move_id, promotion } => {
+            let stage = standby::Operation::Stage { name: name.clone(), move_id, promotion };
+            let staged = on(node, async { standbys_of(&ports, node)?.operate(stage).await }).await?;
+            if let standby::Reply::Staged { ticket } = staged {
+                return Ok(Response::Copied { name, pass: Pass { ticket, ..Pass::default() } });
             }
         }
         Request::Inspect { node, name } => {

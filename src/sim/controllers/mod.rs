@@ -8,6 +8,7 @@ pub mod backups;
 pub mod canaries;
 pub mod certificates;
 pub mod images;
+pub mod standbys;
 pub mod volumes;
 
 use crate::manager::{ManagerWake, Waiter};
@@ -203,6 +204,8 @@ impl<E: Executor> Instance<E> {
         let late_percent = match world.settings.trouble {
             // Its volume must get through many moves.
             _ if world.settings.asks.shuttle => 0,
+            // A round has many messages, and most rounds must finish.
+            _ if world.settings.asks.standbys => 1,
             Trouble::Data => 3 * LATE_PERCENT,
             _ => LATE_PERCENT,
         };
@@ -249,6 +252,9 @@ impl World {
         if asks.volumes {
             self.start_controller::<volumes::Moves>(leader);
             self.start_controller::<volumes::Lists>(leader);
+        }
+        if asks.standbys {
+            self.start_controller::<standbys::Rounds>(leader);
         }
         if asks.backups {
             self.start_controller::<backups::Backups>(leader);

@@ -176,18 +176,11 @@ impl Executor for Moves {
                     "" => Some(world.check.volumes.newest(&stage.name)),
                     id => world.check.target.write_of(&stage.location, id),
                 };
-                let (ticket, Some(write)) = (world.number(), write) else {
-                    return failure(node, CallErrorKind::NotFound);
-                };
-                let directory = world.check.disks.directory(host, &stage.name);
-                if !directory.is_hidden && directory.installed_by.as_ref() == Some(&stage.move_id) {
-                    return Ok(Response::Done);
-                }
-                directory.ready.begin_pass();
-                directory
-                    .ready
-                    .issue(ticket.into(), Staged { write, is_unwritten: false, users: directory.users.len() });
-                Ok(Response::Copied { name: stage.name, pass: Pass { ticket: ticket.to_string(), ..Pass::default() } })
+                world.stage(host, stage.name, &stage.move_id, write)
+            }),
+            Request::Promote { node, name, move_id, promotion } => send("a promotion", node, move |world, host| {
+                let write = world.stage_standby(host, &name, &move_id, &promotion);
+                world.stage(host, name, &move_id, write)
             }),
             Request::Seal { .. } if mutation == Some(Mutation::SkipSeal) => Progress::Done(Ok(Response::Done)),
             Request::Seal { node, name, seal } => send("a seal", node, move |world, host| {
@@ -209,6 +202,10 @@ impl Executor for Moves {
 
     fn lost(error: CallError) -> ResponseOf<Self> {
         Err(error)
+    }
+
+    fn distort(&mut self, mutation: Mutation, view: View) -> View {
+        super::standbys::distort(mutation, view)
     }
 
     fn skips_read(&mut self) -> bool {
@@ -299,6 +296,20 @@ impl Executor for Lists {
 }
 
 impl World {
+    /// The pass of a restore or a promotion, which has found this write.
+    fn stage(&mut self, host: HostId, name: String, move_id: &str, write: Option<u64>) -> ResponseOf<Moves> {
+        let (ticket, Some(write)) = (self.number(), write) else {
+            return failure(self.hosts[host].node, CallErrorKind::NotFound);
+        };
+        let directory = self.check.disks.directory(host, &name);
+        if !directory.is_hidden && directory.installed_by.as_deref() == Some(move_id) {
+            return Ok(Response::Done);
+        }
+        directory.ready.begin_pass();
+        directory.ready.issue(ticket.into(), Staged { write, is_unwritten: false, users: directory.users.len() });
+        Ok(Response::Copied { name, pass: Pass { ticket: ticket.to_string(), ..Pass::default() } })
+    }
+
     fn inventory(&self, host: HostId) -> Inventory {
         let copies = self.check.disks.copies(host).into_iter().map(|(name, held)| {
             let users = &self.check.disks.hosts[&host].directories[&name].users;

@@ -8,14 +8,14 @@
 //! the move, the target's copy was not live at that moment, and whatever could make it live later expires the tickets.
 //! A late [seal](super::Seal) applies only to a source that no task has used since, and a cancellation voids it.
 //!
-//! A restore is a move whose passes read a snapshot. It needs nothing of the volume's node, which may be lost.
+//! A restore is a move whose passes read a snapshot or a standby. It needs nothing of the volume's node, which may be lost.
 
 use super::plan::{self, Move, RetryBudget};
 use super::{Arrival, Expected, Inventory, NeededImage, Pass, Seal};
 use crate::backup::{Stage, restore};
 use crate::control::{Refusal, volume as control};
 use crate::controller::{CallError, CallErrorKind, Controller, Effects, Input, Now, OpId, WriteOutcome};
-use crate::model::{Availability, MovePhase, NodeState};
+use crate::model::{Availability, MovePhase, NodeState, Promotion};
 use crate::store::{Txn, View};
 use crate::{Mono, NodeId, feature, volume};
 use std::collections::{BTreeMap, VecDeque};
@@ -53,6 +53,13 @@ pub enum Request {
     Restore {
         node: NodeId,
         stage: Box<Stage>,
+    },
+    /// The pass of a promotion, whose data is on the node already.
+    Promote {
+        node: NodeId,
+        name: String,
+        move_id: String,
+        promotion: Promotion,
     },
     Install {
         node: NodeId,
@@ -273,9 +280,11 @@ impl Job {
             .filter(|_| !is_restore)
             .map(|name| Step::Call(Request::Inspect { node: from, name: name.clone() }));
         let passes = |last: bool| {
-            let pass = |name: &String| match is_restore {
-                true => Ok(Request::Restore { node: to, stage: Box::new(plan.stage(view, name)?) }),
-                false => Ok(Request::Pass { from, to, name: name.clone(), arrival: plan.arrival(view, name), last }),
+            let promotion = |name: &str| view.volume_by_name(name)?.promotion().cloned();
+            let pass = |name: &String| match promotion(name) {
+                Some(promotion) => Ok(Request::Promote { node: to, name: name.clone(), move_id: plan.id(), promotion }),
+                None if is_restore => Ok(Request::Restore { node: to, stage: Box::new(plan.stage(view, name)?) }),
+                None => Ok(Request::Pass { from, to, name: name.clone(), arrival: plan.arrival(view, name), last }),
             };
             let passes: Result<Vec<Step>, Refusal> = names.iter().map(|name| pass(name).map(Step::Call)).collect();
             passes.map(Vec::into_iter).map_err(|refusal| give_up(refusal.to_string()))

@@ -1,0 +1,252 @@
+//! The nodes' side of standby volumes (`runtime::volumes::transfer::standby`), and what must hold for promotions.
+
+use super::{Executor, Leader, Progress, ResponseOf, rewritten, send};
+use crate::check::Checks;
+use crate::mutate::Mutation;
+use crate::net::HostId;
+use crate::world::World;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+use swarm_core::controller::{CallError, CallErrorKind};
+use swarm_core::model::{Labels, Promotion, ReplaceAfter, ServiceSpec, StandbyPolicy, Task};
+use swarm_core::standby::{self, Captured, Generations, Manifest, Operation, Replicator, Reply, Request, Transfer};
+use swarm_core::store::{Event, Object, View};
+use swarm_core::volume_move::plan::candidates;
+use swarm_core::{NodeId, TaskId};
+
+pub const ALONE: &str = "no standby is promoted unattended while the old task may run";
+pub const WHOLE: &str = "a promotion takes complete copies of one freeze";
+pub const NEVER_OLDER: &str = "a standby is never replaced by older data, or by data that was given up";
+
+#[derive(Debug, Default)]
+pub struct Standbys {
+    hosts: BTreeMap<HostId, Host>,
+    /// The tasks that had a volume when its standby was promoted unattended.
+    fenced: BTreeSet<TaskId>,
+    /// What each move has taken first of the one group that has several volumes.
+    taken: BTreeMap<String, Content>,
+}
+
+#[derive(Debug, Default)]
+struct Host {
+    manifest: Manifest,
+    rounds: Generations,
+    /// By volume and generation. `None` while it is half written.
+    generations: BTreeMap<(String, usize), Option<Content>>,
+    /// With the round of each.
+    shadows: BTreeMap<String, (u64, Content)>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Content {
+    /// Later freezes have higher numbers.
+    freeze: u64,
+    /// How many volumes that freeze had.
+    volumes: usize,
+    write: u64,
+}
+
+impl Host {
+    fn published(&self, name: &str) -> Option<Content> {
+        *self.generations.get(&(name.to_owned(), self.manifest.get(name)?.generation))?
+    }
+}
+
+/// Short enough that a lost host often outlasts the lease.
+pub fn ask_for_standby(spec: &mut ServiceSpec) {
+    let auto_promote_within = Some(Duration::from_secs(90));
+    spec.task.standby =
+        Some(StandbyPolicy { every: Duration::from_secs(2), auto_promote_within, ..StandbyPolicy::default() });
+    spec.task.placement.replace_after = Some(ReplaceAfter::Delay(Duration::from_secs(1)));
+    spec.task.container.stop_grace_period = Some(Duration::from_secs(1));
+}
+
+/// The view of the replicator and the mover under [`Mutation::PromoteEarly`].
+pub fn distort(mutation: Mutation, view: View) -> View {
+    if mutation != Mutation::PromoteEarly {
+        return view;
+    }
+    rewritten(&view, |object| match object {
+        Object::Task(task)
+            if swarm_core::volume::is_live(&task) && task.node.is_some_and(|node| view.is_node_lost(node)) =>
+        {
+            Some(Object::Task(Task { node: None, status: Default::default(), ..(*task).clone() }.into()))
+        }
+        other => Some(other),
+    })
+}
+
+#[derive(Default)]
+pub struct Rounds;
+
+impl Executor for Rounds {
+    type Controller = Replicator;
+
+    fn execute(&mut self, _: &mut World, _: Leader, request: Request) -> Progress<ResponseOf<Self>> {
+        match request {
+            Request::Node(node, operation) => send("a standby operation", node, move |world, host| {
+                world.standby_operation(host, operation).ok_or(superseded(node))
+            }),
+            Request::Send { from, to, transfer, .. } => {
+                Progress::Send("a standby's index", from, Box::new(move |world, host| read(world, host, to, transfer)))
+            }
+            Request::FetchImages(..) => Progress::Done(Ok(Reply::Done)),
+        }
+    }
+
+    fn lost(error: CallError) -> ResponseOf<Self> {
+        Err(error)
+    }
+
+    fn distort(&mut self, mutation: Mutation, view: View) -> View {
+        distort(mutation, view)
+    }
+}
+
+fn superseded(node: NodeId) -> CallError {
+    CallError { node, kind: CallErrorKind::Unavailable, message: "superseded".to_owned() }
+}
+
+/// The data arrives in two messages, so that anything may happen to a half-written generation.
+fn read(
+    world: &mut World,
+    source: HostId,
+    to: NodeId,
+    Transfer { name, round, .. }: Transfer,
+) -> Progress<ResponseOf<Rounds>> {
+    let Some(&(_, content)) = world.standbys(source).shadows.get(&name).filter(|(own, _)| *own == round) else {
+        return Progress::Done(Err(superseded(to)));
+    };
+    let begin = move |world: &mut World, target| {
+        let host = world.standbys(target);
+        let Some(spare) = host.rounds.begin_write(&host.manifest, &name, round) else {
+            return Progress::Done(Err(superseded(to)));
+        };
+        host.generations.insert((name.clone(), spare), None);
+        send("the rest of a standby's data", to, move |world, target| {
+            let host = world.standbys(target);
+            host.rounds.end_write(&name, round, Labels::new()).ok_or(superseded(to))?;
+            host.generations.insert((name, spare), Some(content));
+            Ok(Reply::Sent { bytes: 1 })
+        })
+    };
+    Progress::Send("a standby's data", to, Box::new(begin))
+}
+
+impl World {
+    fn standbys(&mut self, host: HostId) -> &mut Host {
+        self.check.standbys.hosts.entry(host).or_default()
+    }
+
+    fn standby_operation(&mut self, at: HostId, operation: Operation) -> Option<Reply> {
+        let (number, view) = (self.number(), self.check.newest().clone());
+        let host = self.standbys(at);
+        match operation {
+            Operation::List => {
+                let names = host.generations.keys().map(|(name, _)| name);
+                return Some(Reply::Listed(
+                    names.map(|name| (name.clone(), host.manifest.get(name).cloned())).collect(),
+                ));
+            }
+            Operation::Open { names, .. } => {
+                names.iter().for_each(|name| host.rounds.open(name, number));
+                return Some(Reply::Opened { round: number });
+            }
+            Operation::Capture { round, volumes, .. } => {
+                let copies = Some(self.check.disks.copies(at)).filter(|_| !self.check.disks.is_unreadable(at))?;
+                for (name, current) in &volumes {
+                    current.check(copies.get(name).map(|copy| &copy.stamp)).ok()?;
+                    let content =
+                        Content { freeze: number, volumes: volumes.len(), write: self.check.read_volume(name, at) };
+                    self.standbys(at).shadows.insert(name.clone(), (round, content));
+                }
+                return Some(Reply::Captured(Captured::default()));
+            }
+            Operation::Publish { round, lineages, time } => {
+                let rank = |host: &Host, name: &String| {
+                    let given_up = view.volume_by_name(name).and_then(|it| Some(it.current.as_ref()?.parent));
+                    let current = view.volume_by_name(name).and_then(|it| Some(it.current.as_ref()?.lineage));
+                    let lineage = host.manifest.get(name).map(|it| it.lineage);
+                    (
+                        host.published(name).map(|it| it.freeze),
+                        lineage.is_some() && lineage == current,
+                        lineage == given_up,
+                    )
+                };
+                let before: Vec<_> = lineages.keys().map(|name| rank(host, name)).collect();
+                host.manifest = host.rounds.publish(host.manifest.clone(), round, &lineages, time)?;
+                let mut after = lineages.keys().map(|name| rank(host, name)).zip(before);
+                if after.any(|((new, _, is_given_up), (old, was_current, _))| new <= old || was_current && is_given_up)
+                {
+                    self.check.fail(NEVER_OLDER, format!("{lineages:?} on h{at}"));
+                }
+            }
+            Operation::Discard { name, listed, .. } if host.manifest.get(&name) == listed.as_ref() => {
+                host.rounds.close(&name);
+                host.manifest.remove(&name);
+                host.generations.retain(|(other, _), _| *other != name);
+            }
+            Operation::Discard { .. } | Operation::Stage { .. } => return None,
+        }
+        Some(Reply::Done)
+    }
+
+    /// The write that the promotion `move_id` gets.
+    pub fn stage_standby(&mut self, at: HostId, name: &str, move_id: &str, promotion: &Promotion) -> Option<u64> {
+        let host = self.standbys(at);
+        host.rounds.close(name);
+        host.manifest.get(name).filter(|it| it.suits(promotion))?;
+        let Some(content) = host.published(name) else {
+            self.check.fail(WHOLE, format!("{name} on h{at} is half written"));
+            return None;
+        };
+        let is_under_way = self.check.newest().volume_by_name(name).is_some_and(|it| it.promotion() == Some(promotion));
+        if is_under_way && content.volumes > 1 {
+            let first = *self.check.standbys.taken.entry(move_id.to_owned()).or_insert(content);
+            if first.freeze != content.freeze {
+                self.check
+                    .fail(WHOLE, format!("{name} on h{at} is of freeze {}, not {}", content.freeze, first.freeze));
+            }
+        }
+        Some(content.write)
+    }
+
+    /// The groups that could have a standby and have none.
+    pub fn standbys_unsettled<'a>(&'a self, view: &'a View) -> impl Iterator<Item = String> {
+        let lacks = move |group: &standby::Group| {
+            let host = group.copy(view).and_then(|copy| self.check.standbys.hosts.get(self.nodes.get(&copy.node)?));
+            group.is_healthy(view)
+                && candidates(view, &group.names).iter().any(|node| *node != group.node)
+                && host.is_none_or(|host| group.names.iter().any(|name| host.published(name).is_none()))
+        };
+        standby::groups(view).into_iter().filter(lacks).map(|group| format!("{:?} have no standby", group.names))
+    }
+}
+
+impl Checks {
+    /// Follows a committed entry, before the model of the volumes does.
+    pub fn standbys_promoted(&mut self, events: &[Event]) {
+        for event in events {
+            let Event::Updated { old: Object::Volume(old), new: Object::Volume(new) } = event else { continue };
+            let Some(promotion) = old.promotion().filter(|_| old.node != new.node) else { continue };
+            self.exemptions.excuse([
+                ("an unattended promotion gave up writes", promotion.is_automatic),
+                ("a user's promotion gave up writes", true),
+            ]);
+            for task in
+                self.volumes.tasks_on(&old.name, self.hosts[&old.node]).into_iter().filter(|_| promotion.is_automatic)
+            {
+                self.standbys.fenced.insert(task);
+                if self.runs(task) {
+                    self.fail_for(&[task], ALONE, format!("task {task} still uses {}", old.name));
+                }
+            }
+        }
+    }
+
+    pub fn starts_unfenced(&mut self, task: TaskId) {
+        if self.standbys.fenced.contains(&task) {
+            self.fail_for(&[task], ALONE, format!("task {task} starts after its volume was promoted"));
+        }
+    }
+}
