@@ -6,6 +6,21 @@ use std::sync::Arc;
 use swarm_core::model::*;
 use swarm_core::spec::writes_host_directory;
 
+/// Applies the defaults, and attaches the backups and standbys. Returns the warnings. Managers of earlier releases cannot
+/// back up the volumes that images declare.
+pub fn complete(stack: &mut Stack, has_image_volumes: bool) -> Result<Vec<String>, String> {
+    apply(stack);
+    let mut warnings = attach_backups(stack)?;
+    if let Some(backup) = stack.project_backup.take() {
+        backup.attach(&mut stack.services, has_image_volumes);
+    }
+    let with_key = |text: String| format!("x-standby: {text}");
+    warnings.extend(
+        std::mem::take(&mut stack.standbys).attach(&mut stack.services).map_err(with_key)?.into_iter().map(with_key),
+    );
+    Ok(warnings)
+}
+
 /// Called when the mounts from the project are settled.
 pub fn apply(stack: &mut Stack) {
     for network in &mut stack.networks {

@@ -58,6 +58,7 @@ mod service;
 mod shapes;
 mod shorthand;
 mod stack;
+mod standby;
 mod stateful;
 #[cfg(test)]
 mod tests;
@@ -78,6 +79,7 @@ pub use local_mounts::{LocalMount, MountChoice};
 pub use project::project_name;
 pub use report::{ComposeError, Note, Warning};
 pub use stack::{Attachment, FileUse, Lookup, Stack, StackService, UnknownName};
+pub use standby::Standbys;
 pub use text::{NotText, decode, lookalike};
 pub use words::split_like_compose;
 

@@ -5,12 +5,13 @@ use super::report::closest;
 use super::schema::{Key, Standing};
 
 /// Our extensions, and where they belong.
-pub(crate) const HOMES: [(&str, &str); 25] = [
+pub(crate) const HOMES: [(&str, &str); 26] = [
     ("x-at-most-one", "under deploy"),
     ("x-autonomous", "under deploy"),
     ("x-autoscale", "under deploy"),
     ("x-backoff-max", "under deploy.restart_policy"),
     ("x-backup", "at the top level, or on a top-level volume"),
+    ("x-standby", "at the top level, or on a top-level volume"),
     ("x-balance", "under deploy"),
     ("x-canary", "under deploy.update_config"),
     ("x-canary-analysis", "under deploy.update_config"),

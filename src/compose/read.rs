@@ -247,6 +247,7 @@ impl<'a> Reader<'a> {
             expand_tree(&mut root, "", &around.env, self.report);
         }
         super::backup::remove_fragment(&mut root, self.report);
+        super::standby::remove_fragment(&mut root, self.report);
         let mut root = normal(&Kind::Object(schema::TOP), root, "", self.report)?;
         self.resolver().sections(&mut root);
         Some(root)

@@ -197,6 +197,7 @@ pub(crate) static TOP: &[Key] = &[
     key("include", Anything),
     key("x-mounts", MountChoices),
     kept("x-backup", TextOr(PROJECT_BACKUP)),
+    kept("x-standby", Object(objects::PROJECT_STANDBY)),
     refused("models", "remove it"),
 ];
 

@@ -44,6 +44,8 @@ pub struct Stack {
     pub unattached_backups: Vec<super::VolumeBackup>,
     /// To be attached once all volumes have their names. `None` in [`super::Dialect::Stack`], where it has been.
     pub project_backup: Option<super::ProjectBackup>,
+    /// Likewise.
+    pub standbys: super::Standbys,
 }
 
 /// A service whose networks, secrets and configs are known by name.
@@ -202,6 +204,14 @@ pub(crate) fn build(
     if let Some(backup) = project_backup.take_if(|_| !context.report.is_compose()) {
         backup.attach(&mut services, false);
     }
+    let mut standbys = super::standby::read(&mut context);
+    if !context.report.is_compose() {
+        let pos = root.get("x-standby").or(root.get("volumes")).map_or(root.pos, |node| node.pos);
+        match std::mem::take(&mut standbys).attach(&mut services) {
+            Ok(warnings) => warnings.into_iter().for_each(|warning| context.report.warn(pos, "x-standby", warning)),
+            Err(why) => context.report.error(pos, "x-standby", why),
+        }
+    }
     let dropped = depends::break_cycles(root, context.report);
     for (entry, service) in declared.iter().zip(&mut services) {
         service.build = builds::read(&mut context, entry, origins);
@@ -226,6 +236,7 @@ pub(crate) fn build(
         local_mounts: std::mem::take(&mut context.local_mounts),
         unattached_backups,
         project_backup,
+        standbys,
     };
     declared_networks(&mut context, &mut stack);
     unused::warn(&mut context);

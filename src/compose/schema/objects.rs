@@ -76,6 +76,7 @@ pub(super) static VOLUME: &[Key] = &[
     key("x-placement", Text),
     key("x-scratch", Bool),
     kept("x-backup", TextOr(BACKUP)),
+    kept("x-standby", Object(STANDBY)),
     ignored("x-cluster-spec", Object(CLUSTER_SPEC), "ignored; cluster volumes are not supported"),
 ];
 
@@ -103,6 +104,21 @@ pub(super) static PROJECT_BACKUP: &[Key] = &[
     key("mode", Text),
     kept("max_freeze", Duration),
     kept("timeout", Duration),
+    key("except", Texts),
+];
+
+static STANDBY: &[Key] = &[
+    kept("every", Duration),
+    kept("auto_promote_within", Duration),
+    kept("max_freeze", Duration),
+    kept("max_rate", Scalar),
+];
+
+pub(super) static PROJECT_STANDBY: &[Key] = &[
+    kept("every", Duration),
+    kept("auto_promote_within", Duration),
+    kept("max_freeze", Duration),
+    kept("max_rate", Scalar),
     key("except", Texts),
 ];
 

@@ -25,6 +25,7 @@ mod routes;
 mod saved;
 mod secrets;
 mod specs;
+mod standby;
 
 use super::*;
 use std::collections::BTreeMap;

@@ -88,9 +88,11 @@ const EXTENSIONS: &[(&str, &str)] = &[
         "<file>.x-mounts",
         "Overrides what a [mount from the project](from-compose.md#mounts) becomes: `files`, `volume` or `host`.",
     ),
+    ("<file>.x-standby", "Keeps a [standby](standby.md) of all the project's volumes."),
     ("<network>.x-policy", "[Network policy](networking.md#policies) for every service on the network."),
     ("<volume>.x-backup", "[Backs the volume up](data.md#backups) on a schedule: a target's name, or a mapping."),
     ("<volume>.x-placement", "Like `deploy.x-placement`, for one volume."),
+    ("<volume>.x-standby", "Keeps a [recent copy](standby.md) of the volume on another node."),
 ];
 
 /// Keys that the schema accepts, but of which later stages reject some or all values.

@@ -135,13 +135,8 @@ impl Input {
             return Err(errors);
         }
         if self.dialect == Dialect::Compose {
-            let stack = &mut loaded.stack;
-            defaults::apply(stack);
-            let warnings = defaults::attach_backups(stack).map_err(|error| vec![unplaced(error)])?;
+            let warnings = defaults::complete(&mut loaded.stack, true).map_err(|error| vec![unplaced(error)])?;
             loaded.warnings.extend(warnings.into_iter().map(unplaced).map(Warning));
-            if let Some(backup) = stack.project_backup.take() {
-                backup.attach(&mut stack.services, true);
-            }
         }
         let mut request = stack_request(&loaded.stack).map_err(|error| vec![unplaced(error.to_string())])?;
         request["Prune"] = self.prune.into();

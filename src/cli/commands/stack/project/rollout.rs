@@ -63,11 +63,7 @@ impl<'a> Rollout<'a> {
             stack.services.iter_mut().for_each(|service| service.spec.compose = None);
             eprintln!("{}", swarm_core::model::ComposeService::UNSUPPORTED);
         }
-        defaults::apply(stack);
-        plan.warnings.extend(defaults::attach_backups(stack).map_err(CliError::usage)?);
-        if let Some(backup) = stack.project_backup.take() {
-            backup.attach(&mut stack.services, !deployed.is_older_release);
-        }
+        plan.warnings.extend(defaults::complete(stack, !deployed.is_older_release).map_err(CliError::usage)?);
         plan.warnings.extend(warnings::unreachable_addresses(stack));
         Ok(())
     }

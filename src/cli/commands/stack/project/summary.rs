@@ -15,6 +15,7 @@ use swarm_core::model::{
     clean_path, kept_volume_path, stack_of,
 };
 use swarm_core::spec::{host_paths, is_opted_out};
+use swarm_core::units::format_duration;
 use swarm_core::{ServiceId, group};
 
 const COLUMNS: usize = 100;
@@ -101,6 +102,31 @@ fn unprotected(stack: &Stack, deployed: &Deployed) -> BTreeSet<String> {
     found
 }
 
+/// The services with a standby, grouped by what that costs them.
+fn standbys(stack: &Stack, deployed: &Deployed) -> Vec<String> {
+    let mut by_terms = std::collections::BTreeMap::<String, Vec<_>>::new();
+    for spec in stack.services.iter().map(|service| &service.spec) {
+        if let Some(terms) = standby_terms(spec, deployed) {
+            by_terms.entry(terms).or_default().push(key(spec));
+        }
+    }
+    by_terms.into_iter().map(|(terms, names)| format!("any volumes of {} ({terms})", names.join(", "))).collect()
+}
+
+fn standby_terms(spec: &ServiceSpec, deployed: &Deployed) -> Option<String> {
+    // The image of a new service may declare one.
+    let has_volumes = deployed.service(&spec.name).is_none()
+        || swarm_core::spec::written_sources(&spec.task.container).next().is_some()
+        || deployed.volumes.keys().any(|name| kept_volume_path(&spec.name, name).is_some());
+    let every = format_duration(spec.task.standby.filter(|_| has_volumes)?.every);
+    let lease = spec.task.standby_lease().map(|lease| format_duration(spec.task.at_most_one.unwrap_or(lease)));
+    let (how, price) = match lease {
+        Some(lease) => ("an automatic", format!("; their writers stop after {lease} without a quorum")),
+        None => ("a manual", String::new()),
+    };
+    Some(format!("copied every {every}; {how} promotion gives up the writes since the last copy{price}"))
+}
+
 /// `files` are those that were read.
 pub fn page(files: Vec<String>, stack: &Stack, plan: &Plan, deployed: &Deployed) -> String {
     let specs = || stack.services.iter().map(|service| &service.spec);
@@ -113,6 +139,7 @@ pub fn page(files: Vec<String>, stack: &Stack, plan: &Plan, deployed: &Deployed)
         section("Public", specs().filter_map(public).chain(on_host)),
         section("Starts empty", mounts.filter_map(|mount| new_volume(stack, mount, deployed)).collect::<BTreeSet<_>>()),
         section("No backup", unprotected(stack, deployed)),
+        section("Standby", standbys(stack, deployed)),
         section("Left out", plan.left_out.clone()),
     ]
     .concat()

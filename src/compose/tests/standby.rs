@@ -1,0 +1,59 @@
+//! `x-standby`.
+
+use super::*;
+
+fn file(top: &str, data: &str) -> String {
+    format!(
+        "{top}\nservices:\n  cache: {{image: app, volumes: ['cache:/c']}}\n  db: {{image: app, volumes: ['data:/d', 'wal:/w']}}\n  \
+         shipper: {{image: app, volumes: ['wal:/w:ro']}}\n  web: {{image: app}}\nvolumes: {{cache: {{}}, wal: {{}}, data: {{{data}}}}}\n"
+    )
+}
+
+fn intervals(text: &str) -> Vec<Option<u64>> {
+    loaded(&[text]).stack.services.iter().map(|it| it.spec.task.standby.map(|policy| policy.every.as_secs())).collect()
+}
+
+#[test]
+fn a_policy_covers_the_whole_group_and_a_volume_overrides_the_project() {
+    for (top, data, expected) in [
+        ("", "x-standby: {every: 5m, max_rate: 1MB}", [None, Some(300), Some(300), None]),
+        ("", "x-standby: {}", [None, Some(60), Some(60), None]),
+        ("x-standby: {every: 10s}", "x-standby: {every: 5m}", [Some(10), Some(300), Some(300), None]),
+        ("x-standby: {every: 10s, except: [cache]}", "", [None, Some(10), Some(10), None]),
+    ] {
+        let text = file(top, data);
+        assert_eq!(intervals(&text), expected, "{text}");
+        assert_eq!(intervals(&canonical(&[&text])), expected, "{text}");
+    }
+}
+
+#[test]
+fn only_writers_get_a_lease() {
+    let stack = loaded(&[&file("", "x-standby: {auto_promote_within: 15m}")]).stack;
+    let leases: Vec<_> = stack.services.iter().map(|it| it.spec.task.lease().map(|lease| lease.as_secs())).collect();
+    assert_eq!(leases, [None, Some(300), None, None]);
+}
+
+#[test]
+fn a_policy_that_cannot_work_is_an_error() {
+    for (data, expected) in [
+        ("x-standby: {every: 0s}", "between 1s and 24h"),
+        ("x-standby: {max_rate: fast}", "a size such as 50MB"),
+        ("x-standby: {evry: 1m}", "evry"),
+        ("x-standby: {every: 10s, auto_promote_within: 1m}", "x-replace-after"),
+        ("x-standby: {every: 1m}, x-placement: any", "no single copy"),
+        ("x-standby: {every: 1m}, driver_opts: {type: tmpfs, device: tmpfs}", "no single copy"),
+    ] {
+        let found = errors(&file("", data)).join("\n");
+        assert!(found.contains(expected), "{data}: {found}");
+    }
+}
+
+#[test]
+fn a_fragment_for_anchors_is_no_policy() {
+    for fragment in ["{image: postgres}", "[a, b]", "db2"] {
+        let text = file(&format!("x-standby: {fragment}"), "");
+        assert_eq!(intervals(&text), [None; 4]);
+        assert!(warnings(&text).join("\n").contains("no standby"));
+    }
+}
