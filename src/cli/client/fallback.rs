@@ -54,9 +54,11 @@ const CLUSTER_COMMANDS: &[&str] = &[
     "volume adopt",
     "volume backup",
     "volume move",
+    "volume promote",
     "volume release",
     "volume restore",
     "volume snapshots",
+    "volume standbys",
     "volume verify",
 ];
 /// Without an argument, these are about the node that is asked.

@@ -4,6 +4,7 @@ mod archive;
 mod backups;
 pub mod cluster;
 pub mod moving;
+mod standby;
 
 use crate::Context;
 use crate::client::filter;
@@ -61,6 +62,10 @@ pub enum VolumeCommand {
     Adopt(cluster::AdoptArgs),
     /// Unpin a volume from its node, abandoning its data, so that its tasks can start on any node
     Release(cluster::ReleaseArgs),
+    /// List the standbys of volumes, with the age of each copy
+    Standbys(standby::ListArgs),
+    /// Replace a lost volume by its standby, giving up the writes since the last copy
+    Promote(standby::PromoteArgs),
     /// Back up a volume that has x-backup now
     Backup(backups::RunArgs),
     /// List the backups of a volume
@@ -133,6 +138,8 @@ pub async fn run(context: &Context, command: VolumeCommand) -> Result<()> {
         VolumeCommand::Ls(LsArgs { list, cluster: true }) => cluster::ls(&context.client().await?, list).await,
         VolumeCommand::Move(args) => moving::run(&context.client().await?, args).await,
         VolumeCommand::Release(args) => cluster::release(&context.client().await?, args).await,
+        VolumeCommand::Standbys(args) => standby::ls(&context.client().await?, args).await,
+        VolumeCommand::Promote(args) => standby::promote(&context.client().await?, args).await,
         VolumeCommand::Backup(args) => backups::backup(&context.client().await?, args).await,
         VolumeCommand::Verify(args) => backups::verify(&context.client().await?, args).await,
         VolumeCommand::Snapshots(args) => backups::snapshots(&context.client().await?, args).await,

@@ -67,13 +67,18 @@ pub async fn ls(client: &Client, args: ListArgs) -> Result<()> {
 
 fn row(volume: &Value, copy: &Value) -> Value {
     let (state, size) = (text(copy, "/State"), int(copy, "/Size"));
+    let standby = text(volume, "/StandbyNode");
     let holds_it = text(copy, "/NodeID") == text(volume, "/NodeID");
     let status = match (object(volume, "/Move"), text(volume, "/Error")) {
+        (Some(_), _) if holds_it && volume["Move"]["IsPromotion"] == true => {
+            format!("{state}, its standby on {standby} is being promoted")
+        }
         (Some(_), _) if holds_it && !text(volume, "/Move/Snapshot").is_empty() => {
             format!("{state}, being restored on {}", text(volume, "/Move/Node"))
         }
         (Some(_), _) if holds_it => format!("{state}, moving to {}", text(volume, "/Move/Node")),
         (None, error) if holds_it && !error.is_empty() => format!("{state}, last move failed: {error}"),
+        _ if holds_it && !standby.is_empty() => format!("{state}, standby on {standby}"),
         _ => state.to_owned(),
     };
     json!({
@@ -113,6 +118,9 @@ pub async fn release(client: &Client, args: ReleaseArgs) -> Result<()> {
         args.name,
         text(&volume, "/Node")
     );
+    if let Some(node) = volume["StandbyNode"].as_str() {
+        eprintln!("warning: its standby on {node} has recent data; \"swarm volume promote {}\" uses that", args.name);
+    }
     if !args.force && !confirm(&question)? {
         return Err(CliError::hinted(format!("volume {} was not released", args.name), "answer y, or pass --force"));
     }

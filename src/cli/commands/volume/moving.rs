@@ -12,9 +12,9 @@ use clap::Args;
 use serde_json::Value;
 use std::time::{Duration, Instant};
 
-const POLL_INTERVAL: Duration = Duration::from_millis(250);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How long the managers may be unavailable, for an election or a restart, before the command stops waiting.
-const OUTAGE_TIMEOUT: Duration = Duration::from_secs(60);
+pub(super) const OUTAGE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Between two lines of progress when they are not shown on a terminal.
 const LOG_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -71,7 +71,7 @@ fn state_on(id: &str, response: Result<Value>) -> Result<Option<Value>> {
     }
 }
 
-fn path(name: &str) -> String {
+pub(super) fn path(name: &str) -> String {
     format!("/cluster-volumes/{}", segment(name))
 }
 
@@ -128,7 +128,7 @@ async fn follow(client: &Client, started: &Value, board: &mut Board) -> Result<(
     }
 }
 
-fn is_outage(error: &CliError) -> bool {
+pub(super) fn is_outage(error: &CliError) -> bool {
     matches!(error, CliError::Daemon { status: 503, .. } | CliError::Connect { .. } | CliError::Broken { .. })
 }
 

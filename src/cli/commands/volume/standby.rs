@@ -1,0 +1,129 @@
+//! `swarm volume standbys` and `swarm volume promote`.
+
+use super::moving::{OUTAGE_TIMEOUT, POLL_INTERVAL, is_outage, path};
+use crate::client::{Client, decode};
+use crate::error::{CliError, Result};
+use crate::json::{object, text};
+use crate::output::escape;
+use crate::output::prompt::confirm;
+use crate::output::table::{Output, Table, write_out};
+use crate::units::human_size;
+use api_types::standbys::{StandbyCopy, StandbyGroup};
+use clap::Args;
+use serde_json::{Value, json};
+use std::time::{Duration, Instant};
+use swarm_core::units::{format_duration, rough_duration};
+
+const STANDBYS: Table = Table {
+    headers: &[
+        ("Volumes", "VOLUMES"),
+        ("Node", "NODE"),
+        ("Standby", "STANDBY"),
+        ("Age", "AGE"),
+        ("Frozen", "FROZEN"),
+        ("Sent", "SENT"),
+        ("Promotion", "PROMOTION"),
+        ("Status", "STATUS"),
+    ],
+    template: "{{.Volumes}}\t{{.Node}}\t{{.Standby}}\t{{.Age}}\t{{.Frozen}}\t{{.Sent}}\t{{.Promotion}}\t{{.Status}}",
+    ..Table::OURS
+};
+
+#[derive(Debug, Args)]
+pub struct ListArgs {
+    /// Output format: table, "table TEMPLATE", json, or a Go template
+    #[arg(long, value_name = "TEMPLATE")]
+    format: Option<String>,
+}
+
+#[derive(Debug, Args)]
+pub struct PromoteArgs {
+    /// Skip the confirmation prompt
+    #[arg(short, long)]
+    force: bool,
+    #[arg(value_name = "VOLUME")]
+    name: String,
+}
+
+fn hint_upgrade(error: CliError) -> CliError {
+    match error {
+        CliError::Daemon { status: 404, message } if message == "page not found" => {
+            CliError::hinted("this manager has no standby volumes", "upgrade swarm on it")
+        }
+        error => error,
+    }
+}
+
+fn age(copy: &StandbyCopy) -> String {
+    rough_duration(Duration::from_millis(copy.age_ms))
+}
+
+pub async fn ls(client: &Client, args: ListArgs) -> Result<()> {
+    let groups: Vec<StandbyGroup> = decode(client.get("/standbys").await.map_err(hint_upgrade)?)?;
+    STANDBYS.print(&Vec::from_iter(groups.iter().map(row)), &Output { quiet: false, format: args.format.as_deref() })
+}
+
+fn row(group: &StandbyGroup) -> Value {
+    let cell = |of: fn(&StandbyCopy) -> String| group.copy.as_ref().map(of).unwrap_or_default();
+    let status = match (group.problem.as_str(), group.error.as_str()) {
+        _ if group.is_moving => "being moved, restored or promoted".to_owned(),
+        ("", "") if group.copy.is_none() => "making the first copy".to_owned(),
+        ("", "") => "ok".to_owned(),
+        ("", error) => format!("retrying: {error}"),
+        (problem, _) => problem.to_owned(),
+    };
+    json!({
+        "Volumes": group.volumes.join(","),
+        "Node": group.node,
+        "Standby": cell(|copy| copy.node.clone()),
+        "Age": cell(age),
+        "Frozen": cell(|copy| format_duration(Duration::from_millis(copy.frozen_ms))),
+        "Sent": cell(|copy| human_size(copy.sent_bytes.cast_signed(), 3)),
+        "Promotion": if group.is_automatic { "automatic" } else { "manual" },
+        "Status": status,
+    })
+}
+
+pub async fn promote(client: &Client, args: PromoteArgs) -> Result<()> {
+    let route = format!("{}/promote", path(&args.name));
+    let group: StandbyGroup = decode(client.post(&route, &[("check", Some("1"))], None).await.map_err(hint_upgrade)?)?;
+    let copy = group.copy.as_ref().ok_or_else(|| CliError::usage(format!("volume {} has no standby", args.name)))?;
+    let (names, source, target) = (group.volumes.join(", "), escape::line(&group.node), escape::line(&copy.node));
+    eprintln!("The standby of {names} on {target} is {} old. The writes since then are given up.", age(copy));
+    eprintln!("The data on {source} is kept as a separate copy.");
+    if group.may_have_writers {
+        eprintln!(
+            "If {source} is only cut off, its tasks may still be running there. Make sure that it is switched off."
+        );
+    }
+    if !args.force && !confirm("Promote the standby?")? {
+        return Err(CliError::hinted(format!("volume {} was not promoted", args.name), "answer y, or pass --force"));
+    }
+    // Names the copy that the user agreed to, in case the cluster has promoted it meanwhile.
+    client.post(&route, &[("node", Some(copy.node_id.as_str()))], None).await?;
+    let state = settled(client, &args.name).await?;
+    if text(&state, "/NodeID") != copy.node_id {
+        return Err(CliError::usage(format!("volume {} was not promoted: {}", args.name, text(&state, "/Error"))));
+    }
+    write_out(&format!("{}\n", group.volumes.join("\n")));
+    Ok(())
+}
+
+/// The volume's state once its promotion has ended.
+async fn settled(client: &Client, name: &str) -> Result<Value> {
+    let mut answered = Instant::now();
+    loop {
+        match client.get(&path(name)).await {
+            Ok(state) if object(&state, "/Move").is_none() => return Ok(state),
+            Ok(_) => answered = Instant::now(),
+            Err(error) if is_outage(&error) && answered.elapsed() < OUTAGE_TIMEOUT => {}
+            Err(error) => {
+                return Err(CliError::hinted(
+                    error.to_string(),
+                    "the promotion continues; check it with \"swarm volume standbys\"",
+                ));
+            }
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
