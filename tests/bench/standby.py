@@ -85,7 +85,7 @@ class Database:
         self.deploy({"x-standby": {"every": every, "max_freeze": "2m", **settings}}, "--detach")
 
     def rounds_begun(self) -> int:
-        return Path(self.node.socket).with_name("daemon.log").read_text().count('phase="open"')
+        return Path(self.node.socket).with_name("daemon.log").read_text().count("phase=open")
 
     def copy(self) -> Any:
         (group,) = json.loads(self.node.get("/standbys"))

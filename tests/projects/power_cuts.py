@@ -20,7 +20,7 @@ from harness.standby import Writer, standby_of, test_cluster, wait_for_round
 
 PARTIES = ("source", "target", "leader")
 PHASES = ("open", "capture", "send", "publish", "record")
-PHASE_LINE = re.compile(rb'^(\S+) .*a standby round goes on.* phase="(\w+)"', re.MULTILINE)
+PHASE_LINE = re.compile(rb"^(\S+) .*a standby round goes on.* phase=(\w+)", re.MULTILINE)
 VOLUMES = ["databases_postgres", "databases_sqlite"]
 DB = "databases-db-1"
 # Each of pgbench's transactions adds the same amount to all four tables, so this returns one row.
