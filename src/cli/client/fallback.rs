@@ -132,17 +132,27 @@ impl Fallback {
     async fn check(&self, endpoint: &Endpoint, at: usize) -> Result<()> {
         match cluster_of(endpoint).await? {
             // The context's own host is what the user chose, whatever it has become.
-            Some(other) if at > 0 && !self.cluster.is_empty() && other != self.cluster => {
-                Err(CliError::usage("it belongs to another cluster"))
-            }
+            Some(other) if at > 0 => self.admit(&other, endpoint.token.is_some()),
             Some(_) | None => Ok(()),
+        }
+    }
+
+    /// A list that was set with a token names no cluster, so only a token can show that a host belongs to it.
+    fn admit(&self, cluster: &str, has_token: bool) -> Result<()> {
+        match self.cluster.as_str() {
+            "" if has_token => Ok(()),
+            "" => Err(CliError::usage(
+                "the context does not know its cluster; run \"swarm context fallback\" again without a token",
+            )),
+            own if own == cluster => Ok(()),
+            _ => Err(CliError::usage("it belongs to another cluster")),
         }
     }
 
     async fn is_manager_without_quorum(&self, endpoint: &Endpoint) -> bool {
         let status = async { Client::connect(endpoint.clone()).await?.get("/swarm/status").await };
         status.await.is_ok_and(|status| {
-            status["ClusterID"].as_str().is_some_and(|id| self.cluster.is_empty() || id == self.cluster)
+            status["ClusterID"].as_str().is_some_and(|id| self.admit(id, endpoint.token.is_some()).is_ok())
         })
     }
 }
@@ -160,6 +170,12 @@ fn announce(all: &[Endpoint], chosen: usize, first_error: &CliError) -> Endpoint
 
 #[cfg(test)]
 mod tests {
+    #[test]
+    fn a_list_without_a_cluster_needs_a_token() {
+        let list = super::Fallback::default();
+        assert_eq!([true, false].map(|has_token| list.admit("c1", has_token).is_ok()), [true, false]);
+    }
+
     #[test]
     fn a_command_about_one_host_never_goes_to_another() {
         let applies =
