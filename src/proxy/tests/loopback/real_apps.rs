@@ -42,7 +42,9 @@ async fn streams_outlast_their_tasks_removal_and_end_when_it_is_lost() {
     let request = task.answer("HTTP/1.1 101 OK\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n").await;
     assert_eq!((request.header("Sec-WebSocket-Key"), socket.head().await.status()), (Some("k"), 101));
     let mut waiting = proxy.send(POST).await;
-    let _silent = backend.accept().await;
+    // A request that has not been sent yet would be retried, and get 503.
+    let mut silent = backend.accept().await;
+    silent.head().await;
     let routes =
         |reachable| Command::Routes { sequence: 7, routes: vec![route(&[])], settings: Default::default(), reachable };
     proxy.apply(routes(Some(vec![backend.address.to_string()]))).await;
