@@ -111,7 +111,8 @@ fn advice(problem: &Value) -> Vec<String> {
         ["Message", "Remedy"].into_iter().flat_map(|field| problem[field].as_str().unwrap_or_default().split('"'));
     let commands = quoted.filter_map(|text| Some(text.strip_prefix("swarm ")?.replace("TARGET", TARGET)));
     let is_placeholder = |word: &str| word.chars().all(|c| c.is_ascii_uppercase());
-    let only_reads = |word: &str| ["ps", "ls", "logs", "info", "inspect", "doctor", "status"].contains(&word);
+    let only_reads =
+        |word: &str| ["ps", "ls", "logs", "info", "inspect", "doctor", "status", "standbys"].contains(&word);
     commands.filter(|line| !line.split(' ').any(|word| is_placeholder(word) || only_reads(word))).collect()
 }
 

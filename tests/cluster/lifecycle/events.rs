@@ -302,10 +302,12 @@ fn remove_and_add_node(site: &mut Site, projects: &mut [Project], host: u8) {
 
 /// The checker recovers from this by the advice of the status alone.
 fn lose_host(site: &mut Site, projects: &mut [Project], host: u8) {
+    let copied = each(projects, |project| super::forecast::rows_in_standby(site, project));
     let forecast = super::forecast::Forecast::of(site, host);
     site.destroy(host);
-    for project in projects.iter().filter(|project| project.data_host == host) {
-        lock(&project.client).rows = project.saved.clone();
+    for (project, copied) in projects.iter().zip(copied).filter(|(project, _)| project.data_host == host) {
+        forecast.check_data(site, project, copied.is_some());
+        lock(&project.client).rows = copied.unwrap_or_else(|| project.saved.clone());
     }
     outage_is_reported(site, projects, host);
     forecast.check(site);

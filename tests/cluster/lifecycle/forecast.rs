@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 
 use super::checker::{RECOVERY_LIMIT, retry};
-use super::journal::Check;
+use super::client::Rows;
+use super::journal::{Check, lock};
+use super::project::Project;
 use super::site::Site;
 use crate::harness::Probe as _;
 
@@ -12,6 +14,8 @@ pub struct Forecast {
     node: String,
     running: BTreeSet<String>,
     down: BTreeSet<String>,
+    /// A line for each effect, with its name and its message.
+    messages: String,
 }
 
 /// The servers with a running task on a node other than `except`.
@@ -20,6 +24,19 @@ fn running(site: &Site, except: &str) -> BTreeSet<String> {
     let servers = services.lines().filter_map(|line| line.split_once('=')).filter(|(_, mode)| !mode.contains("job"));
     let runs = |name: &&str| site.cluster.running(site.manager(), name).iter().any(|task| task.node != except);
     servers.map(|(name, _)| name).filter(runs).map(str::to_owned).collect()
+}
+
+/// The rows so far, once the project's standby has them. `None` if it has no standby.
+pub fn rows_in_standby(site: &Site, project: &Project) -> Option<Rows> {
+    project.checkout.compose.get("x-standby")?;
+    let (rows, since, volume) =
+        (lock(&project.client).rows.clone(), std::time::Instant::now(), format!("{}_data", project.name));
+    crate::harness::wait_until("a standby round ends", RECOVERY_LIMIT, || {
+        let (passed, groups) = (since.elapsed().as_millis(), site.cluster.api(site.manager(), "/standbys"));
+        let own = groups.as_array().into_iter().flatten().find(|it| it["Volumes"].to_string().contains(&volume));
+        own.and_then(|it| it["Copy"]["AgeMs"].as_u64()).is_some_and(|age| u128::from(age) < passed)
+    });
+    Some(rows)
 }
 
 impl Forecast {
@@ -34,7 +51,30 @@ impl Forecast {
             &format!("node plan-loss --format {{{{.Outcome}}}}/{{{{.Kind}}}}/{{{{.Name}}}} {node}"),
         );
         let down = lines.lines().filter_map(|line| line.strip_prefix("down/service/")).map(str::to_owned).collect();
-        Self { node, running: running(site, ""), down }
+        let messages =
+            site.must(site.manager(), &format!("node plan-loss --format {{{{.Name}}}}/{{{{.Message}}}} {node}"));
+        Self { node, messages, running: running(site, ""), down }
+    }
+
+    /// It must name the copy whose rows the checker demands after the loss.
+    pub fn check_data(&self, site: &Site, project: &Project, has_standby: bool) {
+        for store in project.checkout.stores.iter().filter(|_| !self.node.is_empty()) {
+            let Some(volume) = project.volume(store) else { continue };
+            let expected = match (has_standby, project.is_backed_up(store)) {
+                (true, _) => "what was written since its standby",
+                (false, true) if project.saved.contains_key(&store.path) => "what was written since the backup",
+                // Its first scheduled backup may or may not have run.
+                (false, true) => continue,
+                (false, false) => "everything",
+            };
+            if !self.messages.contains(&format!("{volume}/{expected}")) {
+                site.journal.fail(
+                    &project.name,
+                    Check::Truth,
+                    format!("plan-loss does not say that {volume} loses {expected}"),
+                );
+            }
+        }
     }
 
     pub fn check(&self, site: &Site) {

@@ -71,6 +71,11 @@ pub const TRAITS: &[Trait] = &[
             it.offsite = json!({ "x-backup": { "target": TARGET, "keep": { "daily": 14 } } });
         }
     }),
+    of("standby", Some("volume"), |it, _| {
+        if it.is_after_upgrade() && it.stores.iter().all(|store| store.volume.is_some()) {
+            it.compose["x-standby"] = json!({ "every": "5s" });
+        }
+    }),
     of("file", None, |it, _| it.mount("db", "./init.sql:/init.sql", "init.sql")),
     of("read-only-file", None, |it, _| it.mount("web", "./web.conf:/web.conf:ro", "web.conf")),
     of("source-tree", None, |it, _| it.mount("web", "./src:/src", "src/lib/main.py")),
