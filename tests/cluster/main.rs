@@ -72,3 +72,4 @@ mod upgrade;
 mod userns;
 mod volume_backup;
 mod volume_move;
+mod volume_standby;

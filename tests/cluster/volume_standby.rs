@@ -1,0 +1,54 @@
+//! A standby takes over from a host that is cut off, and that host's data is kept.
+
+use crate::harness::{Cluster, Probe as _, wait_for, wait_until};
+use std::time::Duration;
+
+/// Each row goes to `wal` first, and names its container.
+const STACK: &str = "
+services:
+  db:
+    image: app:1
+    entrypoint: [sh, -c, 'while :; do echo $$HOSTNAME >> /wal/rows; echo $$HOSTNAME >> /data/rows; sleep 0.05; done']
+    volumes: ['data:/data', 'wal:/wal']
+    stop_grace_period: 1s
+    deploy: {x-replace-after: 15s, restart_policy: {delay: 1s}}
+volumes: {data: {x-standby: {every: 1s, auto_promote_within: 5m}}, wal: {}}
+";
+const LIMIT: Duration = Duration::from_secs(90);
+
+fn rows(cluster: &Cluster, host: u8, volume: &str) -> String {
+    std::fs::read_to_string(cluster.host(host).data.join(format!("volumes/shop_{volume}/_data/rows")))
+        .unwrap_or_default()
+}
+
+#[test]
+fn a_standby_takes_over_only_after_the_cut_off_writer_has_stopped() {
+    let cluster = Cluster::up("standby", 3);
+    cluster.load_app(1);
+    cluster.deploy(1, "shop", STACK);
+    let source = wait_for("the task writes", LIMIT, || (1..=3).find(|host| !rows(&cluster, *host, "data").is_empty()));
+    let (other, saved) = (source % 3 + 1, rows(&cluster, source, "data"));
+    let copy = || cluster.api(other, "/standbys")[0]["Copy"].clone();
+    for _ in 0..2 {
+        let last = copy()["Time"].as_i64();
+        wait_until("a round ends", LIMIT, || copy()["Time"].as_i64() > last);
+    }
+    let target = (1..=3).find(|host| copy()["NodeID"] == cluster.node_id(*host)).expect("a host has the standby");
+
+    cluster.dev(&["partition", &source.to_string()]);
+    wait_until("the standby is in place", LIMIT, || !rows(&cluster, target, "data").is_empty());
+    let (old, writer) = (rows(&cluster, source, "data"), saved.lines().next());
+    wait_until("a new task writes", LIMIT, || rows(&cluster, target, "data").lines().last() != writer);
+    assert!(rows(&cluster, target, "data").starts_with(&saved));
+    let [data, wal] =
+        ["data", "wal"].map(|name| rows(&cluster, target, name).lines().filter(|row| Some(*row) == writer).count());
+    assert!(wal == data || wal == data + 1, "the volumes are of different times: {data} and {wal} rows");
+    wait_until("there is a new standby", LIMIT, || copy().is_object());
+
+    cluster.dev(&["heal"]);
+    wait_until("the status reports the promotion and the old data", LIMIT, || {
+        let status = String::from_utf8_lossy(&cluster.try_swarm(other, &["status"]).stdout).into_owned();
+        status.contains("were given up") && status.contains("has a separate copy")
+    });
+    assert_eq!(rows(&cluster, source, "data"), old, "the old task wrote after the promotion");
+}
