@@ -2,7 +2,7 @@
 //!
 //! # Why an unattended promotion never makes a second writer
 //! It starts only when the store shows that every task which could write to the old copy has ended. For a node that is
-//! lost, the store shows that only once the task's [lease](crate::lease) has passed. The move starts at its cutover, in
+//! lost, the store shows that only once the task's [lease] has passed. The move starts at its cutover, in
 //! which no task is assigned, and it checks for writers again before it finishes.
 
 use super::Group;
