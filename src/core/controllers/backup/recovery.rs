@@ -14,12 +14,6 @@ pub fn is_lost(view: &View, record: &Volume) -> bool {
     record.moving.is_none() && matches!(copies::judge(view, record), Verdict::Lost(_))
 }
 
-/// Whether a promotion would lose fewer writes than a restore.
-pub fn has_newer_standby(view: &View, record: &Volume) -> bool {
-    let backups = || view.repositories().filter(|it| it.volume == record.name).filter_map(|it| it.backup.succeeded);
-    record.standby_copy().is_some_and(|copy| is_ready(view, copy.node) && backups().all(|time| time <= copy.time))
-}
-
 /// The lost volumes that are backed up to `target`, grouped by those that must be on one node.
 pub fn lost_volumes(view: &View, target: TargetId) -> BTreeSet<Vec<String>> {
     let all = subjects(view).into_values().filter(|subject| subject.target.id == target);

@@ -56,6 +56,11 @@ fn lost(view: &View, group: &Group, now: WallTime) -> (String, Remedy) {
         let remedy = advise!("bring that data back, or {}", crate::copies::loss_advice(name));
         return (format!("its data on {source} is out of reach, and it has no complete standby"), remedy);
     };
+    let (target, age) = (view.node_name(copy.node), rough_duration(now.since(copy.time)));
+    if view.is_node_lost(copy.node) {
+        let remedy = advise!("bring one of those hosts back, or {}", crate::copies::loss_advice(name));
+        return (format!("its data on {source} is out of reach, and so is its standby on {target}"), remedy);
+    }
     let failed = group.records(view).find(|record| !record.error.is_empty());
     let next = match promotion::automatic(view, group, now) {
         Ok(_) => "it will be promoted unless the host returns in time".to_owned(),
@@ -66,12 +71,16 @@ fn lost(view: &View, group: &Group, now: WallTime) -> (String, Remedy) {
     };
     let failed =
         failed.map(|record| format!("; the last move or promotion failed: {}", record.error)).unwrap_or_default();
-    let (target, age) = (view.node_name(copy.node), rough_duration(now.since(copy.time)));
+    let backup = match group.records(view).all(|record| crate::copies::has_newer_standby(view, record)) {
+        true => Remedy::default(),
+        false => advise!("; its backup is newer, and {} uses that", Advice::backup_restore()),
+    };
     (
         format!("its data on {source} is out of reach, and the standby on {target} is {age} old; {next}{failed}"),
         advise!(
-            "bring that data back, or run {} to go on without the data that was written since the copy",
-            Advice::volume_promote(name)
+            "bring that data back, or run {} to go on without the data that was written since the copy{}",
+            Advice::volume_promote(name),
+            backup
         ),
     )
 }

@@ -97,8 +97,12 @@ impl Scene {
     }
 
     fn lose_source(&mut self) {
+        self.lose(NodeId(1));
+    }
+
+    fn lose(&mut self, node: NodeId) {
         self.change(Change::NodeStatus {
-            node: NodeId(1),
+            node,
             status: NodeStatus { state: NodeState::Down, since: self.now(), ..NodeStatus::default() },
         });
     }
@@ -179,4 +183,21 @@ fn the_forecast_knows_who_promotes() {
         assert_eq!(format!("{:?}", of("db").outcome), expected, "{effects:?}");
         assert!(of("wal").message.contains("since its standby"), "{effects:?}");
     }
+}
+
+#[test]
+fn a_standby_that_is_lost_too_is_not_advised() {
+    let mut scene = Scene::new(None);
+    let advice = |scene: &Scene| -> String {
+        let all = crate::health::find(&scene.view(), true, &Default::default(), scene.now()).problems;
+        all.into_iter().map(|it| it.remedy).collect()
+    };
+    scene.lose_source();
+    assert!(advice(&scene).contains("volume promote") && !advice(&scene).contains("is lost unless"));
+    scene.lose(NodeId(2));
+    let advice = advice(&scene);
+    assert!(
+        !advice.contains("volume promote") && advice.contains("backup restore") && advice.contains("is lost unless"),
+        "{advice}"
+    );
 }

@@ -143,7 +143,7 @@ pub(crate) fn explain(view: &View, record: &Volume) -> Option<Remedy> {
                 let adopt = adopt(&view.node_name(node));
                 advise!("; {} uses a copy from a move, without the data that was written since", adopt)
             });
-            advise!("bring its disk back, or {}{}", way_on(record), old.unwrap_or_default())
+            advise!("bring its disk back, or {}{}", way_on(view, record), old.unwrap_or_default())
         }
         CopyMismatch::HandedOver { to } => advise!(
             "bring {} back, which received the data, or run {} to use the old copy, without what was written since the move",
@@ -180,14 +180,20 @@ pub fn loss_remedy(name: &str) -> String {
     loss_advice(name).text
 }
 
-/// [`loss_advice`], unless the volume has a standby, which is newer than a backup.
-pub(crate) fn way_on(record: &Volume) -> Remedy {
-    match record.standby_copy() {
-        Some(_) => advise!(
+/// Whether the volume's standby is on a node that is up, and a promotion would lose fewer writes than a restore.
+pub fn has_newer_standby(view: &View, record: &Volume) -> bool {
+    let backups = || view.repositories().filter(|it| it.volume == record.name).filter_map(|it| it.backup.succeeded);
+    record.standby_copy().is_some_and(|copy| !view.is_node_lost(copy.node) && backups().all(|time| time <= copy.time))
+}
+
+/// [`loss_advice`], unless a promotion is better.
+pub(crate) fn way_on(view: &View, record: &Volume) -> Remedy {
+    match has_newer_standby(view, record) {
+        true => advise!(
             "run {} to use its standby, without the data that was written since",
             Advice::volume_promote(&record.name)
         ),
-        None => loss_advice(&record.name),
+        false => loss_advice(&record.name),
     }
 }
 

@@ -130,7 +130,7 @@ impl NewHomes {
                 "{}; {}",
                 volume::waiting_for(view, name, node, obstacle),
                 view.volume_by_name(name)
-                    .map_or_else(|| copies::loss_remedy(name), |record| copies::way_on(record).text)
+                    .map_or_else(|| copies::loss_remedy(name), |record| copies::way_on(view, record).text)
             )),
             Some(obstacle) => Binding::Wait(volume::waiting_for(view, name, node, obstacle)),
             None => Binding::To(node, format!("volume {name}")),

@@ -167,7 +167,7 @@ fn state(view: &View, node: &Node) -> Option<Problem> {
     let saved = subjects.values().filter(|it| it.record(view).is_some_and(|record| record.backup.succeeded.is_some()));
     let saved: BTreeSet<&str> = saved.map(|it| it.volume.as_str()).collect();
     let is_restorable = |it: &crate::model::Volume| {
-        it.node == node.id && saved.contains(it.name.as_str()) && it.standby_copy().is_none()
+        it.node == node.id && saved.contains(it.name.as_str()) && !copies::has_newer_standby(view, it)
     };
     let restore = match view.volumes().any(|it| is_restorable(it)) {
         true => advise!("{} to bring its data back on other nodes, and then ", Advice::backup_restore()),
@@ -196,7 +196,7 @@ fn data_on(view: &View, node: NodeId, saved: &BTreeSet<&str>) -> impl Iterator<I
     });
     let removed = view.disk(node).into_iter().flat_map(|disk| &disk.removed_services);
     let services = services.map(|service| &service.spec.name).chain(removed);
-    let volumes = volumes.filter(|it| !saved.contains(it.name.as_str()) && it.standby_copy().is_none());
+    let volumes = volumes.filter(|it| !saved.contains(it.name.as_str()) && !copies::has_newer_standby(view, it));
     let volumes = volumes.map(|volume| format!("the data of volume {}", volume.name));
     volumes.chain(services.map(|name| format!("the host directory of service {name}")))
 }

@@ -32,10 +32,15 @@ pub(super) fn problems(view: &View, now: WallTime) -> Vec<Problem> {
     let mut unkept = image::kept::missing(view, now);
     unkept.dedup_by_key(|missing| missing.service);
     let unkept = unkept.into_iter().filter_map(|missing| {
- let service = view.service(missing.service).filter(|it| now.since(it.spec_written.wall) > FETCH_TIME)?;
- let message = format!("the cluster has no copy of its private image for {}, so it needs the registry and a valid login to start elsewhere", missing.architecture);
- let remedy = "log in to the registry, and deploy again with --with-registry-auth";
- Some(problem_of(view, service, "private-image", now, message, remedy.to_owned())) });
+        let service = view.service(missing.service).filter(|it| now.since(it.spec_written.wall) > FETCH_TIME)?;
+        let message = format!(
+            "the cluster has no copy of its private image for {}, so it needs the registry and a valid login to start \
+             elsewhere",
+            missing.architecture
+        );
+        let remedy = "log in to the registry, and deploy again with --with-registry-auth";
+        Some(problem_of(view, service, "private-image", now, message, remedy.to_owned()))
+    });
     let backups = backup::status::failures(view, now);
     volumes
         .chain(view.volumes().filter_map(|volume| separate_copy(view, volume, now)))
@@ -49,7 +54,7 @@ pub(super) fn problems(view: &View, now: WallTime) -> Vec<Problem> {
 }
 
 fn of_volume(view: &View, volume: &Volume) -> Option<Remedy> {
-    let removed = || advise!("its node was removed; join that host again, or {}", copies::way_on(volume));
+    let removed = || advise!("its node was removed; join that host again, or {}", copies::way_on(view, volume));
     copies::explain(view, volume).or_else(|| view.node(volume.node).is_none().then(removed))
 }
 

@@ -186,7 +186,7 @@ impl<'a> Survey<'a> {
             let is_wanted = match order.scope.is_recovery() {
                 true => view
                     .volume_by_name(&subject.volume)
-                    .is_some_and(|it| recovery::is_lost(view, it) && !recovery::has_newer_standby(view, it)),
+                    .is_some_and(|it| recovery::is_lost(view, it) && !copies::has_newer_standby(view, it)),
                 false => stack == order.stack,
             };
             if is_wanted && seen.insert(&subject.volume) {
@@ -388,7 +388,7 @@ impl<'a> Survey<'a> {
             "has no backup".to_owned()
         };
         let volumes = lost.filter(|name| !is_wanted(name)).map(|name| {
-            if view.volume_by_name(&name).is_some_and(|record| recovery::has_newer_standby(view, record)) {
+            if view.volume_by_name(&name).is_some_and(|record| copies::has_newer_standby(view, record)) {
                 return format!(
                     "volume {name} is not restored, because its standby is newer; run \"swarm volume promote {name}\""
                 );
