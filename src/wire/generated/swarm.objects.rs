@@ -1852,6 +1852,17 @@ pub struct Volume {
     pub standby: ::core::option::Option<Standby>,
     #[prost(message, optional, tag = "17")]
     pub promoted: ::core::option::Option<Promotion>,
+    #[prost(message, repeated, tag = "18")]
+    pub replaced: ::prost::alloc::vec::Vec<ReplacedCopy>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReplacedCopy {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(fixed64, tag = "2")]
+    pub lineage: u64,
+    #[prost(bool, tag = "3")]
+    pub by_promotion: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StandbyPolicy {

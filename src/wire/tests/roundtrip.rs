@@ -517,6 +517,7 @@ fn changes(text: &str, number: u64) -> Vec<Change> {
                 error: text.into(),
                 image_error: "gone".into(),
             }),
+            replaced: vec![ReplacedCopy { name: text.into(), lineage: 4, by_promotion: true }],
             promoted: Some(Promotion {
                 started: WallTime(1),
                 from: text.into(),

@@ -12,7 +12,7 @@ use crate::image::copies::is_ready;
 use crate::model::*;
 use crate::store::{Change, ObjectRef, Precondition, Txn, View};
 use crate::units::{format_duration, rough_duration};
-use crate::volume_move::plan::check_target;
+use crate::volume_move::plan::{check_target, note_replaced};
 use crate::{WallTime, lease, maintenance, volume};
 use std::time::Duration;
 
@@ -143,7 +143,9 @@ pub(crate) fn start(view: &View, group: &Group, copy: StandbyCopy, is_automatic:
             RestoreSource { target: String::new(), volume: old.name.clone(), snapshot: String::new(), standby };
         let moving = Some(VolumeMove { to: copy.node, phase: MovePhase::Cutover, started: now, restore: Some(source) });
         txn.preconditions.push(Precondition::Version(ObjectRef::Volume(old.id), old.meta.version));
-        txn.changes.push(Change::Replace(Volume { moving, error: String::new(), ..old.clone() }.into()));
+        let mut new = Volume { moving, error: String::new(), ..old.clone() };
+        note_replaced(view, &mut new);
+        txn.changes.push(Change::Replace(new.into()));
     }
     txn
 }

@@ -5,7 +5,7 @@ use super::{Group, groups};
 use crate::model::{Advice, Problem, ProblemKind, Remedy, Volume, advise};
 use crate::store::View;
 use crate::units::{format_duration, rough_duration};
-use crate::volume_move::plan::kept_name;
+
 use crate::{WallTime, spec, volume};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,10 +22,7 @@ const PROMOTED_TIME: Duration = Duration::from_secs(24 * 3600);
 pub fn problems(view: &View, now: WallTime) -> Vec<Problem> {
     let all = groups(view);
     let of_groups = all.iter().filter_map(|group| problem(view, group, now));
-    of_groups
-        .chain(view.volumes().filter_map(|record| promoted(view, record, now)))
-        .chain(unrecorded(view, now))
-        .collect()
+    of_groups.chain(view.volumes().filter_map(|record| promoted(record, now))).chain(unrecorded(view, now)).collect()
 }
 
 /// Why the group's rounds keep failing.
@@ -119,17 +116,12 @@ fn unfit(view: &View, group: &Group, now: WallTime) -> Option<String> {
 }
 
 /// Nobody was asked, so the loss is reported for a day.
-fn promoted(view: &View, record: &Volume, now: WallTime) -> Option<Problem> {
+fn promoted(record: &Volume, now: WallTime) -> Option<Problem> {
     let promotion = record.promoted.as_ref().filter(|it| it.is_automatic && now.since(it.started) < PROMOTED_TIME)?;
     let (from, age) = (&promotion.from, rough_duration(promotion.started.since(promotion.copied)));
-    let kept = kept_name(&record.name, promotion.started);
-    let kept = view
-        .copies(&kept)
-        .next()
-        .map(|(node, _)| format!("; an earlier copy on {} is kept as volume {kept}", view.node_name(node)));
+
     let message = format!(
-        "{from} was lost, so its standby was promoted; the copy was {age} old, and the writes since it were given up{}",
-        kept.unwrap_or_default()
+        "{from} was lost, so its standby was promoted; the copy was {age} old, and the writes since it were given up"
     );
     let remedy = format!(
         "if {from} returns, its data is kept as a separate copy; mute this problem once you have checked the application"

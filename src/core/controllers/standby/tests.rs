@@ -107,6 +107,27 @@ impl Scene {
         });
     }
 
+    /// Replaces the node's report by one with these names and lineages.
+    fn report(&mut self, node: u128, copies: &[(&str, u64)]) {
+        let held = |lineage| HeldCopy {
+            stamp: CopyStamp::new(lineage, CopyOrigin::Local),
+            content: CopyContent::Data,
+            disowned: false,
+        };
+        let copies = copies.iter().map(|(name, lineage)| ((*name).to_owned(), held(*lineage))).collect();
+        let disk = Disk { copies, id: Some(crate::DiskId(node)), ..Disk::new(NodeId(node)) }.into();
+        self.change(if self.view().disk(NodeId(node)).is_some() {
+            Change::Replace(disk)
+        } else {
+            Change::Create(disk)
+        });
+    }
+
+    fn promote(&mut self) {
+        self.lose_source();
+        self.harness.commit(&promotion::manual(&self.view(), &self.group(), self.now()).unwrap());
+    }
+
     fn end_lease(&mut self) {
         self.change(Change::TaskStatus {
             task: TaskId(1),
@@ -200,4 +221,16 @@ fn a_standby_that_is_lost_too_is_not_advised() {
         !advice.contains("volume promote") && advice.contains("backup restore") && advice.contains("is lost unless"),
         "{advice}"
     );
+}
+
+#[test]
+fn a_copy_in_the_way_of_a_promotion_stays_reported_and_reserved() {
+    let mut scene = Scene::new(None);
+    scene.report(2, &[("data", 3)]);
+    scene.promote();
+    let kept = crate::volume_move::plan::kept_name("data", scene.now());
+    scene.report(2, &[(&kept, 4)]);
+    let problems = crate::health::find(&scene.view(), true, &Default::default(), scene.now()).problems;
+    assert_eq!(Vec::from_iter(problems.iter().filter(|it| it.code == "separate").map(|it| &it.name)), [&kept]);
+    assert!(crate::volume_move::plan::expected(&scene.view())[&NodeId(2)].reserved.contains(&kept));
 }

@@ -114,6 +114,19 @@ pub fn kept_name(name: &str, started: WallTime) -> String {
     format!("{name}-replaced-{}", started.0)
 }
 
+/// Adds the copy that the record's restore will rename to [`Volume::replaced`], and drops those that are gone.
+pub(crate) fn note_replaced(view: &View, record: &mut Volume) {
+    let Some(moving) = record.moving.as_ref().filter(|_| record.standby.is_some()) else { return };
+    let found = view.copies(&record.name).find(|(node, _)| *node == moving.to);
+    let new = crate::model::ReplacedCopy {
+        name: kept_name(&record.name, moving.started),
+        lineage: found.map_or(0, |(_, copy)| copy.stamp.lineage),
+        by_promotion: record.promotion().is_some(),
+    };
+    record.replaced.retain(|it| copies::with_data(view, &it.name).next().is_some());
+    record.replaced.push(new);
+}
+
 /// The volume, and all others on its node that a task or service mounts together with one of these. A task can run only
 /// where all its volumes are.
 pub fn with_companions(view: &View, first: &Volume) -> Vec<String> {
@@ -233,6 +246,11 @@ pub fn expected(view: &View) -> BTreeMap<NodeId, Expected> {
         let is_needed = copies::is_needed(view, volume);
         for node in holders.chain(copies::worth_keeping(view, volume)).filter(|_| is_needed) {
             nodes.entry(node).or_default().reserved.insert(volume.name.clone());
+        }
+        for name in volume.replaced.iter().filter(|it| it.by_promotion && is_needed).map(|it| &it.name) {
+            for node in view.copies(name).map(|(node, _)| node).chain(target).chain([volume.node]) {
+                nodes.entry(node).or_default().reserved.insert(name.clone());
+            }
         }
         if let Some(target) = target {
             nodes.entry(target).or_default().incoming.insert(volume.name.clone());

@@ -162,6 +162,7 @@ pub(crate) fn start_held_restore(
         }
         new.moving = Some(VolumeMove { to, phase: MovePhase::Copy, started: now, restore: Some(source.clone()) });
         new.error.clear();
+        crate::volume_move::plan::note_replaced(view, &mut new);
         match old.or(view.released_volume(VolumeId::of(name))) {
             Some(old) => {
                 all.preconditions.push(Precondition::Version(ObjectRef::Volume(old.id), old.meta.version));

@@ -44,6 +44,7 @@ pub(super) fn problems(view: &View, now: WallTime) -> Vec<Problem> {
     let backups = backup::status::failures(view, now);
     volumes
         .chain(view.volumes().filter_map(|volume| separate_copy(view, volume, now)))
+        .chain(view.volumes().flat_map(|volume| replaced_copies(view, volume, now)))
         .chain(images)
         .chain(unkept)
         .chain(hidden)
@@ -66,10 +67,26 @@ fn separate_copy(view: &View, volume: &Volume, now: WallTime) -> Option<Problem>
     // Replicas that each have their own copy are reported with their service.
     crate::volume::claims(view, task).iter().find(|claim| claim.id == volume.id)?;
     let message = format!("{node} has a separate copy with data that its tasks on {holder} do not see");
+    Some(separate(&node, name, message, now))
+}
+
+/// The separate copies that were in a promotion's way.
+fn replaced_copies(view: &View, volume: &Volume, now: WallTime) -> impl Iterator<Item = Problem> {
+    // A user may have given it to a service.
+    let all = volume.replaced.iter().filter(|it| it.by_promotion && view.volume_by_name(&it.name).is_none());
+    all.filter_map(move |copy| {
+        let (node, _) = copies::with_data(view, &copy.name).find(|(node, _)| !view.is_node_lost(*node))?;
+        let node = view.node_name(node);
+        let message = format!("it is a separate copy of volume {}, which {node} had before a promotion", volume.name);
+        Some(separate(&node, &copy.name, message, now))
+    })
+}
+
+fn separate(node: &str, name: &str, message: String, now: WallTime) -> Problem {
     let remedy = advise!(
         "save it with {} if you need it; {} then deletes its data",
-        Advice::volume_export(&node, &format!("{name}.tar"), name),
-        Advice::volume_rm(&node, name)
+        Advice::volume_export(node, &format!("{name}.tar"), name),
+        Advice::volume_rm(node, name)
     );
-    Some(Problem::advised(Kind::Volume, name, "separate", now, message, remedy))
+    Problem::advised(Kind::Volume, name, "separate", now, message, remedy)
 }

@@ -86,3 +86,14 @@ pub struct Promotion {
     pub copied: WallTime,
     pub is_automatic: bool,
 }
+
+/// A copy that a restore or a promotion finds on its target, and keeps there under another name. It is recorded before the
+/// rename, so only the node's report says whether it exists.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReplacedCopy {
+    pub name: String,
+    /// From before the rename, or 0 if the node had reported no copy.
+    pub lineage: u64,
+    /// No user chose to replace this data, so it is reported and never pruned.
+    pub by_promotion: bool,
+}

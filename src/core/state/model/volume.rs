@@ -106,6 +106,9 @@ pub struct Volume {
     /// The promotion that the current data came from. Feature level 4.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub promoted: Option<super::Promotion>,
+    /// Only of a volume that has had a standby. Feature level 4.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub replaced: Vec<super::ReplacedCopy>,
 }
 
 impl Volume {
@@ -129,6 +132,7 @@ impl Volume {
             restore_failed: None,
             standby: None,
             promoted: None,
+            replaced: Vec::new(),
         }
     }
 
