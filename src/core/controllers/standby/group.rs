@@ -3,7 +3,7 @@
 use crate::backup::coverage::volumes_in_slot;
 use crate::copies::{self, Verdict};
 use crate::image::copies::is_ready;
-use crate::model::{StandbyCopy, StandbyPolicy, Task, Volume};
+use crate::model::{GivenUpCopy, StandbyCopy, StandbyPolicy, Task, Volume};
 use crate::store::View;
 use crate::volume_move::plan::with_companions;
 use crate::{NodeId, volume};
@@ -73,12 +73,18 @@ pub(super) fn is_healthy(view: &View, record: &Volume) -> bool {
         && copies::judge(view, record) == Verdict::Use
 }
 
-/// The lineages that were given up while their disk was out of reach. A standby may be the last copy of one.
+/// The lineages that were given up and whose data is out of reach. A standby may be the last copy of one.
 pub(super) fn orphaned<'a>(view: &'a View, record: &'a Volume) -> impl Iterator<Item = u64> {
-    let is_present = |disk| view.disks().any(|it| it.id == Some(disk) && !view.is_node_lost(it.node));
+    // A copy that a user has removed is still reported, and needs no substitute.
+    let reported = move |name: &'a str| view.copies(name).filter(|(node, _)| !view.is_node_lost(*node));
+    let is_present = move |given_up: &GivenUpCopy| {
+        let is_on_its_disk = |node| view.disk(node).is_some_and(|disk| disk.id == Some(given_up.disk));
+        reported(&record.name).any(|(node, copy)| copy.stamp.lineage == given_up.lineage && is_on_its_disk(node))
+            || record.replaced.iter().any(|it| it.lineage == given_up.lineage && reported(&it.name).next().is_some())
+    };
     let is_promoted = |lineage| record.promoted.as_ref().is_some_and(|it| it.lineage == lineage);
     let is_current = |lineage| record.current.as_ref().is_some_and(|it| it.lineage == lineage);
-    let away = record.given_up.iter().filter(move |it| !is_present(it.disk)).map(|it| it.lineage);
+    let away = record.given_up.iter().filter(move |it| !is_present(it)).map(|it| it.lineage);
     away.filter(move |lineage| !is_promoted(*lineage) && !is_current(*lineage))
 }
 

@@ -234,3 +234,19 @@ fn a_copy_in_the_way_of_a_promotion_stays_reported_and_reserved() {
     assert_eq!(Vec::from_iter(problems.iter().filter(|it| it.code == "separate").map(|it| &it.name)), [&kept]);
     assert!(crate::volume_move::plan::expected(&scene.view())[&NodeId(2)].reserved.contains(&kept));
 }
+
+#[test]
+fn the_standby_of_data_that_is_gone_outlives_a_release_or_a_restore() {
+    let mut scene = Scene::new(None);
+    let record = Volume {
+        given_up: vec![GivenUpCopy { disk: crate::DiskId(1), lineage: 7, reason: GiveUpReason::Restore }],
+        replaced: vec![ReplacedCopy { name: "aside".into(), lineage: 7, by_promotion: false }],
+        ..Volume::new("data", NodeId(1))
+    };
+    for (copies, is_last) in
+        [(&[("data", 7)][..], false), (&[("aside", 9)], false), (&[("data", 8)], true), (&[], true)]
+    {
+        scene.report(1, copies);
+        assert_eq!(group::orphaned(&scene.view(), &record).eq([7]), is_last, "{copies:?}");
+    }
+}
