@@ -5,7 +5,7 @@ use crate::copies::{self, Verdict};
 use crate::image::copies::is_ready;
 use crate::model::{GivenUpCopy, StandbyCopy, StandbyPolicy, Task, Volume};
 use crate::store::View;
-use crate::volume_move::plan::with_companions;
+use crate::volume_move::plan::{candidates, with_companions};
 use crate::{NodeId, volume};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -102,6 +102,21 @@ impl Group {
     pub fn copy(&self, view: &View) -> Option<StandbyCopy> {
         let all: Vec<StandbyCopy> = self.records(view).map(Volume::standby_copy).collect::<Option<_>>()?;
         all.iter().copied().min_by_key(|copy| copy.time).filter(|oldest| all.iter().all(|it| it.node == oldest.node))
+    }
+
+    /// Fails if a promotion on `node` would replace a copy that another service uses.
+    pub(super) fn check_forks(&self, view: &View, node: NodeId) -> Result<(), String> {
+        match self.records(view).flat_map(|record| &record.forks).find(|(_, at)| **at == node) {
+            Some((service, _)) => Err(format!("service {service} has a separate copy on {}", view.node_name(node))),
+            None => Ok(()),
+        }
+    }
+
+    /// The nodes that could keep the standby, best first.
+    pub fn targets(&self, view: &View) -> Vec<NodeId> {
+        let mut nodes = candidates(view, &self.names);
+        nodes.retain(|node| *node != self.node && self.check_forks(view, *node).is_ok());
+        nodes
     }
 
     pub fn is_healthy(&self, view: &View) -> bool {

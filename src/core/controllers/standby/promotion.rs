@@ -25,6 +25,8 @@ pub enum Obstacle {
     NoCopy,
     #[error("no task needs it")]
     Unused,
+    #[error("service {0} has restart condition none, and would not start again")]
+    NoRestart(String),
     #[error("a task of {0} writes to it without a lease")]
     NoLease(String),
     #[error("service {0} also writes to a host directory, which has no standby")]
@@ -43,8 +45,13 @@ pub enum Obstacle {
 pub fn check(view: &View, group: &Group, at: WallTime) -> Result<StandbyCopy, Obstacle> {
     let within = group.policy.auto_promote_within.ok_or(Obstacle::Manual)?;
     let copy = group.copy(view).ok_or(Obstacle::NoCopy)?;
-    if !group.tasks(view).any(|task| task.is_wanted()) {
-        return Err(Obstacle::Unused);
+    let wanted = || group.tasks(view).filter(|task| task.is_wanted());
+    let first = wanted().next().ok_or(Obstacle::Unused)?;
+    // The next run of a job needs the volume, whatever becomes of this one.
+    if wanted().all(|it| {
+        it.spec.restart.condition == RestartCondition::None && it.job_iteration.is_none() && volume::is_live(it)
+    }) {
+        return Err(Obstacle::NoRestart(first.service_name.clone()));
     }
     if let Some(task) = writers(view, group).find(|task| task.spec.lease().is_none()) {
         return Err(Obstacle::NoLease(task.service_name.clone()));
@@ -54,7 +61,9 @@ pub fn check(view: &View, group: &Group, at: WallTime) -> Result<StandbyCopy, Ob
     if let Some(task) = group.tasks(view).find(|task| is_bound(task) || volume::sidecar_anchor(view, task).is_some()) {
         return Err(Obstacle::HostDirectory(task.service_name.clone()));
     }
-    check_target(view, &group.names, copy.node).map_err(Obstacle::Target)?;
+    check_target(view, &group.names, copy.node)
+        .and_then(|()| group.check_forks(view, copy.node))
+        .map_err(Obstacle::Target)?;
     let age = at.since(copy.time);
     if age > within { Err(Obstacle::TooOld { age, within }) } else { Ok(copy) }
 }
@@ -126,6 +135,9 @@ pub fn manual(view: &View, group: &Group, now: WallTime) -> Result<Txn, Refusal>
     }
     if !is_ready(view, group.node) && !view.is_node_lost(group.node) {
         return cannot(format!("{source} may be restarting; try again once \"swarm node ls\" shows it as down"));
+    }
+    if let Err(why) = group.check_forks(view, copy.node) {
+        return cannot(why);
     }
     match volume::obstacle(view, copy.node) {
         Some(obstacle) => cannot(format!("it is on {target}, which {obstacle}")),

@@ -9,7 +9,7 @@ use crate::image::copies::is_ready;
 use crate::model::{Standby, TaskStatus, Volume};
 use crate::store::{Txn, View};
 use crate::volume_move::NeededImage;
-use crate::volume_move::plan::{candidates, images};
+use crate::volume_move::plan::images;
 use crate::{Mono, NodeId, feature};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -182,8 +182,7 @@ impl Job {
         if let Some(node) = recorded.filter(|node| !is_ready(view, *node)) {
             return Err(format!("{} is not responding", view.node_name(node)));
         }
-        let mut nodes = candidates(view, &self.group.names);
-        nodes.retain(|node| *node != self.group.node);
+        let nodes = self.group.targets(view);
         if nodes.iter().all(|node| self.avoided.contains(node)) {
             self.avoided.clear();
         }

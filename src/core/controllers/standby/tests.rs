@@ -250,3 +250,24 @@ fn the_standby_of_data_that_is_gone_outlives_a_release_or_a_restore() {
         assert_eq!(group::orphaned(&scene.view(), &record).eq([7]), is_last, "{copies:?}");
     }
 }
+
+#[test]
+fn a_service_that_would_not_restart_is_reported_beforehand() {
+    let mut scene = Scene::new(Some(120 * SECOND));
+    let mut task = Task::clone(scene.view().task(TaskId(1)).unwrap());
+    task.id = TaskId(2);
+    std::sync::Arc::make_mut(&mut task.spec).restart.condition = RestartCondition::None;
+    scene.change(Change::Delete(ObjectRef::Task(TaskId(1))));
+    scene.change(Change::Create(Object::Task(task.into())));
+    assert!(scene.problems().contains("would not start again"), "{}", scene.problems());
+}
+
+#[test]
+fn a_standby_leaves_a_node_on_which_another_service_has_its_own_copy() {
+    let mut scene = Scene::new(None);
+    let forks = [("other".to_owned(), NodeId(2))].into();
+    scene
+        .change(Change::Replace(Volume { forks, ..Volume::clone(scene.view().volume_by_name("wal").unwrap()) }.into()));
+    scene.run(20);
+    assert_eq!(scene.target(), Some(3));
+}
