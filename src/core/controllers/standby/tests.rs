@@ -271,3 +271,12 @@ fn a_standby_leaves_a_node_on_which_another_service_has_its_own_copy() {
     scene.run(20);
     assert_eq!(scene.target(), Some(3));
 }
+
+#[test]
+fn removing_the_policy_draws_a_warning() {
+    let view = Scene::new(None).view();
+    let mut service = Service::clone(view.service(ServiceId(1)).unwrap());
+    std::sync::Arc::make_mut(&mut service.spec).task.standby = None;
+    let txn = Txn { changes: vec![Change::Replace(Object::Service(service.into()))], ..Txn::default() };
+    assert!(crate::control::data_warnings(&view, &[txn]).concat().contains("volume wal no longer has a standby"));
+}

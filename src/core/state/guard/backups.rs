@@ -1,6 +1,6 @@
 //! Compares the backup policies of volumes.
 
-use crate::model::{BackupMode, BackupPolicy, Retention, Schedule, ServiceSpec};
+use crate::model::{BackupMode, BackupPolicy, Retention, Schedule, ServiceSpec, StandbyPolicy};
 use crate::state::calendar::Calendar;
 use crate::{WallTime, spec};
 
@@ -65,6 +65,10 @@ fn most_of(a: Retention, b: Retention) -> Retention {
 
 /// A policy for a volume that `previous` does not mount cannot be kept.
 pub(super) fn keep_stronger(failed: &ServiceSpec, previous: &mut ServiceSpec) {
+    // Without the lease, which would restart the previous version's tasks.
+    if previous.task.standby.is_none() && !previous.mode.is_global() {
+        previous.task.standby = failed.task.standby.map(|policy| StandbyPolicy { auto_promote_within: None, ..policy });
+    }
     for old in &failed.backups {
         let Some(new) = previous.backups.iter_mut().find(|new| new.volume == old.volume) else {
             if spec::backup_policy(previous, old).is_ok() {

@@ -147,3 +147,11 @@ proptest! {
         prop_assert!(kept == previous || !lost(&failed, &previous).is_empty());
     }
 }
+
+#[test]
+fn an_automatic_rollback_keeps_the_standby_and_adds_no_lease() {
+    let (mut failed, previous) = (backed_up(|_| ()), backed_up(|_| ()));
+    failed.task.standby =
+        Some(StandbyPolicy { auto_promote_within: Some(PROMOTION_DELAY * 2), ..StandbyPolicy::default() });
+    assert_eq!(keep_stronger(&view(&failed), &failed, &previous).task.standby, Some(StandbyPolicy::default()));
+}
