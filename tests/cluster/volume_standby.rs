@@ -52,3 +52,45 @@ fn a_standby_takes_over_only_after_the_cut_off_writer_has_stopped() {
     });
     assert_eq!(rows(&cluster, source, "data"), old, "the old task wrote after the promotion");
 }
+
+#[test]
+fn a_migration_that_the_standby_lacks_runs_again() {
+    let stack = |version: &str| {
+        format!(
+            "
+services:
+  migrate:
+    image: app:1
+    entrypoint: [sh, -c, 'echo {version} >> /data/rows']
+    volumes: ['data:/data']
+    deploy: {{mode: replicated-job}}
+  db:
+    image: app:1
+    entrypoint: [sh, -c, 'echo start {version} >> /data/rows; exec sleep 999']
+    volumes: ['data:/data']
+    stop_grace_period: 1s
+    depends_on: {{migrate: {{condition: service_completed_successfully}}}}
+    deploy: {{restart_policy: {{delay: 1s}}}}
+volumes: {{data: {{x-standby: {{every: 1h}}}}}}
+"
+        )
+    };
+    let cluster = Cluster::up("standby-migration", 3);
+    cluster.load_app(1);
+    cluster.deploy(1, "shop", &stack("v1"));
+    let source =
+        wait_for("the task writes", LIMIT, || (1..=3).find(|host| rows(&cluster, *host, "data").contains("start")));
+    let other = source % 3 + 1;
+    let has_copy = |host: &u8| cluster.api(other, "/standbys")[0]["Copy"]["NodeID"] == cluster.node_id(*host);
+    let target = wait_for("a round ends", LIMIT, || (1..=3).find(has_copy));
+    cluster.deploy(1, "shop", &stack("v2"));
+    wait_until("the update ends", LIMIT, || rows(&cluster, source, "data").ends_with("\nv2\nstart v2\n"));
+
+    cluster.dev(&["partition", &source.to_string()]);
+    wait_until("the host counts as lost", LIMIT, || {
+        cluster.try_swarm(other, &["volume", "promote", "--force", "shop_data"]).status.success()
+    });
+    wait_until("the migration runs, and then the service", LIMIT, || {
+        rows(&cluster, target, "data").lines().rev().take(2).eq(["start v2", "v2"])
+    });
+}

@@ -6,6 +6,7 @@
 //! which no task is assigned, and it checks for writers again before it finishes.
 
 use super::Group;
+use crate::backup::restore;
 use crate::control::Refusal;
 use crate::copies::{self, Doubt, Verdict};
 use crate::image::copies::is_ready;
@@ -159,5 +160,8 @@ pub(crate) fn start(view: &View, group: &Group, copy: StandbyCopy, is_automatic:
         note_replaced(view, &mut new);
         txn.changes.push(Change::Replace(new.into()));
     }
-    txn
+    match restore::plan::reruns_since(view, &group.names, copy.time, now) {
+        Some(run) => restore::store(view, run, txn),
+        None => txn,
+    }
 }

@@ -38,8 +38,12 @@ pub fn new_run(view: &View, order: RestoreOrder, now: WallTime) -> Result<Restor
     if view.restores().iter().filter(|run| run.ended.is_none()).count() >= ACTIVE_MAX {
         return Err(Refusal::NotNow(format!("{ACTIVE_MAX} restores are under way; wait for one to end")));
     }
+    Ok(next_run(view, order, now))
+}
+
+fn next_run(view: &View, order: RestoreOrder, now: WallTime) -> RestoreRun {
     let id = view.restores().iter().map(|run| run.id).max().unwrap_or(0) + 1;
-    Ok(RestoreRun { id, order, started: now, ..RestoreRun::default() })
+    RestoreRun { id, order, started: now, ..RestoreRun::default() }
 }
 
 /// Adds the write of `run` to `txn`. The stacks that it is at work on are taken from earlier runs.

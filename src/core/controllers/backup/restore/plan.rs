@@ -1,6 +1,6 @@
 //! Plans a restore: which snapshots and images it takes, where they go, and what it cannot bring back.
 
-use super::services::{affected, is_updating, members};
+use super::services::{affected, affected_by, is_updating, members};
 use crate::backup::choice::{Catalog, Choice, Wanted};
 use crate::backup::snapshot::Snapshot;
 use crate::backup::writer::Whose;
@@ -82,6 +82,32 @@ pub fn with_reruns(view: &View, chosen: &Chosen, node: NodeId, now: WallTime) ->
         }
     }
     Ok(None)
+}
+
+/// The run that repeats the migrations which the volumes lack once their standby from the time `copied` is promoted.
+/// It has no volumes of its own: the services that it starts again wait for the promotion.
+pub(crate) fn reruns_since(view: &View, names: &[String], copied: WallTime, now: WallTime) -> Option<RestoreRun> {
+    let (scope, volumes) = (RestoreScope::Volumes, names.iter().map(|name| (name.as_str(), copied)).collect());
+    let is_later = |service: &Service, copied: &WallTime| {
+        view.tasks_of_service(service.id)
+            .any(|task| task.status.state == TaskState::Complete && task.ended >= Some(*copied))
+    };
+    let uses = |service: &&Service| coverage::volumes_of(view, service).keys().any(|name| names.contains(name));
+    // The stack's other volumes may have been promoted a moment ago.
+    let is_planned = |service: &String| {
+        let mut stacks = view.restores().iter().flat_map(|run| &run.stacks);
+        stacks.any(|stack| stack.step < RestoreStep::Starting && stack.reruns.contains(service))
+    };
+    let stacks = members(view).into_iter().filter(|(_, services)| services.iter().any(uses)).map(|(name, services)| {
+        let found = affected_by(view, &services, scope, &volumes, is_later);
+        StackRestore { name: name.to_owned(), held: found.held, reruns: found.reruns, ..StackRestore::default() }
+    });
+    let stacks: Vec<_> = stacks.filter(|stack| !stack.reruns.iter().all(is_planned)).collect();
+    (!stacks.is_empty()).then(|| RestoreRun {
+        stacks,
+        is_planned: true,
+        ..super::next_run(view, RestoreOrder { scope, ..RestoreOrder::default() }, now)
+    })
 }
 
 /// The services of the order's stack, and the snapshots of all its volumes.

@@ -45,18 +45,30 @@ pub fn affected(
     whose: &Whose,
     volumes: &BTreeMap<&str, Option<&Snapshot>>,
 ) -> Affected {
+    let is_later =
+        |service: &Service, snapshot: &Option<&Snapshot>| snapshot.is_none_or(|it| is_later(view, service, it, whose));
+    affected_by(view, services, scope, volumes, is_later)
+}
+
+/// `is_later`: whether a service may have completed after the time of a volume's new content.
+pub(super) fn affected_by<Content>(
+    view: &View,
+    services: &[&Service],
+    scope: RestoreScope,
+    volumes: &BTreeMap<&str, Content>,
+    is_later: impl Fn(&Service, &Content) -> bool,
+) -> Affected {
     let mounted: BTreeMap<ServiceId, _> = services.iter().map(|it| (it.id, coverage::volumes_of(view, it))).collect();
     let has_completed =
         |it: &Service| it.spec.can_complete() && it.spec.schedule.is_none() && release::has_completed(view, it);
     let (mut found, mut held) = (Affected::default(), BTreeSet::new());
     for service in services.iter().filter(|it| has_completed(it)) {
         let name = &service.spec.name;
-        let is_behind = |(volume, snapshot): (&&str, &Option<&Snapshot>)| {
+        let is_behind = |(volume, content): (&&str, &Content)| {
             let users = services.iter().filter(|it| mounted[&it.id].contains_key(*volume)).map(|it| it.id).collect();
             // One that names nothing may write to any of the stack's databases.
             let is_unknown = service.spec.depends_on.is_empty() && mounted[&service.id].is_empty();
-            (is_unknown || with_dependents(services, users).contains(&service.id))
-                && snapshot.is_none_or(|snapshot| is_later(view, service, snapshot, whose))
+            (is_unknown || with_dependents(services, users).contains(&service.id)) && is_later(service, content)
         };
         let is_migration = service.spec.runs_with_release() || release::is_awaited(view, service);
         if !volumes.iter().any(is_behind) || service.one_shot.skipped == Some(service.spec_version) {
