@@ -1,6 +1,6 @@
 //! Brings shadow copies to one instant, for which the volumes' containers are frozen. Backups and standbys share this.
 
-use super::{BoundBackups, Turn};
+use super::BoundBackups;
 use crate::backend::volume_data::live_users;
 use crate::backend::{internal, usage};
 use crate::tasks::{Notes, Role};
@@ -17,7 +17,33 @@ use time::OffsetDateTime;
 /// For the shim to notice that it may thaw.
 const THAW_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// The right to update and read one volume's shadow copy. It is apart from the turn at the volume's repositories, so that a
+/// dump, a check or a verification holds up no standby.
+pub(super) struct ShadowTurn {
+    backups: BoundBackups,
+    volume: String,
+    _guard: tokio::sync::OwnedMutexGuard<()>,
+}
+
+impl Drop for ShadowTurn {
+    fn drop(&mut self) {
+        self.backups.transfers.pin_shadow(&self.volume, false);
+    }
+}
+
 impl BoundBackups {
+    /// Takes them in the order of their names, so that two callers cannot wait for each other.
+    pub(super) async fn shadow_turns(&self, volumes: &[(String, CurrentCopy)]) -> Vec<Arc<ShadowTurn>> {
+        let mut turns = Vec::new();
+        for volume in volumes.iter().map(|(name, _)| name.clone()).collect::<BTreeSet<_>>() {
+            let lock = Arc::clone(&self.slots().entry(volume.clone()).or_default().shadow_lock);
+            let guard = lock.lock_owned().await;
+            self.transfers.pin_shadow(&volume, true);
+            turns.push(Arc::new(ShadowTurn { backups: self.clone(), volume, _guard: guard }));
+        }
+        turns
+    }
+
     /// The volumes' directories. Fails unless each is the copy that the cluster has recorded.
     pub(super) async fn current_copies(&self, copies: &[(String, CurrentCopy)]) -> Result<Vec<PathBuf>, Failure> {
         let (volumes, mut directories) = (&self.engine.volumes, Vec::new());
@@ -42,7 +68,7 @@ impl BoundBackups {
         self.check_space(needed.await?, "a freeze keeps a second copy of the volume, which")
     }
 
-    pub(super) async fn update_shadows(&self, turns: &[Arc<Turn>]) -> Result<(), Failure> {
+    pub(super) async fn update_shadows(&self, turns: &[Arc<ShadowTurn>]) -> Result<(), Failure> {
         // The thread keeps the turns, because it runs on if the request is dropped.
         let turns = turns.to_vec();
         self.on_disk(move |transfers| turns.iter().try_for_each(|turn| transfers.update_shadow(&turn.volume))).await
@@ -54,7 +80,7 @@ impl BoundBackups {
         &self,
         limit: Duration,
         directories: &[PathBuf],
-        turns: &[Arc<Turn>],
+        turns: &[Arc<ShadowTurn>],
     ) -> Result<(OffsetDateTime, Duration), Failure> {
         let new_users: Vec<_> = turns.iter().map(|turn| self.transfers.watch_users(&turn.volume)).collect();
         let (containers, began) = (&self.engine.containers, Instant::now());

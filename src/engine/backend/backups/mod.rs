@@ -33,10 +33,11 @@ pub struct BoundBackups {
 #[derive(Default)]
 struct Slot {
     lock: Arc<tokio::sync::Mutex<()>>,
+    shadow_lock: Arc<tokio::sync::Mutex<()>>,
     progress: Option<Progress>,
 }
 
-/// The right to work on one volume's shadow copy and repositories. An earlier leader's request may still be ending.
+/// The right to work on one volume's repositories. An earlier leader's request may still be ending.
 struct Turn {
     backups: BoundBackups,
     volume: String,
@@ -52,7 +53,6 @@ impl Turn {
 
 impl Drop for Turn {
     fn drop(&mut self) {
-        self.backups.transfers.pin_shadow(&self.volume, false);
         self.backups.slots().entry(self.volume.clone()).or_default().progress = None;
     }
 }
@@ -80,7 +80,7 @@ impl BoundBackups {
     async fn turn(&self, volume: &str) -> Arc<Turn> {
         let lock = Arc::clone(&self.slots().entry(volume.to_owned()).or_default().lock);
         let guard = lock.lock_owned().await;
-        self.transfers.pin_shadow(volume, true);
+
         Arc::new(Turn { backups: self.clone(), volume: volume.to_owned(), _guard: guard })
     }
 

@@ -1,5 +1,6 @@
 //! Gets a consistent copy of volumes, or a file of the cluster, and uploads it.
 
+use super::freeze::ShadowTurn;
 use super::restic::Restic;
 use super::{BoundBackups, Turn, within};
 use crate::backend::{internal, on_own_thread};
@@ -48,6 +49,7 @@ impl BoundBackups {
             ids.push(restic.prepare().await?);
             repositories.push(restic);
         }
+        let shadow_turns = self.shadow_turns(if policy.mode == BackupMode::Freeze { &save.volumes } else { &[] }).await;
         let began = Instant::now();
         let left = || policy.timeout.saturating_sub(Duration::from_secs(began.elapsed().as_secs()));
         // `after` undoes what `before` did, so it also runs after a failure, and when the request is dropped.
@@ -56,7 +58,7 @@ impl BoundBackups {
             for (task, command) in commands(save, |policy| &policy.before) {
                 self.execute(Some(task), "the before command", command, None).await?;
             }
-            self.capture(save, &turns).await
+            self.capture(save, &turns, &shadow_turns).await
         });
         let captured = captured.await?;
         let after = if policy.mode == BackupMode::Live { after } else { after.run().await? };
@@ -81,7 +83,12 @@ impl BoundBackups {
         })
     }
 
-    async fn capture(&self, save: &Save, turns: &[Arc<Turn>]) -> Result<Captured, Failure> {
+    async fn capture(
+        &self,
+        save: &Save,
+        turns: &[Arc<Turn>],
+        shadow_turns: &[Arc<ShadowTurn>],
+    ) -> Result<Captured, Failure> {
         let (mut time, mut frozen, mut dump) = (OffsetDateTime::now_utc(), Duration::ZERO, None);
         let mut directories = self.current_copies(&save.volumes).await?;
         match save.policy.mode {
@@ -105,9 +112,9 @@ impl BoundBackups {
                 self.check_shadow_space(directories.clone(), shadows.clone()).await?;
                 // The second update takes in what was written during the first, which may have been long.
                 for _ in 0..2 {
-                    self.update_shadows(turns).await?;
+                    self.update_shadows(shadow_turns).await?;
                 }
-                (time, frozen) = self.copy_frozen(save.policy.max_freeze, &directories, turns).await?;
+                (time, frozen) = self.copy_frozen(save.policy.max_freeze, &directories, shadow_turns).await?;
                 directories = shadows;
             }
         }

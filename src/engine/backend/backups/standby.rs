@@ -6,7 +6,7 @@ use crate::backend::volume_data::failure;
 use crate::backend::{on_own_thread, usage};
 use api::backend::{Answer, Archive, Failure, Standbys, Upload};
 use runtime::volumes::transfer::TransferError;
-use std::collections::BTreeSet;
+
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -20,10 +20,7 @@ impl BoundBackups {
         volumes: &[(String, CurrentCopy)],
         max_freeze: Duration,
     ) -> Result<Captured, Failure> {
-        let (arrived, mut turns) = (Instant::now(), Vec::new());
-        for name in volumes.iter().map(|(name, _)| name).collect::<BTreeSet<_>>() {
-            turns.push(self.turn(name).await);
-        }
+        let (arrived, turns) = (Instant::now(), self.shadow_turns(volumes).await);
         let directories = self.current_copies(volumes).await?;
         let shadows: Vec<PathBuf> = volumes.iter().map(|(name, _)| self.transfers.shadow_path(name)).collect();
         let size_bytes = self.size_of(directories.clone()).await?;
