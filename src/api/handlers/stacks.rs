@@ -220,7 +220,8 @@ async fn decide_and_admit(
     let (mut deployed, warnings) = if admitted.has_pins() { decide(&admitted)? } else { first };
     let of_paths = host_paths::locate(call, view, &mut deployed).await;
     let of_data = dry_run::data_warnings(call, view, &deployed.txns);
-    Ok((deployed, warnings, [admitted.warnings, of_data, of_paths].concat()))
+    let of_space = super::volumes::standby::space_warnings(call, view, &deployed.txns).await;
+    Ok((deployed, warnings, [admitted.warnings, of_data, of_paths, of_space].concat()))
 }
 
 /// Decides on a fresh snapshot and writes; when others wrote some of it in between, decides again. Whoever deployed the

@@ -22,9 +22,14 @@ use swarm_core::{NodeId, VolumeId, feature, volume};
 const SIZES_TIMEOUT: Duration = Duration::from_secs(60);
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(2);
 /// Nodes that are asked for room when the request names none.
-const CANDIDATES_MAX: usize = 8;
+pub(super) const CANDIDATES_MAX: usize = 8;
 
-async fn inventory(call: &Call, node: NodeId, only: Option<&str>, sizes: bool) -> Result<Inventory, Failure> {
+pub(super) async fn inventory(
+    call: &Call,
+    node: NodeId,
+    only: Option<&str>,
+    sizes: bool,
+) -> Result<Inventory, Failure> {
     let limit = if sizes { SIZES_TIMEOUT } else { PROGRESS_TIMEOUT };
     fan_out::within(limit, volumes_of(&call.ports, node)?.inventory(only, sizes)).await
 }

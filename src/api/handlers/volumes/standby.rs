@@ -1,14 +1,17 @@
-//! Lists standby volumes, and promotes them.
+//! Lists standby volumes, promotes them, and checks the space for new ones.
 
+use super::cluster::{CANDIDATES_MAX, inventory};
+use crate::backend::Failure;
 use crate::handlers::services::decide_and_submit;
 use crate::peer::client::to_json;
 use crate::server::error::ApiError;
 use crate::server::request::{Call, Outcome, ok};
 use api_types::standbys::StandbyGroup;
 use axum::http::StatusCode;
+use futures_util::future::{join_all, try_join_all};
 use swarm_core::control::volume::find;
-use swarm_core::standby::{group_of, groups, promotion};
-use swarm_core::store::View;
+use swarm_core::standby::{Group, group_of, groups, promotion, space};
+use swarm_core::store::{Txn, View};
 
 pub async fn list(call: Call) -> Outcome {
     let (view, now) = (call.view().await?, call.ports.cluster.now());
@@ -45,4 +48,27 @@ pub async fn promote(call: Call, name: &str) -> Outcome {
         );
     }
     ok(to_json(&shown)?)
+}
+
+/// Warnings about the standbys that `txns` add and that would not fit.
+pub async fn space_warnings(call: &Call, view: &View, txns: &[Txn]) -> Vec<String> {
+    let warning = |group: Group| async move {
+        let unknown = |why| Some(format!("cannot tell whether its standby fits: {why}; see \"swarm volume standbys\""));
+        let why = shortage(call, view, &group).await.unwrap_or_else(unknown)?;
+        Some(format!("warning: volume {}: {why}", group.names.join(", ")))
+    };
+    join_all(space::added(view, txns).into_iter().map(warning)).await.into_iter().flatten().collect()
+}
+
+async fn shortage(call: &Call, view: &View, group: &Group) -> Result<Option<String>, Failure> {
+    let (mut size_bytes, mut source_free) = (0, 0);
+    for name in &group.names {
+        let found = inventory(call, group.node, Some(name), true).await?;
+        size_bytes += found.copies.get(name).map_or(0, |copy| copy.size_bytes);
+        source_free = found.free_bytes;
+    }
+    let (targets, name) =
+        (group.targets(view).into_iter().take(CANDIDATES_MAX), group.names.first().map(String::as_str));
+    let found = try_join_all(targets.map(|node| inventory(call, node, name, false))).await?;
+    Ok(space::shortage(size_bytes, source_free, found.iter().map(|it| it.free_bytes).max()))
 }

@@ -10,6 +10,7 @@ pub mod promotion;
 mod protocol;
 mod replicator;
 mod round;
+pub mod space;
 pub mod status;
 mod survey;
 #[cfg(test)]

@@ -280,3 +280,19 @@ fn removing_the_policy_draws_a_warning() {
     let txn = Txn { changes: vec![Change::Replace(Object::Service(service.into()))], ..Txn::default() };
     assert!(crate::control::data_warnings(&view, &[txn]).concat().contains("volume wal no longer has a standby"));
 }
+
+#[test]
+fn space_is_checked_for_the_deploy_that_adds_the_policy() {
+    let mut scene = Scene::new(None);
+    let with = Service::clone(scene.view().service(ServiceId(1)).unwrap());
+    let mut without = with.clone();
+    std::sync::Arc::make_mut(&mut without.spec).task.standby = None;
+    let deploy = [Txn { changes: vec![Change::Replace(Object::Service(with.into()))], ..Txn::default() }];
+    assert_eq!(space::added(&scene.view(), &deploy), []);
+    scene.change(Change::Replace(Object::Service(without.into())));
+    assert_eq!(space::added(&scene.view(), &deploy)[0].names, ["data", "wal"]);
+
+    let shortage = |source: u64, target: u64| space::shortage(1 << 30, source << 30, Some(target << 30));
+    assert_eq!(shortage(2, 3), None);
+    assert!(shortage(2, 2).unwrap().contains("needs 2415 MB") && shortage(1, 3).unwrap().contains("XFS"));
+}

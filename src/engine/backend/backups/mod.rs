@@ -17,10 +17,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use swarm_core::backup::writer::Ancestry;
 use swarm_core::backup::{Location, Operation, Progress, Reply};
+use swarm_core::standby::space::RESERVE_BYTES;
 use tokio::sync::OwnedMutexGuard;
-
-/// Stays free on the volumes' file system, so that a backup does not take the space that a database needs.
-const RESERVE_BYTES: u64 = 256 << 20;
 
 #[derive(Clone)]
 pub struct BoundBackups {
