@@ -155,6 +155,8 @@ pub(super) struct Request<'a> {
     commit: Option<String>,
     places: &'a Places,
     uploads: Vec<Upload>,
+    /// The warnings that have been printed.
+    warned: Vec<String>,
 }
 
 pub(super) async fn prepare<'a>(
@@ -170,7 +172,8 @@ pub(super) async fn prepare<'a>(
     if args.with_registry_auth {
         set(&mut body, "/RegistryAuth", credentials(stack).await);
     }
-    let mut request = Request { route: path(&stack.name, "/deploy"), body, commit, places, uploads: Vec::new() };
+    let mut request =
+        Request { route: path(&stack.name, "/deploy"), body, commit, places, uploads: Vec::new(), warned: Vec::new() };
     if !building.is_empty() {
         // Builds take minutes, so the cluster checks the stack first.
         request.post(client, Some("objects")).await?;
@@ -188,9 +191,12 @@ impl Request<'_> {
         client.post(&self.route, &query, Some(&self.body)).await.map_err(|error| explained(self.places, error))
     }
 
-    /// What it would create, change and remove.
-    pub(super) async fn changes(&self, client: &Client) -> Result<String> {
-        let changes = dry_run::objects(&self.post(client, Some("objects")).await?);
+    /// What it would create, change and remove. Prints the warnings about that.
+    pub(super) async fn changes(&mut self, client: &Client) -> Result<String> {
+        let report = self.post(client, Some("objects")).await?;
+        self.warned = texts(&report, "/Warnings");
+        self.warned.iter().for_each(|warning| eprintln!("{warning}"));
+        let changes = dry_run::objects(&report);
         Ok(if changes.is_empty() { "No changes\n".to_owned() } else { changes })
     }
 
@@ -211,7 +217,10 @@ impl Request<'_> {
             })
         };
         try_join_all(self.uploads.iter().map(publish)).await?;
-        texts(&response, "/Warnings").iter().for_each(|warning| eprintln!("{warning}"));
+        texts(&response, "/Warnings")
+            .iter()
+            .filter(|it| !self.warned.contains(it))
+            .for_each(|warning| eprintln!("{warning}"));
         Ok(response)
     }
 }

@@ -115,7 +115,7 @@ impl<'a> Rollout<'a> {
 
     /// Prints the changes, makes them, and returns the manager's response.
     pub async fn submit(&self, building: &[&StackService]) -> Result<Value> {
-        let request = self.prepare(building).await?;
+        let mut request = self.prepare(building).await?;
         write_out(&request.changes(self.client).await?);
         let response = request.submit(self.client).await?;
         // The image that `compose down` has noted may be too old for the data from now on.

@@ -91,7 +91,7 @@ async fn provide(rollout: &mut Rollout<'_>, dependencies: &BTreeSet<String>, opt
     stack.external_configs.extend(stack.configs.extract_if(.., |it| configs.contains(&it.name)).map(|it| it.name));
     stack.services.retain(|it| dependencies.contains(&it.spec.name) && deployed.service(&it.spec.name).is_none());
     if stack.services.len() + stack.networks.len() + stack.secrets.len() + stack.configs.len() > 0 {
-        let request = rollout.prepare(&options.building(client, &rollout.stack).await?).await?;
+        let mut request = rollout.prepare(&options.building(client, &rollout.stack).await?).await?;
         eprint!("{}", request.changes(client).await?);
         request.submit(client).await?;
     }
