@@ -58,7 +58,10 @@ pub fn last_held_by(view: &View, node: NodeId) -> BTreeSet<String> {
         image.holders.contains(&node) && image.holders.iter().all(|other| *other == node || !is_ready(view, *other))
     };
     let needed = super::users(view).filter_map(|(reference, _)| super::resolve(view, &reference));
-    needed.filter(|(_, version)| version.platforms.iter().any(is_last)).map(|(record, _)| record.name.clone()).collect()
+    let uploads =
+        needed.filter(|(_, version)| version.platforms.iter().any(is_last)).map(|(record, _)| record.name.clone());
+    let private = view.services().filter_map(|it| super::kept::find(view, &super::kept::private_image(view, it)?.name));
+    uploads.chain(private.filter(|record| record.contents().any(is_last)).map(|record| record.name.clone())).collect()
 }
 
 /// The images, by name, of which no node has the current version or one that a service needs.

@@ -107,6 +107,7 @@ mod tests {
         assert_eq!(asked, ["shop 1", "guess 1", "guess 2", "guess 1"]);
         let view = harness.store.view();
         assert_eq!(kept::copy_for(&view, &reference, "shop", "").unwrap().holders, [NodeId(1)]);
+        assert_eq!([1, 2].map(|node| image::copies::last_held_by(&view, NodeId(node)).len()), [1, 0]);
         assert!(kept::copy_for(&view, &reference, "guess", "").is_none());
         assert!(
             image::resolve(&view, &reference).is_none()
