@@ -44,6 +44,14 @@ fn age(time: &str) -> String {
     if time.is_empty() { "never".to_owned() } else { ago(time, OffsetDateTime::now_utc()) }
 }
 
+/// A restored state is from before the backup that holds it, and its backups are paused.
+fn last_good(backup: &Value) -> String {
+    match text(backup, "/Backup/LastSuccess") {
+        "" if flag(backup, "/Paused") => "unknown".to_owned(),
+        time => age(time),
+    }
+}
+
 pub async fn ls(client: &Client, args: &FormatArgs) -> Result<()> {
     let row = |backup: &Value| {
         let verified = backup["Verification"].is_object().then(|| age(text(backup, "/Verification/LastSuccess")));
@@ -57,7 +65,7 @@ pub async fn ls(client: &Client, args: &FormatArgs) -> Result<()> {
             "Name": name(backup),
             "Target": text(backup, "/Target"),
             "Mode": text(backup, "/Mode"),
-            "Backup": age(text(backup, "/Backup/LastSuccess")),
+            "Backup": last_good(backup),
             "Verified": verified.unwrap_or_default(),
             "Status": status,
         })
@@ -90,7 +98,10 @@ pub fn summary(backups: &[Value]) -> String {
         let times = backups.iter().filter(|one| one[duty].is_object()).map(|one| text(&one[duty], "/LastSuccess"));
         times.min().map(age)
     };
-    let Some(backup) = oldest("Backup") else { return String::new() };
+    let all = backups.iter().filter(|one| one["Backup"].is_object());
+    let Some(backup) = all.min_by_key(|one| text(one, "/Backup/LastSuccess")).map(last_good) else {
+        return String::new();
+    };
     let verified = oldest("Verification").map(|age| format!(", oldest verification: {age}")).unwrap_or_default();
     let volumes = backups.iter().filter(|one| !text(one, "/Volume").is_empty()).count();
     format!(
