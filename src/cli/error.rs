@@ -85,6 +85,15 @@ impl CliError {
         matches!(self, Self::Daemon { status: 404, .. })
     }
 
+    /// Replaces the response of an earlier release to a route that it does not have.
+    #[must_use]
+    pub fn if_unknown_route(self, message: &str, hint: &str) -> Self {
+        match self {
+            Self::Daemon { status: 404, message: found } if found == "page not found" => Self::hinted(message, hint),
+            other => other,
+        }
+    }
+
     /// What the user can do, where it is known.
     pub fn hint(&self) -> Option<String> {
         match self {

@@ -1,7 +1,7 @@
 //! `swarm node plan-loss`.
 
 use crate::client::{Client, decode};
-use crate::error::{CliError, Result};
+use crate::error::Result;
 use crate::json::text;
 use crate::output::escape;
 use crate::output::table::{Output, Table, write_out};
@@ -37,12 +37,11 @@ pub async fn run(client: &Client, args: &PlanLossArgs) -> Result<()> {
         Some("self") => Some(text(&client.get("/info").await?, "/Swarm/NodeID").to_owned()),
         _ => args.node.clone(),
     };
-    let all: Vec<Forecast> = match client.get_with("/loss-plan", &[("node", node.as_deref())]).await {
-        Err(CliError::Daemon { status: 404, message }) if message == "page not found" => {
-            Err(CliError::hinted("this manager cannot forecast a loss", "upgrade swarm on it"))
-        }
-        response => decode(response?),
-    }?;
+    let response = client.get_with("/loss-plan", &[("node", node.as_deref())]).await;
+    let all: Vec<Forecast> = decode(
+        response
+            .map_err(|error| error.if_unknown_route("this manager cannot forecast a loss", "upgrade swarm on it"))?,
+    )?;
     if args.format.is_some() {
         return EFFECTS.print(
             &Vec::from_iter(all.iter().flat_map(rows)),

@@ -164,11 +164,8 @@ impl<'a> Job<'a> {
         timeout: TimeoutOption,
     ) -> Result<Self> {
         let route = format!("{}/one-off", path(service));
-        let created = client.post_with_headers(&route, &[], headers, request).await.map_err(|error| match error {
-            CliError::Daemon { status: 404, message } if message == "page not found" => {
-                CliError::hinted("this cluster does not support one-off tasks", "upgrade swarm on all nodes")
-            }
-            other => other,
+        let created = client.post_with_headers(&route, &[], headers, request).await.map_err(|error| {
+            error.if_unknown_route("this cluster does not support one-off tasks", "upgrade swarm on all nodes")
         })?;
         texts(&created, "/Warnings").iter().for_each(|warning| eprintln!("{warning}"));
         let [id, name] = ["/ID", "/Name"].map(|field| text(&created, field).to_owned());

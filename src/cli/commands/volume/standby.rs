@@ -46,12 +46,7 @@ pub struct PromoteArgs {
 }
 
 fn hint_upgrade(error: CliError) -> CliError {
-    match error {
-        CliError::Daemon { status: 404, message } if message == "page not found" => {
-            CliError::hinted("this manager has no standby volumes", "upgrade swarm on it")
-        }
-        error => error,
-    }
+    error.if_unknown_route("this manager has no standby volumes", "upgrade swarm on it")
 }
 
 fn age(copy: &StandbyCopy) -> String {

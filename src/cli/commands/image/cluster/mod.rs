@@ -82,12 +82,7 @@ fn size(bytes: u64) -> String {
 
 /// A daemon from before cluster images does not know the routes.
 fn explain(error: CliError) -> CliError {
-    match error {
-        CliError::Daemon { status: 404, message } if message == "page not found" => {
-            CliError::hinted("this daemon does not support cluster images", "upgrade swarm on all nodes")
-        }
-        other => other,
-    }
+    error.if_unknown_route("this daemon does not support cluster images", "upgrade swarm on all nodes")
 }
 
 async fn post(client: &Client, path: &str, query: Query<'_>, body: Option<Upload>) -> Result<Uploaded> {
