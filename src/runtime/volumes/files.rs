@@ -149,6 +149,9 @@ struct Pass<'a> {
     /// Gives root's entries to the source's owner.
     changes_owner: bool,
     deleted: Deleted,
+    /// The volume has had project files, and a move, a restore or a promotion has left its manifest behind. A mode or an
+    /// owner that differs from the project's is then taken for a container's.
+    has_arrived: bool,
 }
 
 impl Pass<'_> {
@@ -201,7 +204,7 @@ impl Pass<'_> {
             }
             if found.meta.is_dir() {
                 if wanted == Some(Content::Directory) {
-                    return self.directory(from, found, key, depth, (!is_same).then_some(mode));
+                    return self.directory(from, found, (key, depth), mode, !is_same && !self.has_arrived);
                 }
                 self.children(None, found, key, depth)?;
                 // What is left in it was written by a container.
@@ -244,10 +247,12 @@ impl Pass<'_> {
                 found.map_or(Ok(()), |_| fs::remove_file(to))?;
                 fs::create_dir(to)?;
                 let created = Found::at(to)?.filter(|it| it.meta.is_dir()).ok_or(io::ErrorKind::NotADirectory)?;
-                return self.directory(from, &created, key, depth, Some(mode));
+                return self.directory(from, &created, (key, depth), mode, true);
             }
             (Content::File(_), Some(found)) if is_present => {
-                (!is_same).then(|| fs::set_permissions(found.path(), Permissions::from_mode(mode))).transpose()?;
+                // A snapshot may be from before the project made a script executable.
+                let keeps_mode = is_same || self.has_arrived && (mode & 0o111 == 0 || found.meta.mode() & 0o111 != 0);
+                (!keeps_mode).then(|| fs::set_permissions(found.path(), Permissions::from_mode(mode))).transpose()?;
                 found.meta
             }
             (_, found) => self.put(&shipped, &content, (to, key), found, mode)?,
@@ -271,24 +276,25 @@ impl Pass<'_> {
         Ok(())
     }
 
-    /// `mode` is set if it has changed in the project. Otherwise a container's own stays.
+    /// `mode` is the project's. Unless that `is_new`, a container's own stays.
     fn directory(
         &mut self,
         from: Option<&Path>,
         to: &Found,
-        key: &str,
-        depth: usize,
-        mode: Option<u32>,
+        (key, depth): (&str, usize),
+        mode: u32,
+        is_new: bool,
     ) -> io::Result<()> {
-        let old = self.old.get(key).filter(|old| old.content == Content::Directory);
-        if let Some(mode) = mode.filter(|_| self.writes) {
+        if is_new && self.writes {
             fs::set_permissions(to.path(), Permissions::from_mode(mode))?;
-            if let Some(from) = from.filter(|_| old.is_none() && to.meta.uid() == 0) {
-                let (uid, gid) = self.owner(&fs::symlink_metadata(from)?);
-                std::os::unix::fs::chown(to.path(), Some(uid), Some(gid))?;
-            }
         }
-        let mode = mode.or(old.map(|old| old.mode)).unwrap_or_default();
+        let is_unknown = self.old.get(key).is_none_or(|old| old.content != Content::Directory);
+        if let Some(from) =
+            from.filter(|_| self.writes && is_unknown && (is_new || self.changes_owner) && to.meta.uid() == 0)
+        {
+            let (uid, gid) = self.owner(&fs::symlink_metadata(from)?);
+            std::os::unix::fs::chown(to.path(), Some(uid), Some(gid))?;
+        }
         self.new.insert(key.to_owned(), Entry { content: Content::Directory, mode, stat: Default::default() });
         self.children(from, to, key, depth)
     }
@@ -364,6 +370,7 @@ pub fn copy(source: &Source, target: &Path) -> io::Result<()> {
         is_durable: false,
         changes_owner: false,
         deleted: Deleted::None,
+        has_arrived: false,
     }
     .run(target)
 }
@@ -471,6 +478,7 @@ impl Volumes {
                 is_durable: true,
                 changes_owner,
                 deleted,
+                has_arrived: recorded.is_some() && old.entries.is_empty(),
             };
             pass.run(&data).map_err(failed("copy the project's files into", &data))?;
             if writes {

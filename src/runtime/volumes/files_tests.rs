@@ -231,3 +231,22 @@ async fn for_root_the_checkout_s_user_owns_what_is_writable_or_private() {
     let owners = |root: &Path| ["conf", "key"].map(|name| root.join(name).metadata().unwrap().uid());
     assert_eq!([owners(&it.data), owners(&copied)], [[500, 500], [0, 500]]);
 }
+
+#[tokio::test]
+async fn modes_that_a_container_has_set_stay_when_the_volume_arrives_on_another_node() {
+    let it = Fixture::new().await;
+    let source = it.version(&[("dir/db", "1"), ("key", "1"), ("run", "1")]);
+    it.start(&source).await;
+    let modes = [("", 0o2775), ("dir", 0o777), ("dir/db", 0o666), ("key", 0o600)];
+    for (name, mode) in modes {
+        fs::set_permissions(it.data.join(name), Permissions::from_mode(mode)).unwrap();
+    }
+    fs::set_permissions(source.directory.join("run"), Permissions::from_mode(0o755)).unwrap();
+    fs::remove_file(it.data.with_file_name(MANIFEST)).unwrap();
+    for _ in 0..2 {
+        it.start(&source).await;
+        for (name, mode) in modes.into_iter().chain([("run", 0o755)]) {
+            assert_eq!(it.data.join(name).metadata().unwrap().mode() & 0o7777, mode, "{name}");
+        }
+    }
+}
