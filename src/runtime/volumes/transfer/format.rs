@@ -122,3 +122,12 @@ pub(super) fn read_frame<T: DeserializeOwned>(input: &mut impl Read) -> Result<T
         Ok(_) | Err(_) => malformed("a frame cannot be decoded"),
     }
 }
+
+/// Waits for the end of the input. A node that responds before it has read a request's body to its end closes the
+/// connection, and the peer's last write then fails the whole exchange.
+pub(super) fn read_end(input: &mut impl Read) -> Result<()> {
+    match input.take(1).read_to_end(&mut Vec::new()).map_err(TransferError::Interrupted)? {
+        0 => Ok(()),
+        _ => malformed("data follows its end"),
+    }
+}

@@ -29,7 +29,7 @@ pub fn feed(input: &[u8], dir: &Path) -> io::Result<bool> {
     let root = fresh()?;
     let apply = |mut rest: &mut &[u8], base| {
         let header = receive::read_header(&mut rest)?;
-        receive::apply(rest, &header, &root, base, &AtomicU64::default())
+        receive::apply_pass(rest, &header, &root, base, &AtomicU64::default())
     };
     let mut rest = input;
     let first = apply(&mut rest, Index::default());

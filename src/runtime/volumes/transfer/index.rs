@@ -105,7 +105,7 @@ impl Index {
             let (path, mut file) = match read_frame(input)? {
                 Item::File(path, stamp) => (path, IndexedFile { stamp, chunks: Vec::new() }),
                 Item::Chunk(_) => return malformed("the index has a chunk outside a file"),
-                Item::End => return Ok(index),
+                Item::End => return super::format::read_end(input).map(|()| index),
             };
             loop {
                 match read_frame(input)? {
@@ -149,4 +149,17 @@ pub(super) fn read_chunks(
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures_util::TryStreamExt as _;
+
+    #[tokio::test]
+    async fn an_index_is_read_to_the_end_of_its_stream() {
+        let bytes = Index::default().offer().unwrap().try_collect::<Vec<_>>().await.unwrap().concat();
+        Index::read(&bytes[..]).unwrap();
+        assert!(Index::read(bytes.chain(&b"x"[..])).is_err());
+    }
 }

@@ -43,8 +43,20 @@ pub(super) fn read_header(input: &mut impl Read) -> Result<Header> {
     }
 }
 
-/// Applies the rest of the stream to `root`, which `base` describes. Adds the data bytes to `progress` as they arrive.
+/// As [`apply_pass`], for a stream that ends with its pass.
 pub(super) fn apply(
+    mut input: impl Read,
+    header: &Header,
+    root: &OwnedFd,
+    base: Index,
+    progress: &AtomicU64,
+) -> Result<Applied> {
+    let applied = apply_pass(&mut input, header, root, base, progress)?;
+    super::format::read_end(&mut input).map(|()| applied)
+}
+
+/// Applies the rest of a pass to `root`, which `base` describes. Adds the data bytes to `progress` as they arrive.
+pub(super) fn apply_pass(
     input: impl Read,
     header: &Header,
     root: &OwnedFd,
@@ -58,6 +70,7 @@ pub(super) fn apply(
     if !matches!(read_record(&mut receiver.input)?, Record::Done) {
         return malformed("records follow the root directory");
     }
+
     match &receiver.unsynced {
         Some(files) => files.iter().try_for_each(File::sync_all).map_err(at(b""))?,
         None => syncfs(root.as_raw_fd()).map_err(at(b""))?,
