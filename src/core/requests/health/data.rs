@@ -62,10 +62,14 @@ fn of_volume(view: &View, volume: &Volume) -> Option<Remedy> {
 /// Such as the files of a replica that was scaled away, or what a host wrote before its volume was restored elsewhere.
 fn separate_copy(view: &View, volume: &Volume, now: WallTime) -> Option<Problem> {
     let node = view.node_name(copies::stranded(view, volume).next().filter(|_| volume.moving.is_none())?);
-    let task = view.tasks_of_volume(volume.id).find(|task| task.is_wanted() && task.node == Some(volume.node))?;
+
     let (name, holder) = (&volume.name, view.node_name(volume.node));
     // Replicas that each have their own copy are reported with their service.
-    crate::volume::claims(view, task).iter().find(|claim| claim.id == volume.id)?;
+    let is_bound =
+        |task: &crate::model::Task| crate::volume::claims(view, task).iter().any(|claim| claim.id == volume.id);
+    let task = view.tasks_of_volume(volume.id).find(|task| task.is_wanted() && task.node == Some(volume.node));
+    // A job has no task between its runs, and nobody chose to give up what a promotion has left behind.
+    task.map_or(volume.promoted.is_some(), |task| is_bound(task)).then_some(())?;
     let message = format!("{node} has a separate copy with data that its tasks on {holder} do not see");
     Some(separate(&node, name, message, now))
 }
