@@ -1875,6 +1875,7 @@ definitions:
       IsAutomatic: {type: boolean}
       IsMoving: {type: boolean}
       MayHaveWriters: {type: boolean, description: A task on the volumes' node may still be writing}
+      Misfit: {type: string, description: "Why the tasks would not start on the standby's node, or empty"}
       Error: {type: string, description: Why the last round failed}
       Problem: {type: string, description: What the status reports}
   AuditRecord:

@@ -18,6 +18,8 @@ pub struct StandbyGroup {
     pub is_moving: bool,
     /// A task on that node may still be writing to them.
     pub may_have_writers: bool,
+    /// Why the tasks would not start on the standby's node, or empty.
+    pub misfit: String,
     /// Why the last round failed, or empty.
     pub error: String,
     /// What `swarm status` reports about it, or empty.
@@ -60,6 +62,7 @@ impl StandbyGroup {
                 .names
                 .iter()
                 .any(|name| swarm_core::volume::live_writers(view, name).next().is_some()),
+            misfit: group.misfit(view).unwrap_or_default(),
             error: failed.map(|standby| standby.error.clone()).unwrap_or_default(),
             problem: status::problem(view, group, now).map(|problem| problem.message).unwrap_or_default(),
         }

@@ -91,6 +91,9 @@ pub async fn promote(client: &Client, args: PromoteArgs) -> Result<()> {
             "If {source} is only cut off, its tasks may still be running there. Make sure that it is switched off."
         );
     }
+    if !group.misfit.is_empty() {
+        eprintln!("The service stays down after the promotion, because {}.", escape::line(&group.misfit));
+    }
     if !args.force && !confirm("Promote the standby?")? {
         return Err(CliError::hinted(format!("volume {} was not promoted", args.name), "answer y, or pass --force"));
     }

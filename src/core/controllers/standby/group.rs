@@ -3,9 +3,9 @@
 use crate::backup::coverage::volumes_in_slot;
 use crate::copies::{self, Verdict};
 use crate::image::copies::is_ready;
-use crate::model::{GivenUpCopy, StandbyCopy, StandbyPolicy, Task, Volume};
+use crate::model::{Advice, GivenUpCopy, Remedy, StandbyCopy, StandbyPolicy, Task, Volume, advise};
 use crate::store::View;
-use crate::volume_move::plan::{candidates, with_companions};
+use crate::volume_move::plan::{candidates, check_target, with_companions};
 use crate::{NodeId, volume};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -110,6 +110,23 @@ impl Group {
             Some((service, _)) => Err(format!("service {service} has a separate copy on {}", view.node_name(node))),
             None => Ok(()),
         }
+    }
+
+    /// The way on if only some of the volumes have a copy, because the others were added after the last round.
+    pub(super) fn partial_remedy(&self, view: &View) -> Option<Remedy> {
+        let [with, without] = [true, false].map(|has| self.records(view).find(|it| it.standby_copy().is_some() == has));
+        let (with, without) = (&with?.name, &without?.name);
+        Some(advise!(
+            "run {} to go on without the data of that volume, which has no standby, and then {}",
+            Advice::volume_release(without),
+            Advice::volume_promote(with)
+        ))
+    }
+
+    /// Why the tasks would not start on the standby's node, although that is available.
+    pub fn misfit(&self, view: &View) -> Option<String> {
+        let node = self.copy(view).map(|copy| copy.node).filter(|node| volume::obstacle(view, *node).is_none())?;
+        check_target(view, &self.names, node).err()
     }
 
     /// The nodes that could keep the standby, best first.

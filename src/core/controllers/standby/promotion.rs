@@ -119,7 +119,9 @@ pub fn manual(view: &View, group: &Group, now: WallTime) -> Result<Txn, Refusal>
             ));
         }
         if record.standby_copy().is_none() {
-            return cannot(format!("volume {name} has none; see \"swarm volume standbys\""));
+            let remedy = group.partial_remedy(view).filter(|_| !group.is_healthy(view));
+            let remedy = remedy.map_or("see \"swarm volume standbys\"".to_owned(), |it| it.text);
+            return cannot(format!("volume {name} has none; {remedy}"));
         }
         if let Verdict::Follow(node, _) | Verdict::Wait(Doubt::Unreported(node)) = copies::judge(view, record) {
             return cannot(format!("{} may have newer data; try again once it is ready or down", view.node_name(node)));

@@ -50,7 +50,8 @@ pub fn problem(view: &View, group: &Group, now: WallTime) -> Option<Problem> {
 fn lost(view: &View, group: &Group, now: WallTime) -> (String, Remedy) {
     let (name, source) = (&group.names[0], view.node_name(group.node));
     let Some(copy) = group.copy(view) else {
-        let remedy = advise!("bring that data back, or {}", crate::copies::loss_advice(name));
+        let way_on = group.partial_remedy(view).unwrap_or_else(|| crate::copies::loss_advice(name));
+        let remedy = advise!("bring that data back, or {}", way_on);
         return (format!("its data on {source} is out of reach, and it has no complete standby"), remedy);
     };
     let (target, age) = (view.node_name(copy.node), rough_duration(now.since(copy.time)));
@@ -107,9 +108,9 @@ fn behind(view: &View, group: &Group, now: WallTime) -> Option<String> {
 fn unfit(view: &View, group: &Group, now: WallTime) -> Option<String> {
     match promotion::check(view, group, now + promotion::wait(view, group)) {
         Ok(_) | Err(Obstacle::Manual | Obstacle::NoCopy | Obstacle::Unused) => {
-            let failed =
-                group.records(view).filter_map(|it| it.standby.as_ref()).find(|it| !it.image_error.is_empty())?;
-            Some(format!("its tasks may not start on the standby's node: {}", failed.image_error))
+            let mut errors = group.records(view).filter_map(|it| Some(it.standby.as_ref()?.image_error.clone()));
+            let why = errors.find(|it| !it.is_empty()).or_else(|| group.misfit(view))?;
+            Some(format!("its tasks may not start on the standby's node: {why}"))
         }
         Err(obstacle) => Some(format!("its standby would not be promoted unattended, because {obstacle}")),
     }

@@ -296,3 +296,27 @@ fn space_is_checked_for_the_deploy_that_adds_the_policy() {
     assert_eq!(shortage(2, 3), None);
     assert!(shortage(2, 2).unwrap().contains("needs 2415 MB") && shortage(1, 3).unwrap().contains("XFS"));
 }
+
+#[test]
+fn a_volume_that_has_no_copy_yet_does_not_cost_the_others_theirs() {
+    let mut scene = Scene::new(None);
+    scene.lose_source();
+    scene.disks.get_mut(&NodeId(2)).unwrap().remove("wal");
+    scene.run(20);
+    let remedy = status::problems(&scene.view(), scene.now()).remove(0).remedy;
+    assert!(remedy.contains("release wal") && remedy.contains("promote data"), "{remedy}");
+    scene.end_lease();
+    scene.harness.commit(&crate::control::volume::release(&scene.view(), "wal", scene.now()).unwrap());
+    scene.run(20);
+    scene.promote();
+    assert_eq!(scene.promoted(), 1);
+}
+
+#[test]
+fn a_standby_on_a_node_that_the_constraints_exclude_is_reported() {
+    let mut scene = Scene::new(None);
+    let mut service = Service::clone(scene.view().service(ServiceId(1)).unwrap());
+    std::sync::Arc::make_mut(&mut service.spec).task.placement.constraints.push(format!("node.id=={}", NodeId(1)));
+    scene.change(Change::Replace(Object::Service(service.into())));
+    assert!(scene.problems().contains("cannot run its tasks"), "{}", scene.problems());
+}
