@@ -90,6 +90,9 @@ fn of_service(
         let (reason, remedy) = match waits {
             _ if is_bound && promotion.is_none() => match has_standby {
                 true => ("it waits until you promote its standby", "see its volume"),
+                false if service.spec.task.standby.is_some() => {
+                    ("it waits for its data, which has no usable standby", "see its volumes and host directories")
+                }
                 false => (
                     "it waits for its data",
                     "add x-standby with auto_promote_within, or replicate the data in the application",
