@@ -98,6 +98,10 @@ impl CliError {
     pub fn hint(&self) -> Option<String> {
         match self {
             Self::Hinted { hint, .. } => Some(hint.clone()),
+            Self::Connect { host, .. } if host.starts_with("tcp://") => Some(
+                "check that the host is up and that its daemon listens on that port, or name another with -H"
+                    .to_owned(),
+            ),
             Self::Connect { .. } if !cfg!(all(target_os = "linux", target_env = "gnu")) => {
                 Some("select a cluster with -H ssh://USER@HOST or \"swarm context use\"".to_owned())
             }
