@@ -4,27 +4,19 @@
 //! its session with a digest of each large table. The leader omits a table with the same digest, and the node puts its
 //! own copy back. Neither side trusts a log index, which a restore can reuse.
 
-use ring::digest::{SHA256, digest};
-use std::hash::{Hash, Hasher};
-use swarm_core::fabric::{FabricDelta, FabricState};
+use swarm_core::fabric::{Digests, FabricDelta, FabricState};
 use wire::pb::dispatch::{FabricDigests, FabricOmitted};
 
 /// What a node sends.
 pub(crate) fn digests(held: &FabricState) -> FabricDigests {
-    FabricDigests { peers: digest_of(held.peers.iter()), endpoints: digest_of(held.endpoints.iter()) }
+    let Digests { peers, endpoints } = Digests::of(held);
+    FabricDigests { peers: peers.to_le_bytes().into(), endpoints: endpoints.to_le_bytes().into() }
 }
 
-/// The leader's side, for a complete state.
-pub(crate) fn omit(state: &mut FabricDelta, held: &FabricDigests) -> FabricOmitted {
-    let peers = digest_of(state.peers.iter()) == held.peers;
-    let endpoints = digest_of(state.endpoints.iter()) == held.endpoints;
-    if peers {
-        state.peers.clear();
-    }
-    if endpoints {
-        state.endpoints.clear();
-    }
-    FabricOmitted { peers, endpoints }
+/// The leader's side. `None` for the digests of an earlier release, whose node gets all tables.
+pub(crate) fn read(held: FabricDigests) -> Option<Digests> {
+    let [peers, endpoints] = [held.peers, held.endpoints].map(|bytes| bytes.try_into().ok().map(u128::from_le_bytes));
+    Some(Digests { peers: peers?, endpoints: endpoints? })
 }
 
 /// The node's side. `held` is the state whose digests it sent.
@@ -34,26 +26,6 @@ pub(crate) fn restore(state: &mut FabricDelta, omitted: FabricOmitted, held: &Fa
     }
     if omitted.endpoints {
         state.endpoints = held.endpoints.iter().map(|(id, endpoint)| (*id, endpoint.clone())).collect();
-    }
-}
-
-/// [`Hash`] covers every field. Its encoding may differ between builds, and then the table is sent.
-fn digest_of(entries: impl Iterator<Item = impl Hash>) -> Vec<u8> {
-    let mut encoded = Encoded(Vec::new());
-    entries.for_each(|entry| entry.hash(&mut encoded));
-    digest(&SHA256, &encoded.0).as_ref().to_vec()
-}
-
-struct Encoded(Vec<u8>);
-
-impl Hasher for Encoded {
-    fn write(&mut self, bytes: &[u8]) {
-        self.0.extend_from_slice(bytes);
-    }
-
-    /// Not called: the bytes go to SHA-256.
-    fn finish(&self) -> u64 {
-        0
     }
 }
 
@@ -100,9 +72,12 @@ mod tests {
             (FabricState::default(), false, false),
         ] {
             let mut sent = FabricDelta::complete(&current);
-            let omitted = omit(&mut sent, &digests(&held));
+            let (theirs, ours) = (read(digests(&held)).unwrap(), Digests::of(&current));
+            let omitted =
+                FabricOmitted { peers: theirs.peers == ours.peers, endpoints: theirs.endpoints == ours.endpoints };
             assert_eq!(omitted, FabricOmitted { peers, endpoints });
-            assert_eq!((sent.peers.is_empty(), sent.endpoints.is_empty()), (peers, endpoints));
+            sent.peers.retain(|_, _| !peers);
+            sent.endpoints.retain(|_, _| !endpoints);
             let mut received = FabricDelta::from_wire(sent.to_wire()).unwrap();
             restore(&mut received, omitted, &held);
             assert_eq!(received, FabricDelta::complete(&current));

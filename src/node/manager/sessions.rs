@@ -51,7 +51,7 @@ struct Open {
     node: NodeId,
     outbox: mpsc::Sender<Frame>,
     /// Until the first assignments have been sent.
-    held: Option<pb::dispatch::FabricDigests>,
+    omitted: Option<pb::dispatch::FabricOmitted>,
     instruction: Option<Instruction>,
     told: Option<(Arc<ClusterInfo>, NodeRole)>,
 }
@@ -301,12 +301,14 @@ impl Shell {
         if !self.sampling.services.is_empty() {
             let _ = outbox.try_send(frame(pb::dispatch::to_node::Message::Sampling(self.sampling.to_wire())));
         }
-        self.sessions
-            .insert(session, Open { node: offer.node, outbox, held: offer.held, instruction: None, told: None });
+        self.sessions.insert(session, Open { node: offer.node, outbox, omitted: None, instruction: None, told: None });
         let (node, addr, description) = (offer.node, offer.addr, offer.description);
         self.tell_cluster(&view, session..);
         if self.dispatch.is_behind_for(node, &view) {
             self.input(Input::Committed(view.clone()));
+        }
+        if let Some(held) = offer.held.and_then(crate::resume::read) {
+            self.input(Input::Resuming { session, held });
         }
         self.input(Input::Opened { session, node, source, addr, description });
         self.instruct(&view);
@@ -329,7 +331,11 @@ impl Shell {
         let Some(open) = self.sessions.get_mut(&session) else { return };
         let mut last = false;
         let frames = match message {
-            ToNode::Assign(assignments) => split(assignments, open.held.take()).map(To::Assignments).collect(),
+            ToNode::Omitted(swarm_core::fabric::Omitted { peers, endpoints }) => {
+                open.omitted = Some(pb::dispatch::FabricOmitted { peers, endpoints });
+                return;
+            }
+            ToNode::Assign(assignments) => split(&assignments, open.omitted.take()).map(To::Assignments).collect(),
             ToNode::HeartbeatAck => vec![To::HeartbeatAck(pb::dispatch::HeartbeatAck {
                 sequence: 0,
                 wall: self.parts.clock.host().wall().0,
@@ -420,13 +426,11 @@ fn frame(message: pb::dispatch::to_node::Message) -> Frame {
     pb::dispatch::ToNode { message: Some(message) }.encode_to_vec()
 }
 
-/// Assignments without the tables that the node has `held`, cut so that each part fits a frame.
+/// Assignments, cut so that each part fits a frame.
 fn split(
-    mut assignments: swarm_core::dispatch::Assignments,
-    held: Option<pb::dispatch::FabricDigests>,
+    assignments: &swarm_core::dispatch::Assignments,
+    omitted: Option<pb::dispatch::FabricOmitted>,
 ) -> impl Iterator<Item = pb::dispatch::Assignments> {
-    let state = assignments.fabric.as_mut().filter(|state| state.complete);
-    let omitted = state.zip(held).map(|(state, held)| crate::resume::omit(state, &held));
     let mut first = pb::dispatch::Assignments { omitted, ..assignments.to_wire() };
     let tasks = std::mem::take(&mut first.tasks);
     let secrets = std::mem::take(&mut first.secrets);

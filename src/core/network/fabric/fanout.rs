@@ -9,6 +9,7 @@ use super::derive::{
     ingress_of, is_published, is_routed, peers, publishes, visible_container, visible_endpoint, visible_network,
     visible_service, wanted_networks,
 };
+use super::digest::{self, Digests, Omitted};
 use super::exposure::Exposure;
 use super::{FabricDelta, FabricEndpoint, FabricPeer, NodeProxy};
 use crate::model::{Attachment, Service, Task};
@@ -17,6 +18,7 @@ use crate::{NetworkId, NodeId, ServiceId, TaskId, readiness};
 use imbl::{OrdMap, OrdSet};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, OnceLock};
 
 /// An entry of a network state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -41,6 +43,16 @@ pub(crate) struct Topology {
     /// As every node sees them, except one that has lost its key to another.
     peers: OrdMap<NodeId, FabricPeer>,
     services: OrdSet<(Audience, ServiceId)>,
+    /// Both are computed when the first session is resumed on this view.
+    peers_digest: OnceLock<u128>,
+    shared_endpoints: OnceLock<Arc<SharedEndpoints>>,
+}
+
+/// The digests of the endpoints that a node without containers has, and their sum.
+#[derive(Debug)]
+struct SharedEndpoints {
+    digests: BTreeMap<TaskId, u128>,
+    sum: u128,
 }
 
 /// What one commit may change, by node.
@@ -58,6 +70,8 @@ pub(crate) struct Fanout {
     pub peers_added: bool,
     /// The proxy's settings differ, or the node that is leaving.
     proxy: bool,
+    /// The subscriber has its endpoints already.
+    omits_endpoints: bool,
 }
 
 /// What the leader remembers of the network state that it has sent in a session.
@@ -76,7 +90,9 @@ impl Topology {
     /// Moves on to `view`, which differs from the present one by `delta`.
     pub fn advance(&mut self, delta: &Delta, view: &View) {
         self.view = view.clone();
+        self.shared_endpoints.take();
         if delta.cluster || !delta.nodes.is_empty() {
+            self.peers_digest.take();
             let (put, removed) = part(&self.peers, &peers(view, None));
             patch(&mut self.peers, put, &removed);
         }
@@ -123,18 +139,51 @@ impl Topology {
         self.services.range((audience, ServiceId(0))..=(audience, ServiceId(u128::MAX))).map(|(_, id)| *id)
     }
 
-    /// Adds the entries that `me` may have because it is on `network`.
-    fn keys_on(&self, network: NetworkId, me: NodeId, keys: &mut BTreeSet<Key>) {
-        let view = &self.view;
-        keys.extend(self.services_of(Audience::Network(network)).map(Key::Service));
-        keys.extend(self.containers_on(network).map(|container| Key::Endpoint(container.id)));
+    /// The endpoints that `me` may have because it is on `network`.
+    fn endpoints_on(&self, network: NetworkId, me: NodeId) -> Vec<TaskId> {
+        let (view, containers) = (&self.view, self.containers_on(network).map(|container| container.id));
         if ingress_of(view) == Some(network) {
             // Nearly every task is on it, but other nodes have only the published ones.
             let published = self.services_of(Audience::Everyone).filter(|id| is_published(view, *id));
             let tasks = published.flat_map(|service| view.tasks_of_service(service)).chain(view.tasks_of_node(me));
-            keys.extend(tasks.map(|task| Key::Endpoint(task.id)));
+            tasks.map(|task| task.id).chain(containers).collect()
         } else {
-            keys.extend(view.tasks_on_network(network).map(|task| Key::Endpoint(task.id)));
+            view.tasks_on_network(network).map(|task| task.id).chain(containers).collect()
+        }
+    }
+
+    fn networks_of(&self, me: NodeId) -> BTreeSet<NetworkId> {
+        let mut networks = wanted_networks(&self.view, me);
+        networks.retain(|network| visible_network(&self.view, *network).is_some());
+        networks
+    }
+
+    /// [`Digests::endpoints`] of the node's state. It derives only those of the node and of its own networks.
+    fn endpoints_digest(&self, me: NodeId) -> u128 {
+        const NOBODY: NodeId = NodeId(0);
+        let view = &self.view;
+        let digest_of =
+            |id: TaskId, node, on: &BTreeSet<NetworkId>| Some(digest::of_entry((id, endpoint(view, id, node, on)?)));
+        let (common, networks) = (self.networks_of(NOBODY), self.networks_of(me));
+        let shared = self.shared_endpoints.get_or_init(|| {
+            let ids = common.iter().flat_map(|network| self.endpoints_on(*network, NOBODY));
+            let digests: BTreeMap<_, _> = ids.filter_map(|id| Some((id, digest_of(id, NOBODY, &common)?))).collect();
+            Arc::new(SharedEndpoints { sum: digest::sum(digests.values().copied()), digests })
+        });
+        let containers = view.attachments().filter(|it| it.node == me).map(|it| it.id);
+        let mut own: BTreeSet<TaskId> = view.tasks_of_node(me).map(|task| task.id).chain(containers).collect();
+        own.extend(networks.difference(&common).flat_map(|network| self.endpoints_on(*network, me)));
+        let replaced = digest::sum(own.iter().filter_map(|id| shared.digests.get(id).copied()));
+        let added = digest::sum(own.iter().filter_map(|id| digest_of(*id, me, &networks)));
+        shared.sum.wrapping_sub(replaced).wrapping_add(added)
+    }
+
+    /// The tables of the node's state that have these digests. A node that joins has none, and costs no hashing.
+    pub fn matching(&self, me: NodeId, held: Digests) -> Omitted {
+        let of_peers = || *self.peers_digest.get_or_init(|| digest::sum(self.peers.iter().map(digest::of_entry)));
+        Omitted {
+            peers: held.peers != 0 && self.peers_of(me).ptr_eq(&self.peers) && held.peers == of_peers(),
+            endpoints: held.endpoints != 0 && held.endpoints == self.endpoints_digest(me),
         }
     }
 
@@ -230,14 +279,19 @@ impl Fanout {
 }
 
 impl Subscriber {
-    /// With the node's whole state.
-    pub fn new(node: NodeId, topology: &Topology) -> (Self, FabricDelta) {
+    /// With the node's whole state, apart from the `omitted` tables.
+    pub fn new(node: NodeId, topology: &Topology, omitted: Omitted) -> (Self, FabricDelta) {
         let services = topology.services_of(Audience::Everyone).map(Key::Service);
-        let everyone = services.chain(topology.view.tasks_of_node(node).map(|task| Key::Endpoint(task.id))).collect();
-        let from_nothing = Fanout { everyone, ingress: true, ..Fanout::default() };
+        let own = topology.view.tasks_of_node(node).filter(|_| !omitted.endpoints).map(|task| Key::Endpoint(task.id));
+        let peers = if omitted.peers { topology.peers.clone() } else { OrdMap::new() };
+        let from_nothing = Fanout {
+            everyone: services.chain(own).collect(),
+            ingress: true,
+            omits_endpoints: omitted.endpoints,
+            ..Fanout::default()
+        };
         let index = topology.view.index();
-        let mut subscriber =
-            Self { node, index, networks: BTreeSet::new(), peers: OrdMap::new(), proxy: NodeProxy::default() };
+        let mut subscriber = Self { node, index, networks: BTreeSet::new(), peers, proxy: NodeProxy::default() };
         let all = subscriber.follow(&from_nothing, topology).unwrap_or_default();
         (subscriber, FabricDelta { complete: true, base: 0, index, ..all })
     }
@@ -249,12 +303,14 @@ impl Subscriber {
         let mut keys: BTreeSet<Key> = fanout.everyone.iter().chain(own).copied().collect();
         let mut networks = None;
         if fanout.ingress || keys.iter().any(|key| matches!(key, Key::Network(_))) {
-            let mut now = wanted_networks(&new.view, me);
-            now.retain(|network| visible_network(&new.view, *network).is_some());
+            let now = new.networks_of(me);
             for (topology, these, others) in [(old, &self.networks, &now), (new, &now, &self.networks)] {
                 for network in these.iter().filter(|network| fanout.ingress || !others.contains(network)) {
                     keys.insert(Key::Network(*network));
-                    topology.keys_on(*network, me, &mut keys);
+                    keys.extend(topology.services_of(Audience::Network(*network)).map(Key::Service));
+                    if !fanout.omits_endpoints {
+                        keys.extend(topology.endpoints_on(*network, me).into_iter().map(Key::Endpoint));
+                    }
                 }
             }
             networks = Some(now);

@@ -161,7 +161,7 @@ proptest! {
             (1..=NODES).map(|id| (id, (derived(id), derived(id)))).collect();
         let mut topology = Topology::default();
         topology.advance(&Delta::between(&Default::default(), &before), &before);
-        let mut subscribers = BTreeMap::from_iter((1..=NODES).map(|id| (id, Subscriber::new(NodeId(id.into()), &topology).0)));
+        let mut subscribers = BTreeMap::from_iter((1..=NODES).map(|id| (id, Subscriber::new(NodeId(id.into()), &topology, Default::default()).0)));
         for ops in steps {
             // What does not apply is refused as a whole; the other steps go on.
             for op in &ops {
@@ -175,6 +175,7 @@ proptest! {
             let fanout = Fanout::between(old, &topology, &delta);
             for (id, (held, told)) in &mut states {
                 let me = NodeId((*id).into());
+                let earlier = held.clone();
                 let news: Option<FabricDelta> = follow(held, &delta, &view, me);
                 prop_assert_eq!(contents(held), contents(&derive(&view, me)), "node {}", id);
                 let has_changed = delta.nodes.iter().flat_map(|node| node.both()).any(|node| node.id == me);
@@ -182,7 +183,18 @@ proptest! {
                 let subscriber = subscribers.get_mut(id).expect("every node has one");
                 let sent = if is_concerned || has_changed { subscriber.follow(&fanout, &topology) } else { None };
                 prop_assert_eq!(&sent, &news, "node {} is sent exactly the difference", id);
-                prop_assert_eq!(Subscriber::new(me, &topology).1, FabricDelta::complete(&derive(&view, me)));
+                let state = derive(&view, me);
+                let (mut whole, digests) = (FabricDelta::complete(&state), super::Digests::of(&state));
+                prop_assert_eq!(&Subscriber::new(me, &topology, Default::default()).1, &whole);
+                let omitted = topology.matching(me, digests);
+                prop_assert_eq!(omitted.endpoints, !state.endpoints.is_empty());
+                prop_assert_eq!(omitted.peers, !state.peers.is_empty() && state.peers == super::derive::peers(&view, None));
+                whole.endpoints.clear();
+                whole.peers.retain(|_, _| !omitted.peers);
+                prop_assert_eq!(Subscriber::new(me, &topology, omitted).1, whole);
+                let outdated = topology.matching(me, super::Digests::of(&earlier));
+                prop_assert!(!outdated.endpoints || earlier.endpoints == state.endpoints);
+                prop_assert!(!outdated.peers || earlier.peers == state.peers);
                 for task in view.tasks().map(|task| task.id) {
                     let is_held = held.endpoints.contains_key(&task);
                     prop_assert_eq!(subscriber.has_endpoint(&view, task), is_held);

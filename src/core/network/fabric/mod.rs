@@ -6,6 +6,7 @@
 mod catalog;
 mod delta;
 mod derive;
+mod digest;
 mod exposure;
 mod fanout;
 mod follow;
@@ -20,6 +21,7 @@ pub use catalog::{Catalog, Doubt, Doubts, Member};
 pub use delta::{FabricDelta, diff};
 pub use derive::derive;
 pub(crate) use derive::receives;
+pub use digest::{Digests, Omitted};
 pub(crate) use fanout::{Fanout, Subscriber, Topology};
 pub use follow::follow;
 pub use outages::Outages;

@@ -32,7 +32,7 @@ use reports::report_bytes;
 use verdict::Grace;
 pub use verdict::{SESSION_DEADLINE, TAKEOVER_GRACE, heartbeat_interval, overload_grace};
 
-use crate::fabric::{Fanout, Subscriber, Topology};
+use crate::fabric::{Digests, Fanout, Omitted, Subscriber, Topology};
 use crate::model::{Copies, NodeDescription, NodeState, NodeStatus, TaskState, TaskStatus, VolumeScan};
 use crate::store::{Change, View};
 use crate::{Mono, NodeId, TaskId, WallTime};
@@ -70,6 +70,11 @@ pub enum Liveness {
 /// What can happen.
 #[derive(Debug)]
 pub enum Input {
+    /// Right before [`Input::Opened`]: the network state that the node has from an earlier session.
+    Resuming {
+        session: SessionId,
+        held: Digests,
+    },
     /// A node opened a session. It replaces an older one with the same `source`; see `duplicates.rs` for others.
     Opened {
         session: SessionId,
@@ -141,6 +146,8 @@ pub enum Input {
 /// Something for a session.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Message {
+    /// Of the session's first [`Message::Assign`], which follows.
+    Omitted(Omitted),
     Assign(Assignments),
     HeartbeatAck,
     /// Tasks that are to run once at most may go on for their lease from when this heartbeat was sent.
@@ -262,6 +269,7 @@ pub struct Dispatch {
     last_arrival: Mono,
     view: View,
     topology: Topology,
+    resuming: Option<(SessionId, Digests)>,
     new_peers: NewPeers,
     pacer: Pacer,
     sessions: BTreeMap<SessionId, Session>,
@@ -303,6 +311,7 @@ impl Dispatch {
             last_arrival: now,
             view: View::default(),
             topology: Topology::default(),
+            resuming: None,
             new_peers: NewPeers::default(),
             pacer: Pacer::default(),
             sessions: BTreeMap::new(),
@@ -383,6 +392,7 @@ impl Dispatch {
                     out.sends.push((session, Message::HeartbeatAck));
                 }
             }
+            Input::Resuming { session, held } => self.resuming = Some((session, held)),
             Input::Confirmed { leads } => self.confirmed(leads, out),
             Input::Reported { session, heard, sequence, reports } => {
                 self.reported(now, heard, session, sequence, reports);
@@ -473,7 +483,11 @@ impl Dispatch {
             self.removals.forget(old);
             out.sends.push((old, Message::End { reason: "replaced by a newer session of this node".to_owned() }));
         }
-        let (mut tasks, (network, state)) = (SentTasks::new(node), Subscriber::new(node, &self.topology));
+        let held = self.resuming.take().filter(|(resumed, _)| *resumed == session);
+        let omitted = held.map(|(_, held)| self.topology.matching(node, held));
+        out.sends.extend(omitted.map(|omitted| (session, Message::Omitted(omitted))));
+        let (mut tasks, (network, state)) =
+            (SentTasks::new(node), Subscriber::new(node, &self.topology, omitted.unwrap_or_default()));
         out.sends.push((session, Message::Assign(tasks.whole(&self.view, state))));
         let (acks, overload_grace) = (Acks::default(), self.timeouts().overload_grace);
         let open = Session {

@@ -390,7 +390,11 @@ impl Run {
             }
             Message::End { .. } => self.hosts[host].session = None,
             Message::ConfirmNetwork { .. } | Message::Removed { .. } | Message::Removing { .. } => {}
-            Message::HeartbeatAck | Message::ReportsAck { .. } | Message::RestartAck | Message::Duplicate { .. } => {}
+            Message::HeartbeatAck
+            | Message::ReportsAck { .. }
+            | Message::RestartAck
+            | Message::Omitted(_)
+            | Message::Duplicate { .. } => {}
         }
     }
 
