@@ -242,6 +242,7 @@ impl World {
             Frame::Told(Message::RestartAck) => self.finish_stop(host),
             Frame::Told(Message::Duplicate { .. }) => panic!("h{host} has one daemon, and is rejected as a duplicate"),
             Frame::Told(Message::Omitted(_)) => panic!("h{host} has sent no digests"),
+            Frame::Told(Message::Challenge) => panic!("h{host} has announced no interval"),
             Frame::Told(Message::End { .. }) => self.session_over(host, stream),
             Frame::Cluster(info) => self.cluster_told(host, &info),
             Frame::Sampling(sampling) => self.sampling_told(host, sampling),

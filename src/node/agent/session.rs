@@ -10,7 +10,8 @@ pub use control::{Restart, SessionControl};
 use crate::clock::Clock;
 use crate::managers::{Managers, ManagersWatch};
 use crate::transport::{
-    DISPATCH, Endpoint, Expect, FrameReceiver, FrameSender, PublicAddresses, Refusal, TransportError,
+    Conversation, DISPATCH, Endpoint, Expect, FrameReceiver, FrameSender, PublicAddresses, Refusal, SLOW_DISPATCH,
+    TransportError,
 };
 use decode::{Heard, read};
 use pulse::Pulse;
@@ -145,9 +146,12 @@ pub async fn run(
             return;
         }
         wishes.me.borrow_and_update();
+        // A lease needs its renewals, and the connection's short timeout to find the next leader in time.
+        let is_slow = had_lease != Some(true) && wishes.control.slow_interval().is_some();
+        let conversation = if is_slow { &SLOW_DISPATCH } else { &DISPATCH };
         // A session that ends at once is as good as none: without the pause, a manager that turns this node away
         // would be asked without end.
-        let next = match connect(&endpoint, &managers, &wishes).await {
+        let next = match connect(&endpoint, &managers, &wishes, conversation).await {
             Ok((leader, opened)) => {
                 let since = Instant::now();
                 tracing::info!(node = %leader, "connected to the leader");
@@ -158,6 +162,7 @@ pub async fn run(
                 // Those of an earlier time say nothing about now.
                 while outgoing.loads.try_recv().is_ok() {}
                 let mut pulse = Pulse::new(clock.clone(), opened.period);
+                pulse.had_lease = had_lease == Some(true);
                 let reason =
                     converse(*opened, &mut pulse, &mut outgoing, &inbox, &mut wishes, (leader, &managers)).await;
                 had_lease = had_lease.max(Some(pulse.had_lease));
@@ -265,10 +270,15 @@ impl From<WireError> for Failed {
     }
 }
 
-async fn connect(endpoint: &Endpoint, managers: &Managers, wishes: &Wishes) -> Result<(NodeId, Box<Opened>), Failed> {
+async fn connect(
+    endpoint: &Endpoint,
+    managers: &Managers,
+    wishes: &Wishes,
+    conversation: &'static Conversation,
+) -> Result<(NodeId, Box<Opened>), Failed> {
     let ask = |node, address| {
         let within = OPEN_TIMEOUT + wishes.control.session_allowance(node);
-        timeout(within, try_one(endpoint, node, address, wishes, within))
+        timeout(within, try_one(endpoint, node, address, wishes, conversation, within))
     };
     let mut last = Failed::because("no manager is known");
     for (node, address) in managers.in_order() {
@@ -285,7 +295,7 @@ async fn connect(endpoint: &Endpoint, managers: &Managers, wishes: &Wishes) -> R
             }
             Ok(Ok(Answer::Elsewhere(leader, at))) => {
                 // A follower would otherwise answer the keep-alives of every node for another minute.
-                endpoint.release(address, Expect::Node(node), &DISPATCH);
+                endpoint.release(address, Expect::Node(node), conversation);
                 managers.set_leader(leader, at);
                 let at = managers.address(leader).unwrap_or(at);
                 match ask(leader, at).await {
@@ -311,6 +321,9 @@ struct Opened {
     period: Duration,
     accepts_restart: bool,
     confirms_removals: bool,
+    accepts_slow_heartbeats: bool,
+    /// Its connection is a [`SLOW_DISPATCH`].
+    is_slow: bool,
 }
 
 enum Answer {
@@ -323,9 +336,10 @@ async fn try_one(
     node: NodeId,
     address: SocketAddr,
     wishes: &Wishes,
+    conversation: &'static Conversation,
     within: Duration,
 ) -> Result<Answer, Failed> {
-    let (_, stream) = endpoint.open(address, Expect::Node(node), &DISPATCH, within).await?;
+    let (_, stream) = endpoint.open(address, Expect::Node(node), conversation, within).await?;
     let (mut sender, mut receiver) = stream.split();
     let introduction = wishes.me.borrow().clone();
     let held = wishes.network.borrow().clone().unwrap_or_default();
@@ -345,6 +359,11 @@ async fn try_one(
         Some(pb::dispatch::to_node::Message::Opened(opened)) => {
             let period = Duration::from_nanos(opened.heartbeat_period).max(Duration::from_millis(100));
             let confirms_removals = opened.confirms_removals;
+            let is_slow = *conversation == SLOW_DISPATCH;
+            if is_slow {
+                // In the pool, an earlier connection would go on with its keep-alives, and this one would outlast a dead peer.
+                [&DISPATCH, conversation].into_iter().for_each(|it| endpoint.release(address, Expect::Node(node), it));
+            }
             Ok(Answer::Open(Box::new(Opened {
                 sender,
                 receiver,
@@ -352,6 +371,8 @@ async fn try_one(
                 period,
                 confirms_removals,
                 accepts_restart: opened.accepts_restart,
+                accepts_slow_heartbeats: opened.accepts_slow_heartbeats,
+                is_slow,
             })))
         }
         Some(pb::dispatch::to_node::Message::Failure(failure)) => match failure.leader {
@@ -393,7 +414,7 @@ impl std::fmt::Display for Over {
 }
 
 async fn converse(
-    Opened { mut sender, receiver, held, accepts_restart, confirms_removals, .. }: Opened,
+    Opened { mut sender, receiver, held, accepts_restart, confirms_removals, accepts_slow_heartbeats, is_slow, .. }: Opened,
     pulse: &mut Pulse,
     outgoing: &mut Outgoing,
     inbox: &mpsc::Sender<FromSession>,
@@ -407,7 +428,7 @@ async fn converse(
     let mut beat = interval(period);
     beat.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut book = managers.watch();
-    let mut heard = Instant::now();
+    let (mut heard, mut is_challenged) = (Instant::now(), false);
     let (control, mut announced) = (wishes.control.clone(), false);
     let mut applied = control.certificates.confirmations();
     let mut step_reports = control.maintenance.reports();
@@ -478,7 +499,10 @@ async fn converse(
             },
             message = received.recv() => {
                 heard = Instant::now();
-                pulse.had_lease |= matches!(message, Some(Ok(Some(Heard::Lease(_)))));
+                pulse.had_lease |= matches!(&message, Some(Ok(Some(heard))) if heard.concerns_lease());
+                if is_slow && pulse.had_lease {
+                    break Over::Changed;
+                }
                 match message {
                 None => break Over::Peer("the stream ended".to_owned()),
                 Some(Err(reason)) => break Over::Peer(reason),
@@ -491,7 +515,11 @@ async fn converse(
                 Some(Ok(Some(Heard::Certificates(changes)))) => control.certificates.receive(changes),
                 Some(Ok(Some(Heard::Maintenance(instruction)))) => control.maintenance.instruct(instruction),
                 Some(Ok(Some(Heard::ConfirmNetwork(index)))) => drop(outgoing.network_asked.send_replace(index)),
-                Some(Ok(Some(Heard::RestartAck))) => {
+                Some(Ok(Some(Heard::Challenge))) => {
+                        is_challenged = true;
+                        beat.reset_immediately();
+                    }
+                    Some(Ok(Some(Heard::RestartAck))) => {
                     control.restart.send_replace(Restart::Committed);
                     break Over::Agent;
                 }
@@ -512,6 +540,26 @@ async fn converse(
                 }
             }
             _ = beat.tick() => {
+                let slow = control.slow_interval().filter(|_| accepts_slow_heartbeats && !pulse.had_lease);
+                // The cluster has grown. The nodes take about ten seconds to change their connections.
+                if slow.is_some() && !is_slow && rand::random_ratio(1, 10) {
+                    break Over::Changed;
+                }
+                let interval = slow.filter(|_| is_slow).unwrap_or(period);
+                // The leader reports on removals in answer to heartbeats.
+                let is_urgent = std::mem::take(&mut is_challenged)
+                    || control.is_lost_by_gossip(leader)
+                    || !outgoing.draining.borrow().is_empty();
+                if std::mem::replace(&mut pulse.interval, interval) != interval {
+                    let message = pb::dispatch::from_node::Message::HeartbeatInterval(interval.to_wire());
+                    if let Err(error) = send(&mut sender, message).await {
+                        break Over::Peer(error.to_string());
+                    }
+                } else if pulse.skips() && !is_urgent {
+                    // The leader owes no answer, so its silence does not count.
+                    heard = Instant::now();
+                    continue;
+                }
                 if heard.elapsed() > period * SILENT_PERIODS + control.session_allowance(leader) {
                     break Over::Peer("the manager stopped responding to heartbeats".to_owned());
                 }

@@ -296,6 +296,8 @@ impl Shell {
             heartbeat_period: heartbeat_interval(&view).to_wire(),
             accepts_restart: true,
             confirms_removals: true,
+            // A user who has shortened the period wants the heartbeats.
+            accepts_slow_heartbeats: heartbeat_interval(&view) >= Duration::from_secs(1),
         };
         let _ = outbox.try_send(frame(pb::dispatch::to_node::Message::Opened(opened)));
         if !self.sampling.services.is_empty() {
@@ -347,6 +349,7 @@ impl Shell {
                 vec![To::Removed(pb::dispatch::Removed { tasks: tasks.iter().map(Wire::to_wire).collect(), confirmed })]
             }
             ToNode::Removing { tasks } => vec![To::Removing(pb::dispatch::Draining { tasks: tasks.to_wire() })],
+            ToNode::Challenge => vec![To::Challenge(pb::dispatch::Challenge {})],
             ToNode::RestartAck => vec![To::RestartAck(pb::dispatch::RestartAck {})],
             ToNode::Duplicate { original } => {
                 tracing::warn!(node = %open.node, %original, "rejected a second daemon with this node's identity");
@@ -515,6 +518,9 @@ fn understand(session: SessionId, heard: Mono, frame: &[u8]) -> Result<Option<Se
     use pb::dispatch::from_node::Message as From;
     Ok(match pb::dispatch::FromNode::decode(frame)?.message {
         Some(From::Heartbeat(beat)) => Some(Seen::Input(Input::Heartbeat { session, sequence: beat.sequence, heard })),
+        Some(From::HeartbeatInterval(nanos)) => {
+            Some(Seen::Input(Input::HeartbeatInterval { session, interval: Duration::from_nanos(nanos) }))
+        }
         Some(From::Loads(loads)) => Some(Seen::Loads(session, Loads::from_wire(loads)?)),
         Some(From::Statuses(statuses)) => {
             let one = |report: pb::dispatch::TaskReport| -> Result<(TaskId, TaskStatus), WireError> {

@@ -1,6 +1,7 @@
 //! The conversations between nodes: names, who may open them, and their limits.
 
 use std::time::Duration;
+use swarm_core::dispatch::SLOW_INTERVAL_MAX;
 
 /// Who may open a conversation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -94,6 +95,11 @@ pub const DISPATCH: Conversation = Conversation {
     idle_timeout: IDLE_WATCHED,
     keep_alive: Some(KEEP_ALIVE),
 };
+
+/// [`DISPATCH`] for a node with slow heartbeats, whose place keep-alives would otherwise take. Only the dialler sets these
+/// timers, so it needs no name of its own.
+pub const SLOW_DISPATCH: Conversation =
+    Conversation { idle_timeout: IDLE.saturating_add(SLOW_INTERVAL_MAX), keep_alive: None, ..DISPATCH };
 
 /// Reads and writes of the store, forwarded to the leader.
 pub const CONTROL: Conversation = Conversation {

@@ -31,6 +31,7 @@ struct Key {
     address: SocketAddr,
     expect: Expect,
     alpn: &'static str,
+    idle_timeout: std::time::Duration,
 }
 
 #[derive(Default)]
@@ -70,7 +71,7 @@ impl Pool {
     where
         F: AsyncFnOnce() -> Result<Established, TransportError>,
     {
-        let key = Key { address, expect, alpn: conversation.alpn };
+        let key = Key { address, expect, alpn: conversation.alpn, idle_timeout: conversation.idle_timeout };
         let slot = Arc::clone(self.lock().entry(key).or_default());
         let start = Instant::now();
         let Ok(mut slot) = timeout_at(deadline, slot.lock()).await else {
@@ -107,7 +108,7 @@ impl Pool {
 
     /// Stops keeping a connection, which closes with its last stream.
     pub(super) fn release(&self, address: SocketAddr, expect: Expect, conversation: &'static Conversation) {
-        self.lock().remove(&Key { address, expect, alpn: conversation.alpn });
+        self.lock().remove(&Key { address, expect, alpn: conversation.alpn, idle_timeout: conversation.idle_timeout });
     }
 
     /// Forgets a connection that does not answer; its streams end by themselves.
@@ -118,7 +119,7 @@ impl Pool {
         conversation: &'static Conversation,
         established: &Established,
     ) {
-        let key = Key { address, expect, alpn: conversation.alpn };
+        let key = Key { address, expect, alpn: conversation.alpn, idle_timeout: conversation.idle_timeout };
         let slot = self.lock().get(&key).cloned();
         // Waiting for a caller that probes or dials would overrun this caller's deadline.
         if let Some(Ok(mut slot)) = slot.as_ref().map(|slot| slot.try_lock()) {

@@ -4,7 +4,7 @@
 pub struct FromNode {
     #[prost(
         oneof = "from_node::Message",
-        tags = "1, 2, 3, 4, 5, 20, 110, 135, 136, 140"
+        tags = "1, 2, 3, 4, 5, 20, 110, 135, 136, 140, 141"
     )]
     pub message: ::core::option::Option<from_node::Message>,
 }
@@ -35,6 +35,9 @@ pub mod from_node {
         /// Feature level 3.
         #[prost(message, tag = "140")]
         Volumes(super::Volumes),
+        /// In nanoseconds, from the next heartbeat on. Only to a leader with `Opened.accepts_slow_heartbeats`.
+        #[prost(uint64, tag = "141")]
+        HeartbeatInterval(u64),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -158,7 +161,7 @@ pub struct Loads {
 pub struct ToNode {
     #[prost(
         oneof = "to_node::Message",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 20, 110, 135, 136, 137"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 20, 110, 135, 136, 137, 141"
     )]
     pub message: ::core::option::Option<to_node::Message>,
 }
@@ -199,6 +202,9 @@ pub mod to_node {
         /// These tasks still wait for nodes that have a session. Earlier releases ignore it.
         #[prost(message, tag = "137")]
         Removing(super::Draining),
+        /// Only to a node that has sent `heartbeat_interval`.
+        #[prost(message, tag = "141")]
+        Challenge(super::Challenge),
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -211,7 +217,12 @@ pub struct Opened {
     /// The leader answers `Draining`.
     #[prost(bool, tag = "135")]
     pub confirms_removals: bool,
+    #[prost(bool, tag = "141")]
+    pub accepts_slow_heartbeats: bool,
 }
+/// Asks for a heartbeat now.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Challenge {}
 /// These tasks are out of load balancing. Without `confirmed`, some node could not acknowledge that.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Removed {

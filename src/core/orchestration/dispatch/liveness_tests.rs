@@ -266,3 +266,27 @@ fn a_node_that_left_stays_down_although_the_end_of_its_session_arrives_later() {
     bench.commit(write);
     assert_eq!(bench.state(), NodeState::Ready);
 }
+
+#[test]
+fn the_leader_gets_at_most_a_hundred_heartbeats_a_second() {
+    assert_eq!(
+        [100, 101, 300, 1000, 5000].map(|nodes| slow_interval(nodes).map(|it| it.as_secs())),
+        [None, Some(2), Some(3), Some(10), Some(10)]
+    );
+}
+
+#[test]
+fn a_slow_node_that_gossip_loses_is_down_only_if_it_ignores_a_challenge() {
+    for answers in [false, true] {
+        let mut bench = large_cluster();
+        bench.apply(Input::HeartbeatInterval { session: SESSION, interval: SECOND * 10 });
+        bench.apply(Input::Heartbeat { session: SESSION, sequence: 1, heard: bench.now });
+        bench.live(SECOND * 5);
+        assert_eq!(bench.apply(Input::Gossip(vec![(NODE, Liveness::Down)])), [(SESSION, Message::Challenge)]);
+        if answers {
+            bench.apply(Input::Heartbeat { session: SESSION, sequence: 2, heard: bench.now });
+            bench.live(SECOND * 9);
+        }
+        bench.assert_down_after(HEARTBEAT_TIMEOUT, NodeState::Ready);
+    }
+}

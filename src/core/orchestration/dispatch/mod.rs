@@ -15,6 +15,7 @@ mod leases;
 mod pacing;
 mod removals;
 mod reports;
+mod slow_heartbeats;
 mod verdict;
 mod volumes;
 
@@ -29,6 +30,7 @@ pub use pacing::Pacing;
 pub use removals::LONG_DOWN;
 use removals::{Acks, Removals};
 use reports::report_bytes;
+pub use slow_heartbeats::{SLOW_INTERVAL_MAX, slow_interval};
 use verdict::Grace;
 pub use verdict::{SESSION_DEADLINE, TAKEOVER_GRACE, heartbeat_interval, overload_grace};
 
@@ -96,6 +98,11 @@ pub enum Input {
         sequence: u64,
         reports: Vec<(TaskId, TaskStatus)>,
     },
+    /// After its next heartbeat, the node sends one only this often.
+    HeartbeatInterval {
+        session: SessionId,
+        interval: Duration,
+    },
     /// All the volumes that the node has now.
     Volumes {
         session: SessionId,
@@ -150,6 +157,8 @@ pub enum Message {
     Omitted(Omitted),
     Assign(Assignments),
     HeartbeatAck,
+    /// Asks a node with a long interval for a heartbeat now.
+    Challenge,
     /// Tasks that are to run once at most may go on for their lease from when this heartbeat was sent.
     Lease {
         sequence: u64,
@@ -202,6 +211,9 @@ struct Session {
     /// A copy of the node's.
     allowance: Duration,
     overload_grace: Duration,
+    /// By how much its interval is longer than usual, and how much of that counts until it is heard again.
+    announced_slack: Duration,
+    slack: Duration,
     /// It was given the time that this process stood still, once since it was heard.
     spared: bool,
     tasks: SentTasks,
@@ -252,12 +264,13 @@ impl Presence {
 impl Session {
     /// When it is closed if it stays silent.
     fn expires_at(&self) -> Mono {
-        self.last_heard + HEARTBEAT_TIMEOUT + self.allowance + self.overload_grace
+        self.last_heard + HEARTBEAT_TIMEOUT + self.slack + self.allowance + self.overload_grace
     }
 
     fn hear(&mut self, at: Mono) {
         self.last_heard = self.last_heard.max(at);
         self.spared = false;
+        self.slack = self.announced_slack;
     }
 }
 
@@ -393,6 +406,7 @@ impl Dispatch {
                 }
             }
             Input::Resuming { session, held } => self.resuming = Some((session, held)),
+            Input::HeartbeatInterval { session, interval } => self.slow_down(session, interval),
             Input::Confirmed { leads } => self.confirmed(leads, out),
             Input::Reported { session, heard, sequence, reports } => {
                 self.reported(now, heard, session, sequence, reports);
@@ -428,6 +442,9 @@ impl Dispatch {
             Input::Gossip(changes) => {
                 for (node, liveness) in changes {
                     self.presence(node).gossip = Some(liveness);
+                    if liveness == Liveness::Down {
+                        self.challenge(now, node, out);
+                    }
                     self.update_overload_grace(now, node);
                 }
             }
@@ -496,6 +513,8 @@ impl Dispatch {
             last_heard: now,
             allowance,
             overload_grace,
+            announced_slack: Duration::ZERO,
+            slack: Duration::ZERO,
             spared: false,
             tasks,
             network,

@@ -13,9 +13,10 @@ use crate::store::View;
 use crate::{Mono, NodeId, WallTime};
 use std::time::Duration;
 
-/// Nodes send heartbeats at least this often. A longer `heartbeat_period` only delays the verdict, so changing it
+/// Nodes send heartbeats at least this often, apart from [slow ones](super::slow_heartbeats).
+/// A longer `heartbeat_period` only delays the verdict, so changing it
 /// affects open sessions, and leases and leader changes stay as fast as with the default.
-const HEARTBEAT_INTERVAL_MAX: Duration = Duration::from_secs(1);
+pub(super) const HEARTBEAT_INTERVAL_MAX: Duration = Duration::from_secs(1);
 /// Heartbeat periods that a node may stay silent when the period is raised (swarmkit's grace period multiplier).
 const SILENT_PERIODS: u32 = 3;
 /// A new leader waits this long for a node that gossip does not see: gossip's verdict is already seconds old.

@@ -95,6 +95,15 @@ impl SessionControl {
         self.gossip.borrow().members.get(&manager).map(|member| member.allowance).unwrap_or_default()
     }
 
+    /// See [`swarm_core::dispatch::slow_interval`].
+    pub(super) fn slow_interval(&self) -> Option<Duration> {
+        swarm_core::dispatch::slow_interval(self.gossip.borrow().members.len() + 1)
+    }
+
+    pub(super) fn is_lost_by_gossip(&self, manager: NodeId) -> bool {
+        self.gossip.borrow().members.get(&manager).is_some_and(|member| !member.alive)
+    }
+
     /// The same, plus the overload grace unless gossip has lost the manager.
     pub(super) fn session_allowance(&self, manager: NodeId) -> Duration {
         let allowance = self.allowance(manager);

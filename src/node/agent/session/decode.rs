@@ -16,6 +16,8 @@ pub(super) enum Heard {
     Message(FromSession),
     /// In answer to the heartbeat of this number.
     Lease(u64),
+    /// A heartbeat is to be sent now.
+    Challenge,
     RestartAck,
     Maintenance(Option<swarm_core::maintenance::Instruction>),
     /// The network state with this index is to be acknowledged.
@@ -25,6 +27,14 @@ pub(super) enum Heard {
     LeaderTime(WallTime),
     /// Another daemon, at this address, holds the node's session.
     Duplicate(SocketAddr),
+}
+
+impl Heard {
+    /// Whether it is a lease, or assigns a task that needs one.
+    pub fn concerns_lease(&self) -> bool {
+        matches!(self, Self::Lease(_))
+            || matches!(self, Self::Message(FromSession::Assigned(work)) if work.tasks.iter().any(|it| it.spec.lease().is_some()))
+    }
 }
 
 /// `held`: the network state whose digests opened the session.
@@ -89,6 +99,7 @@ fn understand(
             Some(FromSession::TasksRemoved { tasks, confirmed: removed.confirmed })
         }
         Some(To::Removing(it)) => Some(FromSession::Removing(Wire::from_wire(it.tasks).map_err(wrong)?)),
+        Some(To::Challenge(_)) => return Ok(Some(Heard::Challenge)),
         Some(To::RestartAck(_)) => return Ok(Some(Heard::RestartAck)),
         Some(To::Maintenance(wanted)) => {
             return Ok(Some(Heard::Maintenance(Wire::from_wire(wanted.instruction).map_err(wrong)?)));

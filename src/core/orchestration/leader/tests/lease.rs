@@ -393,6 +393,7 @@ impl Run {
             Message::HeartbeatAck
             | Message::ReportsAck { .. }
             | Message::RestartAck
+            | Message::Challenge
             | Message::Omitted(_)
             | Message::Duplicate { .. } => {}
         }
