@@ -19,8 +19,12 @@ impl Containers {
         let text = serde_json::to_vec(spec).map_err(|error| io_error("write", &path)(error.into()))?;
         // Whole or not at all: it is read at any time, and after the host has stopped hard.
         let (partial, place) = (path.with_extension("new"), path.clone());
-        let written =
-            blocking(move || fsutil::replace(&place, &partial, &text, fsutil::PRIVATE, Fsync::FileAndDirectory));
+        let (this, id) = (self.clone(), id.to_owned());
+        let written = blocking(move || {
+            let written = fsutil::replace(&place, &partial, &text, fsutil::PRIVATE, Fsync::FileAndDirectory);
+            this.inner.cache.spec_changed(&id);
+            written
+        });
         written.await?.map_err(io_error("write", &path))
     }
 
@@ -35,6 +39,7 @@ impl Containers {
         // The shim of the last run goes a moment after it has told the end.
         self.end_silent_shim(id).await?;
         self.clear(id).await?;
+        self.inner.cache.forget_run(id);
         let exit = state_dir.join(EXIT_FILE);
         match std::fs::remove_file(&exit) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(io_error("remove", &exit)(error)),

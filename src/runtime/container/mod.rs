@@ -1,10 +1,11 @@
 //! The containers of this host, as the daemon sees them.
 //!
-//! A thin, stateless client: the truth is in the shims and on disk. Each container has a directory below
+//! A thin client: the truth is in the shims and on disk. Each container has a directory below
 //! `state_dir` (specification, log, exit) that survives a reboot, and one below `run_dir` (socket, process id) that
 //! does not. Any number of daemons may come and go; none of them is needed for a container to run.
 //! Called by the agent. Must never call libcontainer, which is unsafe in a threaded process.
 
+mod cache;
 mod exec;
 mod exec_files;
 mod figures;
@@ -36,6 +37,7 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 pub use crate::shim::{Exit, Output};
+pub use cache::StoredSpec;
 pub use exec::{AttachOptions, Attached, AttachedInput, AttachedOutput, ExecHandle, ExecStreams, FdStream};
 pub use figures::{Figures, NetworkFigures, network_devices};
 pub use files::{Change, ChangeKind, FilesError, PathStat, WriteOptions};
@@ -147,6 +149,7 @@ struct Inner {
     hierarchy: Hierarchy,
     foreign: ForeignCgroups,
     spawner: Spawner,
+    cache: cache::Cache,
     watches: Watches,
     /// Copies to and from containers that are under way.
     files: Arc<Semaphore>,
@@ -191,6 +194,7 @@ impl Containers {
                 hierarchy,
                 foreign,
                 spawner,
+                cache: Default::default(),
                 watches: Watches::default(),
                 files,
                 creating: Default::default(),
@@ -219,6 +223,7 @@ impl Containers {
             }
             let _ = std::fs::remove_dir_all(&run_dir);
             let _ = std::fs::remove_dir_all(&state_dir);
+            self.inner.cache.spec_changed(id);
         }
         result
     }
@@ -242,6 +247,7 @@ impl Containers {
         // Atomically: a reader would report half a file as damage.
         let partial = file.with_extension("new");
         let written = fsutil::replace(&file, &partial, &text, fsutil::PRIVATE, Fsync::Never);
+        self.inner.cache.spec_changed(id);
         written.map_err(io_error("write", &file))?;
         match self.spawn_shim(id, state_dir, run_dir).await? {
             Response::State { .. } => Ok(()),
@@ -370,7 +376,10 @@ impl Containers {
             return Ok(exit);
         }
         let answer = match Link::connect(&self.run_dir(id)).await {
-            Ok(mut link) => link.converse(&Request::Wait).await,
+            Ok(mut link) => {
+                let _started = self.inner.cache.watch(id);
+                link.converse(&Request::Wait).await
+            }
             Err(error) => Err(error),
         };
         match answer {
@@ -411,14 +420,7 @@ impl Containers {
 
     /// The specification it was made from.
     pub fn spec(&self, id: &str) -> Result<ContainerSpec> {
-        check_id(id)?;
-        let path = self.state_dir(id).join(SPEC_FILE);
-        let text = match std::fs::read(&path) {
-            Ok(text) => text,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(Error::NotFound(id.to_owned())),
-            Err(error) => return Err(io_error("read", &path)(error)),
-        };
-        serde_json::from_slice(&text).map_err(|error| io_error(DAMAGED, &path)(error.into()))
+        Ok(self.stored_spec(id)?.spec.clone())
     }
 
     /// When it was made, in milliseconds since 1970; 0 when the file system does not tell.
@@ -509,8 +511,11 @@ impl Containers {
         let cgroup = self.cgroup(id)?;
         blocking(move || cgroup.remove()).await??;
         self.inner.foreign.forget(id);
+        self.inner.cache.forget_run(id);
         for dir in [self.run_dir(id), self.state_dir(id)] {
-            match std::fs::remove_dir_all(&dir) {
+            let removed = std::fs::remove_dir_all(&dir);
+            self.inner.cache.spec_changed(id);
+            match removed {
                 Ok(()) => {}
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 Err(error) => return Err(io_error("remove", &dir)(error)),
@@ -548,8 +553,8 @@ impl Containers {
     /// The host paths that a container mounts. If its specification is damaged they come from the OCI configuration
     /// of its last run, so that the volumes of a running container still count as in use.
     pub fn mount_sources(&self, id: &str) -> Result<Vec<PathBuf>> {
-        let error = match self.spec(id) {
-            Ok(spec) => return Ok(spec.mounts.iter().filter_map(|mount| mount.kind.source()).collect()),
+        let error = match self.stored_spec(id) {
+            Ok(stored) => return Ok(stored.spec.mounts.iter().filter_map(|mount| mount.kind.source()).collect()),
             Err(error) => error,
         };
         if matches!(&error, Error::Io { action, .. } if *action != DAMAGED) {
@@ -596,8 +601,13 @@ impl Containers {
     /// One request, one answer.
     async fn ask(&self, id: &str, request: &Request) -> Result<Response> {
         check_id(id)?;
-        let mut link = self.link(id).await?;
-        link.ask(request).await.map_err(|error| self.link_error(id, error))
+        // From before the request, so that the answer of one run is never kept for the next.
+        let started = self.inner.cache.started(id);
+        let response = self.link(id).await?.ask(request).await.map_err(|error| self.link_error(id, error))?;
+        if let (Some(started), Response::State { pid, running: true, started_at_ms }) = (started, &response) {
+            started.get_or_init(|| (*pid, *started_at_ms));
+        }
+        Ok(response)
     }
 
     async fn demand(&self, id: &str, request: &Request) -> Result<()> {
