@@ -378,7 +378,13 @@ impl Entry {
         if is_exec {
             return self.recorder.exec_created(id, record);
         }
-        let containers = self.recorder.ports().local.containers().await.unwrap_or_default();
+        let containers = self
+            .recorder
+            .ports()
+            .local
+            .select_containers(crate::backend::Selection::Named(&id))
+            .await
+            .unwrap_or_default();
         let name = containers.into_iter().find(|container| container.id == id).map(|container| container.name);
         self.draft().record.object = name.unwrap_or(id);
     }

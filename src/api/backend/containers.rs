@@ -395,10 +395,35 @@ pub struct CommitRequest {
     pub pause: bool,
 }
 
+/// The containers that a request needs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Selection<'a> {
+    All,
+    /// With this ID or name.
+    Named(&'a str),
+    /// With this alias, or with an ID that starts with it.
+    Similar(&'a str),
+}
+
+impl Selection<'_> {
+    pub fn includes(self, container: &ContainerRecord) -> bool {
+        match self {
+            Self::All => true,
+            Self::Named(text) => container.id == text || container.name == text.trim_start_matches('/'),
+            Self::Similar(text) => container.id.starts_with(text) || container.aliases.contains(text),
+        }
+    }
+}
+
 /// The containers of this host. Methods on one of them take its full id.
 pub trait Containers: Send + Sync + 'static {
     /// All containers of this host, ended ones included.
     fn containers(&self) -> Answer<'_, Vec<ContainerRecord>>;
+
+    /// Some of them. A host should read no others for this.
+    fn select_containers<'a>(&'a self, selection: Selection<'a>) -> Answer<'a, Vec<ContainerRecord>> {
+        Box::pin(async move { Ok(self.containers().await?.into_iter().filter(|it| selection.includes(it)).collect()) })
+    }
 
     /// The log of a container of this host.
     fn container_logs<'a>(&'a self, id: &'a str, options: LogOptions) -> Answer<'a, LogRecords>;

@@ -17,7 +17,7 @@ mod frames;
 pub mod images;
 pub mod volumes;
 
-use crate::backend::{Cluster, Failure};
+use crate::backend::{Cluster, Failure, Selection};
 use crate::server::alias;
 use crate::server::error::ApiError;
 use crate::server::logs::MULTIPLEXED_STREAM;
@@ -156,10 +156,10 @@ pub async fn locate(call: &Call, text: &str) -> Result<Option<Elsewhere>, ApiErr
     {
         return Ok(there(&view, task));
     }
-    let here = call.containers().await?;
-    if here.iter().any(|container| container.id == text || container.name == text.trim_start_matches('/')) {
+    if !call.select_containers(Selection::Named(text)).await?.is_empty() {
         return Ok(None);
     }
+    let here = call.select_containers(Selection::Similar(text)).await?;
     let is_alias_here = here.iter().any(|container| container.aliases.contains(text));
     let here = here.iter().filter(|container| container.id.starts_with(text)).count();
     let view = match call.ports.cluster.read().await {

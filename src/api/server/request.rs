@@ -4,7 +4,7 @@ pub use api_types::encoding::decode_base64;
 
 use crate::Ports;
 use crate::audit;
-use crate::backend::{ContainerRecord, SubmitError, VolumeRecord};
+use crate::backend::{ContainerRecord, Selection, SubmitError, VolumeRecord};
 use crate::json::{Fields, Object, Written};
 use crate::peer::Origin;
 use crate::server::auth::login::Identity;
@@ -159,7 +159,12 @@ impl Call {
 
     /// The containers of this host, as far as the caller's scope goes: of a stack's token those of the stack's tasks.
     pub async fn containers(&self) -> Result<Vec<ContainerRecord>, ApiError> {
-        let mut containers = self.ports.local.containers().await?;
+        self.select_containers(Selection::All).await
+    }
+
+    /// Some of [`Self::containers`].
+    pub async fn select_containers(&self, selection: Selection<'_>) -> Result<Vec<ContainerRecord>, ApiError> {
+        let mut containers = self.ports.local.select_containers(selection).await?;
         containers.retain(|container| !(container.is_private && self.scope.is_read_only()));
         if self.scope.stacks().is_some() {
             let view = self.ports.cluster.known().unwrap_or_default();

@@ -18,7 +18,7 @@ pub use commit::commit;
 pub use filter::Wanted;
 pub use list::write_summary;
 
-use crate::backend::{ContainerMount, ContainerNetwork, ContainerRecord, ContainerState};
+use crate::backend::{ContainerMount, ContainerNetwork, ContainerRecord, ContainerState, Selection};
 use crate::json::{Fields, write_asked, write_endpoint_id, write_mac};
 use crate::server::alias;
 use crate::server::error::ApiError;
@@ -132,13 +132,11 @@ fn write_networks(container: &ContainerRecord) -> Value {
 
 /// By full ID, name, unique start of the ID, or alias.
 pub async fn find(call: &Call, text: &str) -> Result<ContainerRecord, ApiError> {
-    let containers = call.containers().await?;
-    let name = text.trim_start_matches('/');
-    let exact = containers.iter().find(|container| container.id == text || container.name == name);
-    if let Some(container) = exact {
-        call.audit.container(text, container);
-        return Ok(container.clone());
+    if let Some(container) = call.select_containers(Selection::Named(text)).await?.into_iter().next() {
+        call.audit.container(text, &container);
+        return Ok(container);
     }
+    let containers = call.select_containers(Selection::Similar(text)).await?;
     let mut started: Vec<_> = containers.iter().filter(|container| container.id.starts_with(text)).collect();
     if (started.is_empty() || alias::beats_prefix(text))
         && let Some(found) = alias::on_node(&containers, text)?

@@ -1,5 +1,6 @@
 //! The containers of this host, bound to the API's port.
 
+mod catalog;
 mod commit;
 mod exec;
 mod files;
@@ -8,6 +9,7 @@ mod standalone;
 pub(super) mod stats;
 mod wait;
 
+pub(super) use catalog::Catalog;
 pub(super) use standalone::failure as refused;
 
 use super::images::reader;
@@ -17,7 +19,7 @@ use crate::tasks::{Notes, task_of};
 use api::backend::{
     Answer, Archive, ArchiveTarget, AttachRequest, AttachSession, CommitRequest, ContainerEnd, ContainerRecord,
     ContainerSizes, ContainerStats, Containers, ExecRequest, ExecSession, Failure, FileChange, LogOptions, LogRecord,
-    LogRecords, LogStream, PathStat, ProcessRecord, Upload, WaitFor,
+    LogRecords, LogStream, PathStat, ProcessRecord, Selection, Upload, WaitFor,
 };
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
@@ -32,16 +34,29 @@ use swarm_core::standalone::Phase;
 /// Time a container has to stop when nobody says (as Docker).
 const GRACE: Duration = Duration::from_secs(10);
 
+/// A shim that hangs must not hold up a list of other containers.
+const LISTED_SHIM_TIMEOUT: Duration = Duration::from_secs(2);
+const SHIMS_AT_ONCE: usize = 32;
+
 impl Containers for BoundLocal {
     fn containers(&self) -> Answer<'_, Vec<ContainerRecord>> {
-        Box::pin(async {
-            let ids = self.engine.containers.list().map_err(|error| internal(&error))?;
-            let mut records = Vec::with_capacity(ids.len());
-            for id in ids {
-                // One that goes meanwhile is left out.
-                records.extend(record::record(&self.engine, &self.standalone, id).await);
-            }
-            Ok(records)
+        self.select_containers(Selection::All)
+    }
+
+    fn select_containers<'a>(&'a self, selection: Selection<'a>) -> Answer<'a, Vec<ContainerRecord>> {
+        Box::pin(async move {
+            let ids = self
+                .catalog
+                .select(&self.engine.containers, |it| selection.includes(it))
+                .map_err(|error| internal(&error))?;
+            let limit = if ids.len() == 1 && selection != Selection::All { Duration::MAX } else { LISTED_SHIM_TIMEOUT };
+            let records =
+                futures_util::stream::iter(ids).map(|id| record::record(self, id, limit)).buffered(SHIMS_AT_ONCE);
+            // One that goes meanwhile is left out.
+            Ok(records
+                .filter_map(|record| std::future::ready(record.filter(|it| selection.includes(it))))
+                .collect()
+                .await)
         })
     }
 

@@ -1,5 +1,6 @@
 //! Containers as the API shows them.
 
+use crate::backend::BoundLocal;
 use crate::standalone::{Seen, Standalone};
 use crate::tasks::{Check, LocalEngine, Notes, name_of, task_of};
 use api::backend::{
@@ -11,33 +12,44 @@ use runtime::spec::{ContainerSpec, Device, Mount, MountKind, Network, Seccomp, U
 use std::net::Ipv4Addr;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 use swarm_core::model::{self, NetworkWish};
 use swarm_core::standalone::Phase;
 use swarm_core::standalone::networks::find;
 
-/// The container `id`; `None` when it went meanwhile.
-pub async fn record(engine: &LocalEngine, standalone: &Standalone, id: String) -> Option<ContainerRecord> {
+/// The container `id`; `None` when it went meanwhile. A shim that takes longer than `limit` counts as running it.
+pub async fn record(local: &BoundLocal, id: String, limit: Duration) -> Option<ContainerRecord> {
+    let BoundLocal { engine, standalone, catalog, .. } = local;
     let own = standalone.get(&id);
-    let (spec, damage) = match engine.containers.spec(&id) {
-        Ok(spec) => (spec, None),
+    let (entry, damage) = match catalog.entry(&engine.containers, &id) {
+        Ok(entry) => (Some(entry), None),
         Err(Error::NotFound(_)) if own.as_ref().is_none_or(|own| own.phase == Phase::Removing) => return None,
         Err(_) if !engine.containers.exists(&id) => return None,
         // Listed with what is known of it, so that it can be removed.
-        Err(error) => (ContainerSpec::default(), Some(node::error::chain(&error))),
+        Err(error) => (None, Some(node::error::chain(&error))),
     };
-    let created_ns = ns(engine.containers.created_at_ms(&id).unwrap_or(0));
+    let (mut record, files, created_ns) = match entry {
+        Some(entry) => (entry.record.clone(), files(engine, &id, &entry.stored.spec), ns(entry.stored.created_at_ms)),
+        None => {
+            let (spec, created_at_ms) = (ContainerSpec::default(), engine.containers.created_at_ms(&id).unwrap_or(0));
+            (described(id.clone(), spec.clone()), files(engine, &id, &spec), ns(created_at_ms))
+        }
+    };
     let status = match engine.containers.is_being_created(&id) {
         true => Some(Status::Created { pid: 0 }),
-        false => match engine.containers.status(&id).await.ok() {
+        false => match tokio::time::timeout(limit, engine.containers.known_status(&id)).await {
+            // It has recorded no exit. A prune must not take it for stopped.
+            Err(_) | Ok(Err(Error::Timeout(_))) => {
+                record.error = Error::Timeout(id).to_string();
+                Some(Status::Running { pid: 0, started_at_ms: 0 })
+            }
             // Nobody has paused it, and proxies and health monitors must not take it for that in each round of a standby.
-            Some(Status::Paused { pid, started_at_ms }) if engine.containers.is_briefly_frozen(&id) => {
+            Ok(Ok(Status::Paused { pid, started_at_ms })) if engine.containers.is_briefly_frozen(&id) => {
                 Some(Status::Running { pid, started_at_ms })
             }
-            status => status,
+            Ok(status) => status.ok(),
         },
     };
-    let files = files(engine, &id, &spec);
-    let mut record = described(id, spec);
     if record.name.is_empty() {
         record.name = own.as_ref().map_or(&record.id, |own| &own.record.name).clone();
     }
@@ -124,7 +136,7 @@ fn ns(ms: u64) -> i64 {
     i64::try_from(ms.saturating_mul(1_000_000)).unwrap_or(i64::MAX)
 }
 
-fn described(id: String, spec: ContainerSpec) -> ContainerRecord {
+pub(super) fn described(id: String, spec: ContainerSpec) -> ContainerRecord {
     let notes = Notes::of(&spec);
     let mounts = spec.mounts.iter().filter(|mount| !is_plumbing(mount)).map(|mount| shown(mount, &notes)).collect();
     let networks = notes.networks.iter().map(|network| ContainerNetwork {
