@@ -23,6 +23,11 @@ pub trait Volumes: Send + Sync + 'static {
     /// All volumes.
     fn volumes(&self) -> Answer<'_, Vec<VolumeRecord>>;
 
+    /// One volume. Its users need not be counted.
+    fn volume<'a>(&'a self, name: &'a str) -> Answer<'a, Option<VolumeRecord>> {
+        Box::pin(async move { Ok(self.volumes().await?.into_iter().find(|volume| volume.name == name)) })
+    }
+
     /// Makes a volume, or gives back the one of this name when it is alike.
     fn create_volume(&self, volume: VolumeRecord) -> Answer<'_, VolumeRecord>;
 

@@ -107,8 +107,7 @@ pub async fn prune(call: Call) -> Outcome {
 }
 
 pub async fn inspect(call: Call, name: &str) -> Outcome {
-    let volumes = call.volumes().await?;
-    match volumes.iter().find(|volume| volume.name == name) {
+    match &call.volume(name).await? {
         Some(volume) => ok(call.write(Answer::Volume, with_status(&call, volume))),
         None => Err(ApiError::not_found(format!("get {name}: no such volume"))),
     }

@@ -175,7 +175,15 @@ impl Call {
 
     /// The volumes of this host, likewise: those that the scope owns.
     pub async fn volumes(&self) -> Result<Vec<VolumeRecord>, ApiError> {
-        let mut volumes = self.ports.local.volumes().await?;
+        Ok(self.own_volumes(self.ports.local.volumes().await?))
+    }
+
+    /// One of [`Self::volumes`].
+    pub async fn volume(&self, name: &str) -> Result<Option<VolumeRecord>, ApiError> {
+        Ok(self.own_volumes(Vec::from_iter(self.ports.local.volume(name).await?)).pop())
+    }
+
+    fn own_volumes(&self, mut volumes: Vec<VolumeRecord>) -> Vec<VolumeRecord> {
         if self.scope.stacks().is_some() {
             let view = self.unscoped.cluster.known().unwrap_or_default();
             volumes.retain(|volume| {
@@ -184,7 +192,7 @@ impl Call {
                 is_known && swarm_core::access::is_own_volume(&view, &self.scope, &volume.name)
             });
         }
-        Ok(volumes)
+        volumes
     }
 
     /// What the overlay counts. It counts all stacks together, so it is not for who may see only some.

@@ -15,14 +15,28 @@ impl Volumes for BoundLocal {
     fn volumes(&self) -> Answer<'_, Vec<VolumeRecord>> {
         Box::pin(async {
             let volumes = self.engine.volumes.list().await.map_err(|error| internal(&error))?;
-            let used = used_volumes(&self.engine);
+            let mut used = used_volumes(&self.engine);
+            used.sort();
             let held = self.engine.volumes.holders().map_err(|error| internal(&error))?;
             let one = |volume: runtime::volumes::Volume| {
-                let users = used.iter().filter(|path| path.starts_with(&volume.mountpoint)).count();
+                let users = used[used.partition_point(|path| *path < volume.mountpoint)..]
+                    .iter()
+                    .take_while(|path| path.starts_with(&volume.mountpoint))
+                    .count();
                 let holders = held.get(&volume.name).map_or(0, |holders| holders.len());
                 volume_record(volume, i64::try_from(users.max(holders)).unwrap_or(0))
             };
             Ok(volumes.into_iter().map(one).collect())
+        })
+    }
+
+    fn volume<'a>(&'a self, name: &'a str) -> Answer<'a, Option<VolumeRecord>> {
+        Box::pin(async move {
+            match self.engine.volumes.inspect(name).await {
+                Ok(volume) => Ok(Some(volume_record(volume, 0))),
+                Err(VolumeError::NotFound(_) | VolumeError::Name(_)) => Ok(None),
+                Err(error) => Err(internal(&error)),
+            }
         })
     }
 
