@@ -31,6 +31,7 @@ mod encryption;
 mod exclusive;
 mod failover;
 mod firewall;
+mod full_host;
 mod harness;
 mod image_policy;
 mod images;

@@ -1,0 +1,74 @@
+//! A request costs what its answer needs, however many containers and volumes the host has.
+
+use crate::harness::{Cluster, Probe as _};
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+use rustix::fs::inotify::{self, CreateFlags, WatchFlags};
+use std::path::PathBuf;
+
+const OTHERS: usize = 5;
+const REQUESTS: usize = 20;
+
+/// How often one request opens each of the files, rounded down. The daemon's periodic work opens them far less often.
+fn opens(files: &[PathBuf], request: impl Fn()) -> usize {
+    let watcher = inotify::init(CreateFlags::NONBLOCK).expect("inotify");
+    for file in files {
+        inotify::add_watch(&watcher, file, WatchFlags::OPEN)
+            .unwrap_or_else(|error| panic!("{}: {error}", file.display()));
+    }
+    (0..REQUESTS).for_each(|_| request());
+    let mut buffer = [std::mem::MaybeUninit::uninit(); 4096];
+    let mut events = inotify::Reader::new(watcher, &mut buffer);
+    std::iter::from_fn(|| events.next().ok().map(drop)).count() / (REQUESTS * files.len())
+}
+
+#[test]
+fn a_request_for_one_object_reads_no_others() {
+    let cluster = Cluster::up("full-host", 1);
+    cluster.load_app(1);
+    let run = |args: &[&str]| cluster.swarm(1, &[&["run", "-d", "--network=none"], args].concat()).trim().to_owned();
+    let (data, id) = (&cluster.host(1).data, run(&["--name=one", "-v", "own:/v", "app:1", "sleep", "999"]));
+    let (mut specs, mut exits, mut volumes) = (Vec::new(), Vec::new(), Vec::new());
+    for number in 0..OTHERS {
+        let other = run(&["-v", &format!("other{number}:/v"), "app:1", "true"]);
+        cluster.swarm(1, &["wait", &other]);
+        specs.push(data.join(format!("containers/{other}/spec.json")));
+        exits.push(data.join(format!("containers/{other}/exit.json")));
+        volumes.push(data.join(format!("volumes/other{number}")));
+    }
+    let get = |path: &str| assert_eq!(cluster.try_api(1, "GET", path, None).unwrap().status, 200, "{path}");
+    assert_eq!(opens(&exits, || get("/containers/json?all=1")), 1, "a list reads each state once");
+    for path in ["/containers/json?all=1", "/info", "/volumes", "/networks/none"] {
+        assert_eq!(opens(&specs, || get(path)), 0, "{path}");
+    }
+    for name in ["one", &id, &id[..12]] {
+        for route in ["json", "logs?stdout=1", "top"] {
+            assert_eq!(opens(&exits, || get(&format!("/containers/{name}/{route}"))), 0, "{name} {route}");
+        }
+    }
+    assert_eq!(opens(&exits, || drop(cluster.swarm(1, &["exec", "one", "true"]))), 0);
+    assert!(opens(&volumes, || get("/volumes")) > 0);
+    assert_eq!(opens(&volumes, || get("/volumes/own")), 0);
+
+    cluster.swarm(1, &["rename", "one", "two"]);
+    get("/containers/two/json");
+    assert_eq!(cluster.try_api(1, "GET", "/containers/one/json", None).unwrap().status, 404);
+}
+
+#[test]
+fn a_shim_that_hangs_holds_up_no_other_container() {
+    let cluster = Cluster::apart("hung-shim", 1);
+    cluster.load_app(1);
+    for name in ["hung", "other"] {
+        cluster.swarm(1, &["run", "-d", "--network=none", "--name", name, "app:1", "sleep", "999"]);
+    }
+    let pid = &cluster.api(1, "/containers/hung/json")["State"]["Pid"];
+    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap();
+    let shim = Pid::from_raw(stat.split(' ').nth(3).unwrap().parse().unwrap());
+    kill(shim, Signal::SIGSTOP).unwrap();
+    let responses = ["/containers/other/json", "/containers/json"].map(|path| cluster.try_api(1, "GET", path, None));
+    kill(shim, Signal::SIGCONT).unwrap();
+    let [other, list] = responses.map(|response| response.unwrap().json());
+    assert_eq!(other["State"]["Running"], true);
+    assert_eq!(list.as_array().unwrap().len(), 2, "both are listed as running");
+}
