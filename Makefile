@@ -406,6 +406,11 @@ bench-metrics: $(if $(BINARY),,build) ## measure a scrape, the usage history and
 	scripts/setup.sh bench-metrics
 	$(AS_ROOT) python3 -B tests/bench/metrics.py $(or $(BINARY),$(SWARM)) $(EARLIER)
 
+.PHONY: bench-growth
+bench-growth: $(if $(BINARY),,build) ## measure each read route with 20 and with 200 containers, images, volumes and files
+	scripts/setup.sh bench-metrics
+	$(AS_ROOT) scripts/isolate.sh python3 -B tests/bench/growth.py $(or $(BINARY),$(SWARM))
+
 .PHONY: bench-checks
 bench-checks: $(if $(BINARY),,build) ## measure the CPU and the writes of a node's checks; EARLIER=PATH is a binary without them, built alike
 	scripts/setup.sh bench-metrics

@@ -6,6 +6,7 @@
 mod client;
 mod everyday;
 mod failures;
+mod full_host;
 mod load;
 mod ours;
 mod peer;
@@ -25,7 +26,7 @@ const USAGE: &str = "usage: swarm-bench BINARY [--rounds N] [--only PHASE]... [-
 /// Odd, so that the median is a measured value.
 const ROUNDS: usize = 5;
 /// Each phase, and the most rounds it takes part in. Those with fewer take Docker minutes.
-const PHASES: [(&str, usize); 10] = [
+const PHASES: [(&str, usize); 12] = [
     ("idle", usize::MAX),
     ("pull", usize::MAX),
     ("run", usize::MAX),
@@ -33,6 +34,8 @@ const PHASES: [(&str, usize); 10] = [
     ("logs", usize::MAX),
     ("scale", usize::MAX),
     ("update", usize::MAX),
+    ("full", usize::MAX),
+    ("checks", usize::MAX),
     ("failures", 3),
     ("lists", 3),
     ("creates", 3),
@@ -151,6 +154,12 @@ fn measure<S: Subject>(setup: &Setup, phases: &[&str]) -> Figures {
             nix::unistd::sync();
             step(&mut cluster, &mut figures);
         }
+    }
+    if has("full") {
+        full_host::requests(&Cluster::<S>::up(setup, &setup.binary, 1), &mut figures);
+    }
+    if has("checks") {
+        full_host::health_checks(&Cluster::<S>::up(setup, &setup.binary, 1), &mut figures);
     }
     if has("lists") {
         load::lists(&Cluster::<S>::up(setup, &setup.binary, 3), &mut figures);

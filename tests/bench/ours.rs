@@ -1,5 +1,6 @@
 //! swarm as a subject: a `swarm dev` cluster.
 
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -12,6 +13,7 @@ use crate::system::run;
 const SUBNETS: &str = "10.240.0.0/13";
 /// Lines of each daemon's log that are shown after a failure.
 const LOG_LINES: usize = 40;
+const LAUNCHER: &str = "#!/bin/sh\nexec unshare --mount --propagation slave \"${0%/*}/swarm\" \"$@\"\n";
 
 pub struct Ours {
     binary: PathBuf,
@@ -53,7 +55,14 @@ impl Subject for Ours {
     fn up(binary: &Path, dir: &Path, hosts: u8) -> Self {
         let name = format!("bench-{}", std::process::id());
         let mut ours = Self { binary: binary.to_owned(), name, hosts: Vec::new() };
+        // As on real hosts, no daemon has the other hosts' containers in its mount table.
+        let launcher = dir.join("launch");
+        std::os::unix::fs::symlink(binary, dir.join("swarm")).expect("the directory is writable");
+        std::fs::write(&launcher, LAUNCHER)
+            .and_then(|()| std::fs::set_permissions(&launcher, PermissionsExt::from_mode(0o755)))
+            .expect("the directory is writable");
         let mut up = ours.dev("up");
+        up.arg("--swarm").arg(launcher);
         up.args(["--nodes", &hosts.to_string(), "--data-root"]).arg(dir);
         run(up.args(["--", "--insecure-registry", SUBNETS]));
         let list = run(ours.dev("ls").args(["--format", "json"]));

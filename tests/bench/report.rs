@@ -12,12 +12,20 @@ const BEGIN: &str = "<!-- results: written by make bench -->";
 const END: &str = "<!-- end of results -->";
 
 /// Key, description and unit, in the order of the table.
-const ROWS: [(&str, &str, &str); 24] = [
+const ROWS: [(&str, &str, &str); 32] = [
     ("pull", "Pull a large image", "s"),
     ("run", "Create, run and remove a container", "ms"),
     ("exec", "Exec", "ms"),
     ("write_logs", "Write 500,000 log lines", "s"),
     ("read_logs", "Read 500,000 log lines", "s"),
+    ("inspect_alone", "Inspect the only container, CPU", "ms"),
+    ("inspect_full", "Inspect one of 200 containers, CPU", "ms"),
+    ("logs_alone", "Read the log of the only container, CPU", "ms"),
+    ("logs_full", "Read the log of one of 200 containers, CPU", "ms"),
+    ("exec_alone", "Exec in the only container, CPU", "ms"),
+    ("exec_full", "Exec in one of 200 containers, CPU", "ms"),
+    ("list_full", "List 200 containers, CPU", "ms"),
+    ("checks_cpu", "Idle host with 30 health checks, CPU", "% of a core"),
     ("start3", "Start a service of 3 tasks", "s"),
     ("start30", "Scale from 3 to 30 tasks", "s"),
     ("start100", "Scale from 30 to 100 tasks", "s"),

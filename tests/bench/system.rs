@@ -8,6 +8,8 @@ use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use nix::libc;
+use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, setns, unshare};
 use nix::sys::signal::{SigHandler, Signal, signal};
 
@@ -97,7 +99,7 @@ pub fn ip(arguments: &str) {
     run(program("ip").args(arguments.split(' ')));
 }
 
-/// Starts a command in a network namespace, with its own host name.
+/// Starts a command in a network namespace, with its own host name and mount table.
 pub fn spawn_in(namespace: &str, hostname: &str, command: &mut Command, log: &Path) -> Child {
     let namespace = File::open(format!("/run/netns/{namespace}")).expect("the namespace exists");
     let log = File::create(log).expect("the directory is writable");
@@ -107,7 +109,8 @@ pub fn spawn_in(namespace: &str, hostname: &str, command: &mut Command, log: &Pa
     unsafe {
         command.pre_exec(move || {
             setns(&namespace, CloneFlags::CLONE_NEWNET)?;
-            unshare(CloneFlags::CLONE_NEWUTS)?;
+            unshare(CloneFlags::CLONE_NEWUTS | CloneFlags::CLONE_NEWNS)?;
+            mount(None::<&str>, "/", None::<&str>, MsFlags::MS_REC | MsFlags::MS_SLAVE, None::<&str>)?;
             Ok(nix::unistd::sethostname(&hostname)?)
         });
     }
@@ -153,4 +156,20 @@ pub fn memory_mb(pids: &[i32], field: &str) -> f64 {
     let total = pids.iter().filter_map(kib).sum::<f64>() * 1024.0 / 1e6;
     assert!(total > 0.0, "no {field} for the processes {pids:?}");
     total
+}
+
+/// The CPU time of each process and of the children that it has reaped. `None` once it has exited.
+pub fn cpu_seconds(pids: &[i32]) -> Vec<Option<f64>> {
+    /// `USER_HZ`, in which proc(5) gives the children's time.
+    const TICKS_PER_SECOND: f64 = 100.0;
+    let of = |pid: &i32| {
+        let stat = proc_file(*pid, "stat");
+        let children: f64 =
+            stat.rsplit_once(") ")?.1.split(' ').skip(13).take(2).filter_map(|it| it.parse::<f64>().ok()).sum();
+        let mut own = libc::timespec { tv_sec: 0, tv_nsec: 0 };
+        // SAFETY: the pointer is valid. The clock is the one that clock_getcpuclockid(3) returns.
+        (unsafe { libc::clock_gettime((!*pid << 3) | 2, &raw mut own) } == 0).then_some(())?;
+        Some(own.tv_sec as f64 + own.tv_nsec as f64 / 1e9 + children / TICKS_PER_SECOND)
+    };
+    pids.iter().map(of).collect()
 }
