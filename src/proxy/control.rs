@@ -30,6 +30,7 @@ pub(crate) async fn accept(listener: UnixListener, state: Arc<State>, workers: A
             if let Err(error) = serve(stream, &state, &workers).await {
                 tracing::warn!(%error, "control connection failed");
             }
+            state.daemon_left.send_replace(std::time::Instant::now());
             state.daemons.fetch_sub(1, Relaxed);
         });
     }

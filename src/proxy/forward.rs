@@ -145,6 +145,12 @@ fn find_route(record: &mut Record, head: &mut Parts) -> Result<Found, Rejection>
     }
     if let Some(readiness) = table.settings.readiness.as_ref().filter(|it| it.path == head.uri.path()) {
         record.is_logged = false;
+        if state.has_lost_daemon() {
+            return Ok(Found::Answer(
+                StatusCode::SERVICE_UNAVAILABLE,
+                "this node's daemon is not running\n".to_owned(),
+            ));
+        }
         let status = if readiness.passes { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
         return Ok(Found::Answer(status, format!("{}\n", readiness.text)));
     }

@@ -23,6 +23,9 @@ use crate::trial::Trial;
 /// How long other backends are preferred to one that did not accept a connection.
 const AVOID: Duration = Duration::from_secs(3);
 
+/// A restart of the daemon takes less. After this, leases may end and tasks may be replaced without the table following.
+const DAEMON_GRACE: Duration = Duration::from_secs(10);
+
 pub(crate) struct State {
     pub limits: Limits,
     pub https_port: u16,
@@ -35,6 +38,8 @@ pub(crate) struct State {
     pub waiting: watch::Sender<()>,
     /// The number of control connections.
     pub daemons: AtomicU64,
+    /// When one of them last ended.
+    pub daemon_left: watch::Sender<Instant>,
     pub rates: Rates,
     registry: Mutex<Registry>,
 }
@@ -49,9 +54,14 @@ impl State {
             draining: watch::Sender::default(),
             waiting: watch::Sender::default(),
             daemons: AtomicU64::new(0),
+            daemon_left: watch::Sender::new(Instant::now()),
             rates: Rates::new(),
             registry: Mutex::default(),
         }
+    }
+
+    pub fn has_lost_daemon(&self) -> bool {
+        self.daemons.load(Relaxed) == 0 && self.daemon_left.borrow().elapsed() >= DAEMON_GRACE
     }
 
     fn registry(&self) -> MutexGuard<'_, Registry> {

@@ -76,6 +76,15 @@ fn the_floating_address_leaves_a_node_that_is_cut_off_and_stays_on_the_last_one(
     wait_until("the hook is repeated", SOON, || {
         laptop.sh("swarm service logs floating-address_keepalived 2>&1").contains(&format!("claimed {address}"))
     });
+    let crashed = holder_among(&[1, 2, 3], 0);
+    cluster.dev(&["kill", &crashed.to_string()]);
+    assert_eq!(ready(crashed), 200, "a restart of the daemon moves nothing");
+    holder_among(&[1, 2, 3], crashed);
+    assert_eq!(ready(crashed), 503);
+    cluster.dev(&["start", &crashed.to_string()]);
+    wait_until("the node serves again", SOON, || {
+        ready(crashed) == 200 && cluster.try_swarm(crashed, &["status"]).status.success()
+    });
     let first = holder_among(&[1, 2, 3], 0);
     assert_eq!([1, 2, 3].map(ready), [200; 3]);
 
