@@ -92,7 +92,10 @@ pub async fn promote(client: &Client, args: PromoteArgs) -> Result<()> {
         );
     }
     if !group.misfit.is_empty() {
-        eprintln!("The service stays down after the promotion, because {}.", escape::line(&group.misfit));
+        eprintln!(
+            "The service stays down after the promotion, because {}. \"swarm volume move\" then takes it elsewhere.",
+            escape::line(&group.misfit)
+        );
     }
     if !args.force && !confirm("Promote the standby?")? {
         return Err(CliError::hinted(format!("volume {} was not promoted", args.name), "answer y, or pass --force"));

@@ -189,7 +189,8 @@ impl Job {
         let rank = |node: &NodeId| (self.avoided.contains(node), Some(*node) != recorded, Some(*node) != self.target);
         // A copy on a drained node is better than none.
         nodes.into_iter().min_by_key(rank).or(recorded).ok_or_else(|| {
-            "no other node can run its tasks; add a host, or check their constraints, reservations and host ports"
+            "no other node can run its tasks; add a host, or check their constraints, reservations, host ports \
+             and replicas per node"
                 .to_owned()
         })
     }

@@ -218,7 +218,9 @@ pub fn check_target(view: &View, names: &[String], to: NodeId) -> Result<(), Str
     match volume::obstacle(view, to) {
         Some(obstacle) => Err(format!("{node} {obstacle}")),
         None if candidates(view, names).contains(&to) => Ok(()),
-        None => Err(format!("{node} cannot run its tasks: check their constraints, reservations and host ports")),
+        None => Err(format!(
+            "{node} cannot run its tasks: check their constraints, reservations, host ports and replicas per node"
+        )),
     }
 }
 

@@ -124,7 +124,7 @@ pub fn weakened(view: &View, txns: &[Txn]) -> Vec<Weakening> {
             if spec.task.standby.is_some()
                 && after.specs().any(|new| new.name == spec.name && new.task.standby.is_none())
             {
-                for record in view.volumes().filter(|it| it.owner == spec.name && it.standby.is_some()) {
+                for record in view.volumes().filter(|it| it.owner == spec.name && it.standby_copy().is_some()) {
                     add(Loss::Backup { volume: record.name.clone(), how: BackupLoss::Standby });
                 }
             }
