@@ -298,6 +298,7 @@ impl Shell {
         mut from_session: mpsc::Receiver<FromSession>,
         stop: CancellationToken,
     ) {
+        let mut waiting = Vec::new();
         loop {
             self.send_reports();
             self.ask_for_loads();
@@ -309,7 +310,7 @@ impl Shell {
                 Some(request) = requests.recv() => match request {
                     Request::Clear(done) => self.clear(done),
                 },
-                Some(seen) = observed.recv() => self.seen(seen),
+                1.. = observed.recv_many(&mut waiting, OBSERVATIONS) => self.seen_all(std::mem::take(&mut waiting)),
                 message = from_session.recv() => match message {
                     Some(message) => self.session(message),
                     None => return,
@@ -401,12 +402,14 @@ impl Shell {
         if *self.draining.borrow() != draining {
             self.draining.send_replace(draining);
         }
+        let mut ended = Vec::new();
         for (id, status) in out.statuses {
             self.record(id, &status);
-            if status.state.is_terminal() {
-                self.ended(id);
-            }
+            ended.extend(status.state.is_terminal().then_some(id));
             self.unsent.insert(id, status);
+        }
+        if !ended.is_empty() {
+            self.ended(&ended);
         }
         for command in out.commands {
             self.command(command);
@@ -432,17 +435,18 @@ impl Shell {
     }
 
     /// The network of a task that ended goes, once no other is in it that goes on: with the last of them.
-    fn ended(&mut self, id: TaskId) {
-        if let Some(local) = self.tasks.get_mut(&id) {
-            local.stop_probing();
+    fn ended(&mut self, ids: &[TaskId]) {
+        let going_on = self.tasks.values().filter(|local| !local.task.status.state.is_terminal());
+        let in_use: BTreeSet<TaskId> =
+            going_on.flat_map(|local| [Some(local.task.id), local.task.network_of]).flatten().collect();
+        let mut networks = ids.to_vec();
+        for id in ids {
+            if let Some(local) = self.tasks.get_mut(id) {
+                local.stop_probing();
+                networks.extend(local.task.network_of);
+            }
         }
-        let lender = self.tasks.get(&id).and_then(|local| local.task.network_of);
-        let goes_on = |local: &Local| !local.task.status.state.is_terminal();
-        let is_left = |id: &TaskId| {
-            let mut guests = self.tasks.values().filter(|local| local.task.network_of == Some(*id));
-            !self.tasks.get(id).is_some_and(goes_on) && !guests.any(goes_on)
-        };
-        for id in [Some(id), lender].into_iter().flatten().filter(is_left) {
+        for id in networks.into_iter().filter(|id| !in_use.contains(id)) {
             let (engine, gate) = (self.engine.clone(), self.gate(id));
             tokio::spawn(async move {
                 let _alone = gate.lock().await;
@@ -631,6 +635,39 @@ impl Shell {
         }
     }
 
+    /// Each input of the worker costs O(tasks), so runs of observations about tasks without a container share one.
+    fn seen_all(&mut self, all: Vec<Seen>) {
+        let mut batch = Vec::new();
+        for seen in all {
+            match seen {
+                Seen::Worker(id, what) if what.can_be_batched() => batch.push((id, what)),
+                seen => {
+                    self.seen_batch(std::mem::take(&mut batch));
+                    self.seen(seen);
+                }
+            }
+        }
+        self.seen_batch(batch);
+    }
+
+    fn seen_batch(&mut self, batch: Vec<(TaskId, Observation)>) {
+        if batch.is_empty() {
+            return;
+        }
+        let cleaned: Vec<TaskId> =
+            batch.iter().filter(|(_, what)| *what == Observation::Cleaned).map(|(id, _)| *id).collect();
+        let mut out = Effects::default();
+        self.worker.observe_all(self.clock.mono(), self.clock.wall(), batch, &mut out);
+        self.carry_out(out);
+        for id in cleaned.into_iter().filter(|id| !self.worker.is_assigned(*id)) {
+            self.tasks.remove(&id);
+            self.unsent.remove(&id);
+            if let Err(error) = self.records.remove(id) {
+                tracing::warn!(task = %id, error = %crate::error::chain(&error), "failed to remove the task's record");
+            }
+        }
+    }
+
     fn seen(&mut self, seen: Seen) {
         let (id, what) = match seen {
             Seen::Worker(id, what) => (id, what),
@@ -641,7 +678,7 @@ impl Shell {
                 (id, what)
             }
         };
-        let (started, cleaned) = (matches!(what, Observation::Started { .. }), what == Observation::Cleaned);
+        let started = matches!(what, Observation::Started { .. });
         let hooked = what == Observation::Hooked { failed: None };
         let thawed = what == Observation::Frozen { frozen: false, error: None };
         self.input(Input::Observed { task: id, what });
@@ -650,13 +687,6 @@ impl Shell {
         }
         if hooked || thawed {
             self.probe(id, Duration::ZERO);
-        }
-        if cleaned && !self.worker.is_assigned(id) {
-            self.tasks.remove(&id);
-            self.unsent.remove(&id);
-            if let Err(error) = self.records.remove(id) {
-                tracing::warn!(task = %id, error = %crate::error::chain(&error), "failed to remove the task's record");
-            }
         }
     }
 

@@ -85,6 +85,13 @@ pub enum Observation {
     Frozen { frozen: bool, error: Option<String> },
 }
 
+impl Observation {
+    /// Whether its task has no container. A service that is removed while thousands of its tasks wait yields only these.
+    pub fn can_be_batched(&self) -> bool {
+        matches!(self, Self::Progress(_) | Self::NotPrepared(_) | Self::Cleaned)
+    }
+}
+
 /// What the engine shall do. Each command is answered by an observation.
 #[derive(Clone, Debug)]
 pub enum Command {
@@ -242,6 +249,18 @@ impl Worker {
         self.follow_pauses(now, out);
         self.drained(now, out);
         self.restart_alone(now, wall, out);
+    }
+
+    /// Takes several observations, and then looks at all tasks once, where [`Self::input`] does that after each.
+    pub fn observe_all(
+        &mut self,
+        now: Mono,
+        wall: WallTime,
+        observations: Vec<(TaskId, Observation)>,
+        out: &mut Effects,
+    ) {
+        observations.into_iter().for_each(|(task, what)| self.observed(now, wall, task, what, out));
+        self.input(now, wall, Input::Tick, out);
     }
 
     fn assigned(

@@ -724,3 +724,20 @@ fn an_unhealthy_task_of_a_project_runs_on_if_nothing_would_replace_it() {
     let out = bench.see(1, Observation::Health(Health::Unhealthy, "refused".to_owned()));
     assert!(out.statuses[0].1.is_overdue() && out.commands.is_empty() && bench.worker.draining().is_empty(), "{out:?}");
 }
+
+#[test]
+fn a_batch_of_observations_has_the_effects_of_each() {
+    let (mut bench, mut out) = (Bench::new(), Effects::default());
+    (1..=3).for_each(|id| drop(bench.assign(&task(id, TaskState::Running))));
+    bench.give(Input::Assigned { complete: false, tasks: vec![], removed: vec![TaskId(1), TaskId(2)] });
+    let failed = (1..=3).map(|id| (TaskId(id), Observation::NotPrepared("cancelled".into())));
+    bench.worker.observe_all(
+        bench.now,
+        WallTime(5),
+        failed.chain([(TaskId(1), Observation::Cleaned)]).collect(),
+        &mut out,
+    );
+    assert!(matches!(out.commands[..], [Command::Clean(TaskId(1)), Command::Clean(TaskId(2))]));
+    assert_eq!(states(&out), [TaskState::Rejected]);
+    assert!(bench.worker.known().eq([TaskId(2), TaskId(3)]));
+}
