@@ -47,6 +47,9 @@ fn a_request_for_one_object_reads_no_others() {
         }
     }
     assert_eq!(opens(&exits, || drop(cluster.swarm(1, &["exec", "one", "true"]))), 0);
+    for path in ["/networks/bridge", "/containers/json?all=1&filters=%7B%22name%22:%5B%22%5Eone%22%5D%7D"] {
+        assert_eq!(opens(&exits, || get(path)), 0, "{path}");
+    }
     assert!(opens(&volumes, || get("/volumes")) > 0);
     assert_eq!(opens(&volumes, || get("/volumes/own")), 0);
 

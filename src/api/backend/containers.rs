@@ -396,19 +396,22 @@ pub struct CommitRequest {
 }
 
 /// The containers that a request needs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy)]
 pub enum Selection<'a> {
     All,
     /// With this ID or name.
     Named(&'a str),
     /// With this alias, or with an ID that starts with it.
     Similar(&'a str),
+    /// By what they were created with, such as names, labels and networks. The records that it sees may have no state.
+    Where(&'a (dyn Fn(&ContainerRecord) -> bool + Sync)),
 }
 
 impl Selection<'_> {
     pub fn includes(self, container: &ContainerRecord) -> bool {
         match self {
             Self::All => true,
+            Self::Where(is_wanted) => is_wanted(container),
             Self::Named(text) => container.id == text || container.name == text.trim_start_matches('/'),
             Self::Similar(text) => container.id.starts_with(text) || container.aliases.contains(text),
         }

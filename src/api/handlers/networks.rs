@@ -167,7 +167,9 @@ pub async fn inspect(call: Call, name: &str) -> Outcome {
     if !matches!(scope.as_str(), "" | "swarm") && scope_name(network.spec.driver) != scope {
         return Err(ApiError::not_found(format!("network {name} not found")));
     }
-    let containers = call.containers().await?;
+    let id = network.id.to_string();
+    let is_on_it = |container: &ContainerRecord| container.networks.iter().any(|place| place.id == id);
+    let containers = call.select_containers(crate::backend::Selection::Where(&is_on_it)).await?;
     let data_path =
         if verbose && network.spec.driver == NetworkDriver::Overlay { call.data_path().await? } else { None };
     let data_path = data_path.map(|status| write_network_data_path(&status, network.id));

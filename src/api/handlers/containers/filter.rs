@@ -131,16 +131,22 @@ impl Wanted {
         (self.since_ns, self.before_ns) = (since_ns, before_ns);
     }
 
-    pub fn matches(&self, container: &ContainerRecord) -> bool {
-        let filters = &self.filters;
+    /// The part of [`Self::matches`] that needs no container's state.
+    pub fn may_match(&self, container: &ContainerRecord) -> bool {
         let one_of = |patterns: &[Regex], texts: &[&str]| {
             patterns.is_empty() || patterns.iter().any(|pattern| texts.iter().any(|text| pattern.is_match(text)))
         };
         let is_wanted_name = |name: &String| one_of(&self.names, &[name, &format!("/{name}")]);
-        (self.all || matches!(container.state, ContainerState::Running | ContainerState::Paused))
-            && one_of(&self.ids, &[&container.id])
+        one_of(&self.ids, &[&container.id])
             && std::iter::once(&container.name).chain(&container.aliases.compose_name).any(is_wanted_name)
             && self.is_task.is_none_or(|wanted| container.task.is_some() == wanted)
+            && self.filters.labels("label", &container.labels)
+    }
+
+    pub fn matches(&self, container: &ContainerRecord) -> bool {
+        let filters = &self.filters;
+        (self.all || matches!(container.state, ContainerState::Running | ContainerState::Paused))
+            && self.may_match(container)
             && self.before_ns.is_none_or(|at| container.created_ns < at)
             && self.since_ns.is_none_or(|at| container.created_ns > at)
             && (self.ancestors.is_empty() || self.ancestors.iter().any(|ancestor| ancestor.made(container)))
@@ -155,7 +161,6 @@ impl Wanted {
             && filters.any("volume", |volume| {
                 container.mounts.iter().any(|mount| mount.name == volume || mount.destination == volume)
             })
-            && filters.labels("label", &container.labels)
     }
 
     fn has_ports(&self, container: &ContainerRecord) -> bool {

@@ -4,7 +4,7 @@ use super::cluster_list::{ClusterList, SELF};
 use super::filter::{FILTERS, Wanted};
 use super::{is_active, state_word, write_mounts, write_networks};
 use crate::Server;
-use crate::backend::{ContainerRecord, ContainerState};
+use crate::backend::{ContainerRecord, ContainerState, Selection};
 use crate::json::{Fields, strings};
 use crate::server::compat;
 use crate::server::error::ApiError;
@@ -34,7 +34,7 @@ pub async fn list(call: Call, server: &Server) -> Outcome {
         gather.bound(&mut wanted);
         server.last_list.record(call.ports.cluster.now());
     }
-    let mut containers = call.containers().await?;
+    let mut containers = call.select_containers(Selection::Where(&|it| wanted.may_match(it))).await?;
     containers.retain(|container| wanted.matches(container));
     containers.sort_by_key(|container| std::cmp::Reverse(container.created_ns));
     if gather.is_none() {

@@ -49,7 +49,11 @@ impl Containers for BoundLocal {
                 .catalog
                 .select(&self.engine.containers, |it| selection.includes(it))
                 .map_err(|error| internal(&error))?;
-            let limit = if ids.len() == 1 && selection != Selection::All { Duration::MAX } else { LISTED_SHIM_TIMEOUT };
+            let limit = if ids.len() == 1 && matches!(selection, Selection::Named(_) | Selection::Similar(_)) {
+                Duration::MAX
+            } else {
+                LISTED_SHIM_TIMEOUT
+            };
             let records =
                 futures_util::stream::iter(ids).map(|id| record::record(self, id, limit)).buffered(SHIMS_AT_ONCE);
             // One that goes meanwhile is left out.
