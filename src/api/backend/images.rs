@@ -135,6 +135,11 @@ pub trait Images: Send + Sync + 'static {
     /// All images, untagged ones included.
     fn images(&self) -> Answer<'_, Vec<ImageRecord>>;
 
+    /// Their number.
+    fn image_count(&self) -> Answer<'_, usize> {
+        Box::pin(async { Ok(self.images().await?.len()) })
+    }
+
     /// One image by reference or id; `NotFound` otherwise.
     fn image<'a>(&'a self, name: &'a str) -> Answer<'a, ImageRecord>;
 

@@ -91,7 +91,7 @@ pub async fn info(call: Call) -> Outcome {
         ignored.extend(swarm_core::managers::warning(&cluster.spec).map(str::to_owned));
         host.warnings.extend(ignored.iter().map(|warning| format!("WARNING: {warning}")));
     }
-    let images = call.ports.local.images().await?.len();
+    let images = call.ports.local.image_count().await?;
     let containers = call.containers().await?;
     let count = |state| containers.iter().filter(|container| container.state == state).count();
     let now = rfc3339_ms(call.ports.cluster.now());

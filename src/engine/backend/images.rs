@@ -282,6 +282,11 @@ impl Images for BoundLocal {
         })
     }
 
+    fn image_count(&self) -> Answer<'_, usize> {
+        let images = self.engine.images.clone();
+        Box::pin(blocking(move || Ok(images.count())))
+    }
+
     fn image<'a>(&'a self, name: &'a str) -> Answer<'a, ImageRecord> {
         Box::pin(async move {
             let (images, name) = (self.engine.images.clone(), name.to_owned());

@@ -304,6 +304,11 @@ impl ImageStore {
         state.catalog.images.keys().map(|id| state.image(id)).collect()
     }
 
+    /// The number of images.
+    pub fn count(&self) -> usize {
+        self.inner.state().catalog.images.len()
+    }
+
     /// Finds an image by name, id or the first digits of the id.
     pub fn inspect(&self, name: &str) -> Result<Image> {
         let state = self.inner.state();
