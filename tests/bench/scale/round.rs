@@ -19,8 +19,8 @@ const FLEETS: usize = 4;
 /// API clients that create and update at the same time.
 const CLIENTS: usize = 32;
 /// How long the cluster is left alone before it counts as idle, and how long it is then observed.
-const SETTLE: Duration = Duration::from_secs(3);
-const IDLE: Duration = Duration::from_secs(5);
+const SETTLE: Duration = Duration::from_secs(15);
+const IDLE: Duration = Duration::from_secs(20);
 const PHASE_TIMEOUT: Duration = Duration::from_secs(600);
 
 struct Round {
@@ -28,6 +28,8 @@ struct Round {
     fleets: Vec<Fleet>,
     nodes: usize,
     peak_mb: f64,
+    /// The cores that the idle leader takes, once that is measured. Later phases are not charged for them.
+    idle_load: f64,
 }
 
 /// Prints each result as a line `KEY VALUE`.
@@ -36,7 +38,7 @@ pub fn run(binary: &Path, dir: &Path, nodes: usize) {
     let bound = |fleet: usize| (nodes - 1) * fleet / FLEETS;
     let shares = (0..FLEETS).map(|fleet| bound(fleet)..bound(fleet + 1));
     let fleets = shares.chain(std::iter::once(nodes - 1..nodes)).map(Fleet::spawn).collect();
-    let mut round = Round { cluster, fleets, nodes, peak_mb: 0.0 };
+    let mut round = Round { cluster, fleets, nodes, peak_mb: 0.0, idle_load: 0.0 };
     round.wait_for_voters(0, MANAGERS);
     round.join();
     round.deploy();
@@ -143,7 +145,11 @@ impl Round {
         let (cpu, start) = (cpu_seconds(&leader), Instant::now());
         work(self);
         report(key, start.elapsed().as_secs_f64());
-        report(&format!("{key}_cpu"), cpu_seconds(&leader) - cpu);
+        report(&format!("{key}_cpu"), self.without_idle_load(cpu_seconds(&leader) - cpu, start));
+    }
+
+    fn without_idle_load(&self, cpu: f64, start: Instant) -> f64 {
+        (cpu - self.idle_load * start.elapsed().as_secs_f64()).max(0.0)
     }
 
     fn join(&mut self) {
@@ -185,6 +191,7 @@ impl Round {
         std::thread::sleep(IDLE);
         let (after, nodes) = (counters(), self.nodes as f64);
         let rate = |counter: usize| (after[counter] - before[counter]) / start.elapsed().as_secs_f64();
+        self.idle_load = rate(0);
         report("leader_cpu", rate(0) * 100.0);
         report("node_cpu", rate(1) * 100.0 / nodes);
         report("leader_traffic", rate(2) / 1e3);
@@ -232,6 +239,7 @@ impl Round {
         self.wait_for_nodes("the nodes have reconnected", |counts| counts.connected == nodes);
         report("leader_change", start.elapsed().as_secs_f64());
         let survivors = (0..MANAGERS).filter(|host| *host != old);
+        // It includes no idle load of a leader that could be subtracted: the survivor has no sessions until the nodes return.
         report("leader_change_cpu", survivors.map(|host| cpu_seconds(&managers[host]) - cpu[host]).fold(0.0, f64::max));
         self.wait_for_ready(survivor, nodes);
         self.cluster.restart(old);
