@@ -29,6 +29,8 @@ ROUNDS = 5
 SECONDS = 5
 CONNECTIONS = 64
 MANY_CONNECTIONS = 1000
+# With this pause before each request, the connections send about 1,000 requests a second.
+PACE = f"function delay() return math.random(1, {2 * CONNECTIONS}) end"
 # wrk needs several seconds for that many TLS handshakes.
 MEMORY_SECONDS = {"http": 5, "https": 20}
 # Peak RSS is read after this many distinct clients have used a route with a rate limit.
@@ -405,13 +407,36 @@ def compare(host: Host, subjects: list[Subject], scheme: str) -> list[list[str]]
     ]
 
 
+def with_workers(pid: int) -> list[str]:
+    return [str(pid), *Path(f"/proc/{pid}/task/{pid}/children").read_text().split()]
+
+
+def paced_microseconds(host: Host, subject: Subject) -> float:
+    """The CPU time for a request while the cores are mostly idle."""
+    clocks = [(~int(pid) << 3) | 2 for pid in with_workers(subject.pid)]  # As from clock_getcpuclockid(3).
+    before = sum(map(time.clock_gettime, clocks))
+    output = run(*host.wrk(subject.url("http"), CONNECTIONS, SECONDS), "--script", host.work / "pace.lua")
+    seconds = sum(map(time.clock_gettime, clocks)) - before
+    requests = re.search(r"(\d+) requests in", output)
+    if not requests or Load.parse(output).failures:
+        sys.exit(f"{subject.name} did not answer all requests")
+    return seconds * 1e6 / int(requests[1])
+
+
+def paced(host: Host, subjects: list[Subject]) -> list[str]:
+    (host.work / "pace.lua").write_text(PACE)
+    rounds = [[paced_microseconds(host, subject) for subject in subjects] for _ in range(ROUNDS)]
+    costs = [statistics.median(column) for column in zip(*rounds, strict=True)]
+    return ["HTTP, CPU for a paced request", *(f"{cost:.0f} µs" for cost in costs), f"{min(costs[1:]) / costs[0]:.2f}"]
+
+
 def kibibytes(pid: int | str, field: str) -> int:
     return int(Path(f"/proc/{pid}/status").read_text().split(f"{field}:")[1].split()[0])
 
 
 def resident_kibibytes(pid: int) -> int:
     """The RSS of a process and its workers. The files that they all map count once."""
-    pids = [str(pid), *Path(f"/proc/{pid}/task/{pid}/children").read_text().split()]
+    pids = with_workers(pid)
     files = [kibibytes(each, "RssFile") for each in pids]
     return sum(kibibytes(each, "VmRSS") for each in pids) - sum(files) + max(files)
 
@@ -492,6 +517,7 @@ def main() -> None:
         wait_until("all proxies answer", lambda: all(host.answers(url) for url in urls))
 
         rows = [row for scheme in HOSTS for row in compare(host, subjects, scheme)]
+        rows.append(paced(host, subjects))
         rows += [memory(host, subjects, scheme) for scheme in HOSTS]
         print_row(["Measurement", *(subject.name for subject in subjects), "Ratio"])
         print("|---" * (len(subjects) + 2) + "|")
