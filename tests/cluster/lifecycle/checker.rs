@@ -155,7 +155,9 @@ impl Operator {
 pub fn recovers(site: &Site, projects: &mut [Project]) {
     let (mut operator, mut since, mut noted) = (Operator::default(), Instant::now(), String::new());
     let (probes, problems) = loop {
-        let (probes, problems) = (each(projects, |project| project.probe(site)), site.problems());
+        let (probes, mut problems) = (each(projects, |project| project.probe(site)), site.problems());
+        // That is true until the other hosts are replaced.
+        problems.retain(|problem| site.live.len() > 1 || !names(problem, "no standby yet: no other node"));
         let limit =
             if problems.iter().any(|problem| problem["Kind"] == "backup") { BACKUP_LIMIT } else { RECOVERY_LIMIT };
         if problems.is_empty() && probes.iter().all(Result::is_ok) || since.elapsed() > limit {
