@@ -127,7 +127,7 @@ impl Subject for Peer {
         let mut peer = Self { name, dir: dir.to_owned(), hosts, engines: Vec::new() };
         let switch = peer.switch().0;
         ip(&format!("netns add {switch}"));
-        ip(&format!("-n {switch} link add br0 type bridge"));
+        ip(&format!("-n {switch} link add br0 address 02:00:00:00:00:01 type bridge"));
         ip(&format!("-n {switch} addr add {NETWORK}.254/24 dev br0"));
         ip(&format!("-n {switch} link set br0 up"));
         (1..=hosts).for_each(|host| peer.start_engine(host));

@@ -20,6 +20,9 @@ use super::{DevError, UpArgs};
 
 /// The bridge in the switch's namespace.
 const BRIDGE: &str = "br0";
+/// Without an address of its own, a bridge has that of its lowest port. Cutting that port off would change it, and the other
+/// hosts would not reach a server on the switch until their ARP entries expire.
+const BRIDGE_MAC: [u8; 6] = [2, 0, 0, 0, 0, 1];
 /// A host's interface.
 const HOST_LINK: &str = "eth0";
 /// The switch's end of the link to the machine.
@@ -108,7 +111,7 @@ pub(super) fn make_switch(cluster: &Cluster) -> Result<(), DevError> {
     netns::create(&name)?;
     let machine = netns::open(Path::new("/proc/thread-self/ns/net"))?;
     netlink(Some(&netns::path(&name)), async |handle| {
-        let bridge = LinkBridge::new(BRIDGE).build();
+        let bridge = LinkBridge::new(BRIDGE).address(BRIDGE_MAC.to_vec()).build();
         handle.link().add(bridge).execute().await.map_err(failed("cannot create the bridge"))?;
         plug(&handle, MACHINE_PORT, &uplink, &machine).await
     })?;

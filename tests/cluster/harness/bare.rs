@@ -45,7 +45,10 @@ impl BareHosts {
     }
 
     fn connect(&self) {
-        self.sh(0, "ip link add switch up type bridge && ip address add 192.0.2.254/24 dev switch");
+        self.sh(
+            0,
+            "ip link add switch up address 02:00:00:00:00:01 type bridge && ip address add 192.0.2.254/24 dev switch",
+        );
         self.sh(0, "mkdir -m 700 ~/.ssh && ssh-keygen -q -t ed25519 -N '' -f ~/.ssh/id_ed25519");
         let key = self.sh(0, "cat ~/.ssh/id_ed25519.pub");
         for index in 1..self.hosts.len() {

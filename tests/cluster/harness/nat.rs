@@ -39,7 +39,7 @@ impl Router {
         shell(&first.namespace, &format!("ip link set eth0 netns {name}"));
         let mut script = format!(
             "ip address add {}/24 dev eth0; ip link set eth0 up
-            ip link add lan type bridge; ip address add {lan}.1/24 dev lan; ip link set lan up
+            ip link add lan address 02:00:00:00:00:02 type bridge; ip address add {lan}.1/24 dev lan; ip link set lan up
             sysctl -eqw net.ipv4.ip_forward=1 net.bridge.bridge-nf-call-iptables=0
             nft 'add table ip router
                 add chain ip router pre {{ type nat hook prerouting priority -100; }}
