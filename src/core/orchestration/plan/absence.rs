@@ -100,7 +100,10 @@ fn resolve(view: &View, service: &Service, task: &Task, newer: &[Arc<Task>]) -> 
             || other.is_container_up()
             || other.spec_version != task.spec_version && !is_current(view, service, task)
     };
-    let is_needed = task.status.state == TaskState::Running && !newer.iter().any(took_over);
+    // It would write to a copy that is given up, and pass for a replica that others can copy from.
+    let is_released = volume::placed_volumes(task)
+        .any(|it| view.released_volume(it.id).is_some_and(|record| record.released.contains(&task.id)));
+    let is_needed = task.status.state == TaskState::Running && !is_released && !newer.iter().any(took_over);
     match ground(view, service, task) {
         Ground::Down if is_needed => Vec::new(),
         Ground::Firm if is_needed && task.is_container_up() && volume::in_cutover(view, task).is_none() => {

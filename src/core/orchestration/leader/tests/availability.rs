@@ -176,3 +176,17 @@ fn the_release_of_a_replaceable_volume_is_void_if_its_node_returns_before_it_is_
     world.node_state(home, NodeState::Ready);
     assert!(!releases(world.view()));
 }
+
+#[test]
+fn a_task_whose_volume_was_released_is_not_revived() {
+    let (mut world, db) = trio(4, per_slot(PLACEMENT_REPLACEABLE));
+    let (home, old) = (node_of(&world, db, 1), world.tasks(db).into_iter().find(|task| task.slot == 1).unwrap());
+    // The replacement is assigned, but does not start.
+    world.silent.extend((1..=4).map(NodeId));
+    world.node_state(home, NodeState::Down);
+    world.pass(7 * MINUTE);
+    assert!(world.view().volume_by_name("db-1").is_none());
+    world.node_state(home, NodeState::Ready);
+    world.pass(MINUTE);
+    assert!(!world.view().task(old.id).unwrap().is_wanted());
+}
