@@ -43,14 +43,11 @@ pub(super) fn scale<R: RngCore>(view: &View, service: &Service, rng: &mut R, pla
     let Some(main) = view.main_of(service) else { return };
     let slots = plan.slots(view, service);
     // One that was only stopped, as when its node seemed lost, runs again whatever its restart policy.
-    let has_exited = |slot: &Slot| {
-        let state = slot.newest().map(|task| task.status.state);
-        matches!(state, Some(TaskState::Complete | TaskState::Failed | TaskState::Rejected))
-    };
+    let is_over = |slot: &Slot| slot.newest().is_some_and(|task| has_exited(task)) && is_finished(view, service, slot);
     let mut served: BTreeSet<TaskId> = BTreeSet::new();
     for (key, slot) in slots.iter() {
         match main_task(view, *key).filter(|task| task.service == main.id && task.desired < TaskState::Remove) {
-            Some(task) if slot.has_wanted() || has_exited(slot) && is_finished(view, service, slot) => {
+            Some(task) if slot.has_wanted() || is_over(slot) => {
                 served.insert(task.id);
             }
             None if !plan.is_full() => {
@@ -67,6 +64,10 @@ pub(super) fn scale<R: RngCore>(view: &View, service: &Service, rng: &mut R, pla
     }
 }
 
+fn has_exited(task: &Task) -> bool {
+    matches!(task.status.state, TaskState::Complete | TaskState::Failed | TaskState::Rejected)
+}
+
 /// The sidecar for a new pod. A pod that replaces a crashed one keeps the version that it had, as any restart does.
 fn beside<R: RngCore>(view: &View, service: &Service, main: &Task, rng: &mut R) -> Task {
     let key = SlotKey::Pod(main.replica(), main.id);
@@ -77,7 +78,9 @@ fn beside<R: RngCore>(view: &View, service: &Service, main: &Task, rng: &mut R) 
     let earlier = view
         .tasks_of_service(service.id)
         .filter(|old| old.replica() == main.replica() && old.spec.network_of == service.spec.task.network_of);
-    let is_planned = main.origin != TaskOrigin::Restart && is_open(view, service);
+    // A sidecar whose failure has rolled its update back must not run again.
+    let has_failed = view.tasks_beside(main, service.id).any(|task| has_exited(task));
+    let is_planned = (main.origin != TaskOrigin::Restart || has_failed) && is_open(view, service);
     match earlier.max_by_key(likeness) {
         None => Some(added(view, service, key, rng))
             .filter(|new| new.spec.network_of == service.spec.task.network_of)

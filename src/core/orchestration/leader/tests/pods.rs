@@ -256,3 +256,24 @@ fn an_at_most_one_sidecar_runs_beside_one_task() {
     world.pass(LONG);
     assert_eq!((world.tasks(ids[1]).len(), receivers(&world.view()).len()), (1, 3));
 }
+
+#[test]
+fn a_sidecar_that_is_rolled_back_in_a_restarted_pod_does_not_run_again() {
+    let specs = |version| {
+        let [web, proxy] = pod(StopFirst, 1, [1, version]);
+        let update = Some(UpdateConfig { failure_action: FailureAction::Rollback, ..UpdateConfig::default() });
+        [web, ServiceSpec { update, ..proxy }]
+    };
+    let mut world = World::upgraded(3);
+    let ids = deploy(&mut world, specs(1));
+    world.pass(LONG);
+    world.node_state(world.only(ids[0]).node.unwrap().0, NodeState::Down);
+    world.pass(LONG);
+    world.fate("proxy:2", Fate::CannotStart);
+    world.watch = Some(Box::new(|view| {
+        assert!(view.tasks().filter(|task| task.spec.container.image == "proxy:2").count() <= 1);
+    }));
+    deploy(&mut world, specs(2));
+    world.pass(LONG);
+    assert_eq!(world.update_state(ids[1]).unwrap().0, UpdateState::RollbackCompleted);
+}
