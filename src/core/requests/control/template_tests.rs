@@ -83,3 +83,20 @@ fn new_data_is_a_template_only_when_it_is_said_to_be_and_old_data_stays_one() {
     assert!(templated(Some("{{.Task.ID}}"), Some(true)));
     assert!(update(Some("{{nope}}"), Some(true)).is_err());
 }
+
+#[test]
+fn a_service_stops_and_starts_although_it_cannot_fill_in_its_template() {
+    let file = FileTarget { name: "/site".into(), uid: String::new(), gid: String::new(), mode: 0o444 };
+    let user =
+        service(|spec| spec.configs = vec![ConfigReference { id: ConfigId(1), name: "site".into(), file, version: 1 }]);
+    let mut objects = crate::controller::testing::cluster([]).objects();
+    objects.extend(Store::from_view(view("{{secret \"key\"}}")).objects());
+    objects.push(Object::Service(Service::new(ServiceId(1), user).into()));
+    let mut store = Store::restore(1, objects);
+    for stopped in [true, false] {
+        let view = store.view();
+        let txn = super::stop_service(&view, view.service(ServiceId(1)).unwrap(), stopped, WallTime(0)).unwrap();
+        store.apply(view.index() + 1, 1, &txn).unwrap();
+        assert_eq!(store.view().service(ServiceId(1)).unwrap().stopped.is_some(), stopped);
+    }
+}

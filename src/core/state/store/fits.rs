@@ -76,6 +76,12 @@ pub fn writes_spec(change: &Change) -> bool {
     }
 }
 
+/// Whether the write changes only the service's state, as a stop does. The stored spec may no longer pass: a config that
+/// it follows may have become a template that it cannot fill in. Managers below feature level 4 check it all the same.
+fn keeps_spec(view: &View, service: &Service) -> bool {
+    feature::level(view) >= 4 && view.service(service.id).is_some_and(|old| !old.removing && old.spec == service.spec)
+}
+
 /// Everything that must hold of the specifications in `change`, on the state it is about to alter.
 pub(super) fn change(view: &View, change: &Change, rules: u32) -> Result<(), Refusal> {
     if !writes_spec(change) {
@@ -91,6 +97,7 @@ pub(super) fn change(view: &View, change: &Change, rules: u32) -> Result<(), Ref
                 spec::node(&node.spec)?;
                 self::node(view, &node.spec, node.id)
             }
+            Object::Service(service) if keeps_spec(view, service) => Ok(()),
             Object::Service(service) => self::service(view, &service.spec, service.id),
             Object::Network(network) => {
                 spec::network(&network.spec)?;
