@@ -215,3 +215,15 @@ fn a_write_during_a_move_is_recorded() {
     record.current.iter_mut().for_each(|current| current.is_empty = true);
     assert_eq!(follow(&view, &record), [Change::Replace(written.into())]);
 }
+
+#[test]
+fn a_copy_that_is_delivered_in_the_place_of_a_released_one_is_followed() {
+    let (up, node) = (Some(NodeState::Ready), NodeId(2));
+    for (has, is_followed) in [(Delivered, true), (Newer, false)] {
+        let mut store = store([(up, Sealed), (up, Released), (up, Nothing)]);
+        let report = Change::NodeVolumes { node, changed: disk(node, has).copies, gone: Vec::new() };
+        apply(&mut store, vec![disown(node, NAME, &held(recorded())), report]);
+        let view = store.view();
+        assert_eq!(matches!(judge(&view, view.volume_by_name(NAME).unwrap()), Verdict::Follow(..)), is_followed);
+    }
+}

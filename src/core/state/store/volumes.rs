@@ -18,7 +18,8 @@ pub(super) fn reported(view: &View, node: NodeId, changed: &Copies, gone: &[Stri
     let Disk { copies, owners, .. } = &mut disk;
     gone.iter().for_each(|name| drop(copies.remove(name)));
     for (name, copy) in changed {
-        let disowned = copies.get(name).is_some_and(|old| old.disowned && old.stamp.lineage == copy.stamp.lineage);
+        let disowned = copies.get(name).is_some_and(|old| old.disowned && old.stamp.lineage == copy.stamp.lineage)
+            && !has_recorded_data(view, node, name, copy);
         copies.insert(name.clone(), HeldCopy { disowned, ..copy.clone() });
     }
     owners.retain(|name, _| copies.get(name).is_some_and(|copy| copy.content != CopyContent::Removed));
@@ -28,6 +29,16 @@ pub(super) fn reported(view: &View, node: NodeId, changed: &Copies, gone: &[Stri
         }
     }
     disk
+}
+
+/// Whether the copy is the recorded one, or was delivered from it. A move may put it in the place of a copy of the same
+/// lineage that was given up, such as that of a clone. It must not inherit that standing, or no record would follow it.
+fn has_recorded_data(view: &View, node: NodeId, name: &str, HeldCopy { stamp, .. }: &HeldCopy) -> bool {
+    let Some(record) = view.volume_by_name(name).filter(|_| feature::level(view) >= 4) else { return false };
+    record.current.as_ref().is_some_and(|current| {
+        let is_delivered = stamp.origin == CopyOrigin::Move && stamp.generation > current.generation;
+        stamp.lineage == current.lineage && (node == record.node || is_delivered)
+    })
 }
 
 /// Completes a record that is being written: it names the disk of its node, and keeps the copies that were given up,
@@ -43,12 +54,16 @@ pub(super) fn keep_disks(view: &View, old: Option<&Volume>, new: &mut Volume) {
     new.given_up.drain(..new.given_up.len().saturating_sub(GIVEN_UP_MAX));
 }
 
-/// The new [`Volume::given_up`] of the volumes that a user has removed from `node`. A volume that is created there again
-/// continues the lineage, and must not count as given up.
+/// The new [`Volume::given_up`] of the volumes that a user has removed from `node`, or that a move has replaced there. A
+/// volume that is created there again continues the lineage, and must not count as given up.
 pub(super) fn without_removed(view: &View, node: NodeId, changed: &Copies) -> Vec<(VolumeId, Vec<GivenUpCopy>)> {
     let disk = view.disk(node).and_then(|disk| disk.id);
     let left = |(name, copy): (&String, &HeldCopy)| {
-        let record = view.volumes.get(&VolumeId::of(name)).filter(|_| copy.content == CopyContent::Removed)?;
+        let is_replaced = |record: &Volume| !record.given_up.is_empty() && has_recorded_data(view, node, name, copy);
+        let record = view
+            .volumes
+            .get(&VolumeId::of(name))
+            .filter(|it| copy.content == CopyContent::Removed || is_replaced(it))?;
         let others = record.given_up.iter().filter(|it| (Some(it.disk), it.lineage) != (disk, copy.stamp.lineage));
         Some((record.id, others.copied().collect()))
     };
