@@ -282,11 +282,12 @@ impl World {
             });
             // With its source gone, a delivered copy looks like that of a cancelled move.
             let is_offered = problem.as_ref().is_some_and(|it| it.contains("uses a copy from a move"));
+            let has_joined_again = problem.as_ref().is_some_and(|it| it.contains("which has joined again"));
             let cases = [
                 ("a user has to adopt a delivered copy", is_offered && holders.iter().all(is_delivered)),
                 ("the newest data is on a host that is down or no member", !holders.iter().all(is_member)),
                 ("a holder that is down may have written after a move", is_unknowable),
-                ("a volume was made again during its first start", is_right && is_made_again),
+                ("a volume was made again during its first start", (is_right || has_joined_again) && is_made_again),
             ];
             if !holders.is_empty() && (!is_right || problem.is_some()) && !self.check.exemptions.excuse(cases) {
                 found.push(format!(

@@ -134,7 +134,7 @@ pub(crate) fn explain(view: &View, record: &Volume) -> Option<Remedy> {
         };
         return Some(advise!("volume {name} on {holder} {fault}; run {} to use that copy", adopt(&argument)));
     }
-    let mismatch = mismatch?;
+    let Some(mismatch) = mismatch else { return after_rejoin(view, record) };
     let remedy = match mismatch {
         CopyMismatch::Missing => {
             // It may be all there is, and after a recovery it may even be the newest.
@@ -155,6 +155,20 @@ pub(crate) fn explain(view: &View, record: &Volume) -> Option<Remedy> {
         }
     };
     Some(advise!("volume {name} on {holder} {mismatch}; {}", remedy))
+}
+
+/// The recorded node is lost, but its host is up as another node, with other data. Waiting for that host would never end.
+fn after_rejoin(view: &View, record: &Volume) -> Option<Remedy> {
+    let (name, current) = (&record.name, record.current.as_ref()?);
+    let mut at_home =
+        with_data(view, name).filter(|(node, _)| !view.is_node_lost(*node) && has_recorded_disk(view, record, *node));
+    let (node, mismatch) = at_home.find_map(|(node, copy)| Some((node, current.check(Some(&copy.stamp)).err()?)))?;
+    let host = view.node_name(node);
+    Some(advise!(
+        "volume {name} on {host}, which has joined again, {mismatch}; run {} to use this copy, without the recorded data, or {}",
+        Advice::volume_adopt(name, &node.to_string()),
+        way_on(view, record)
+    ))
 }
 
 /// Whether the volume has nothing but project files, which any node can get again.

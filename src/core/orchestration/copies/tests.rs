@@ -227,3 +227,16 @@ fn a_copy_that_is_delivered_in_the_place_of_a_released_one_is_followed() {
         assert_eq!(matches!(judge(&view, view.volume_by_name(NAME).unwrap()), Verdict::Follow(..)), is_followed);
     }
 }
+
+#[test]
+fn the_remedy_names_other_data_on_a_host_that_has_joined_again() {
+    for (has, disk, is_named) in [(Unrelated, 1, true), (Sealed, 1, true), (Nothing, 1, false), (Unrelated, 2, false)] {
+        let mut store =
+            store_at([(Some(NodeState::Down), Nothing), (Some(NodeState::Ready), has), (None, Nothing)], |_| 1);
+        let rejoin = Change::NodeDisk { node: NodeId(2), id: Some(DiskId(disk)), unreadable: Vec::new() };
+        apply(&mut store, vec![Change::Delete(ObjectRef::Disk(HOLDER)), rejoin]);
+        let view = store.view();
+        let problem = problem(&view, view.volume_by_name(NAME).unwrap()).unwrap_or_default();
+        assert_eq!(problem.contains(&format!("swarm volume adopt data {}", NodeId(2))), is_named, "{has:?}: {problem}");
+    }
+}
