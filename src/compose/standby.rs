@@ -92,9 +92,16 @@ impl Standbys {
         // A volume's own policy goes first, and holds for its whole group.
         spread(&mut specs);
         for spec in specs.iter_mut().filter(|spec| spec.task.standby.is_none() && self.is_covered(spec)) {
-            spec.task.standby = self.project;
+            spec.task.standby = self.project.filter(|_| unowned(spec).is_none());
         }
         spread(&mut specs);
+        for spec in specs.iter().filter(|it| self.project.is_some() && it.task.standby.is_none() && self.is_covered(it))
+        {
+            let service = &spec.name;
+            warnings.extend(unowned(spec).map(|name| {
+                format!("{service} has no standby, because each node of its replicas has its own volume {name}")
+            }));
+        }
         for spec in specs.iter().filter(|spec| spec.task.standby.is_some()) {
             let (service, container) = (&spec.name, &spec.task.container);
             spec::standby(spec).map_err(|why| format!("service {service}: {why}"))?;
@@ -128,6 +135,12 @@ fn owns(spec: &ServiceSpec, name: &str) -> bool {
     swarm_core::volume::owned_sources(spec).any(|own| own == name)
         || is_stopped && spec::is_opted_out(&spec.task.container, name) == Some(false)
         || spec.task.container.keep_data && kept_volume_path(&spec.name, &name.replace("{{.Task.Slot}}", "1")).is_some()
+}
+
+/// A volume that the service writes to, if it owns none. A lease would stop such a service, and protect nothing.
+fn unowned(spec: &ServiceSpec) -> Option<&str> {
+    let container = &spec.task.container;
+    spec::written_sources(container).next().filter(|_| !spec::placed_sources(container).any(|name| owns(spec, name)))
 }
 
 fn give(spec: &mut ServiceSpec, policy: StandbyPolicy) {

@@ -57,3 +57,13 @@ fn a_fragment_for_anchors_is_no_policy() {
         assert!(warnings(&text).join("\n").contains("no standby"));
     }
 }
+
+#[test]
+fn replicas_that_share_a_name_get_a_policy_only_from_its_owner() {
+    let replicated = |service: &str| {
+        file("x-standby: {}", "")
+            .replace(&format!("{service}: {{image"), &format!("{service}: {{deploy: {{replicas: 2}}, image"))
+    };
+    assert_eq!(intervals(&replicated("cache")), [None, Some(60), Some(60), None]);
+    assert_eq!(intervals(&replicated("shipper").replace(":ro", "")), [Some(60), Some(60), Some(60), None]);
+}

@@ -118,10 +118,7 @@ fn standby_terms(spec: &ServiceSpec, deployed: &Deployed) -> Option<String> {
     let has_volumes = deployed.service(&spec.name).is_none()
         || swarm_core::spec::written_sources(&spec.task.container).next().is_some()
         || deployed.volumes.keys().any(|name| kept_volume_path(&spec.name, name).is_some());
-    // Replicas that share a volume's name have no single copy of it.
-    let is_unowned = swarm_core::volume::owned_sources(spec).next().is_none()
-        && swarm_core::spec::written_sources(&spec.task.container).next().is_some();
-    let every = format_duration(spec.task.standby.filter(|_| has_volumes && !is_unowned)?.every);
+    let every = format_duration(spec.task.standby.filter(|_| has_volumes)?.every);
     let lease = spec.task.standby_lease().map(|lease| format_duration(spec.task.at_most_one.unwrap_or(lease)));
     let (how, price) = match lease {
         Some(lease) => ("an automatic", format!("; their writers stop after {lease} without a quorum")),
