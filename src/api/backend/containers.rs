@@ -428,6 +428,11 @@ pub trait Containers: Send + Sync + 'static {
         Box::pin(async move { Ok(self.containers().await?.into_iter().filter(|it| selection.includes(it)).collect()) })
     }
 
+    /// Whether a container is known to have this ID or name, without reading any. `false` proves nothing.
+    fn knows_container(&self, _text: &str) -> bool {
+        false
+    }
+
     /// The log of a container of this host.
     fn container_logs<'a>(&'a self, id: &'a str, options: LogOptions) -> Answer<'a, LogRecords>;
 

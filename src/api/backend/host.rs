@@ -71,6 +71,11 @@ pub trait Host: Send + Sync + 'static {
     /// This host and daemon.
     fn info(&self) -> Answer<'_, HostInfo>;
 
+    /// [`HostInfo::cgroup_version`] alone.
+    fn cgroup_version(&self) -> Answer<'_, u8> {
+        Box::pin(async { Ok(self.info().await?.cgroup_version) })
+    }
+
     /// What takes how much space.
     fn disk_usage(&self) -> Answer<'_, DiskUsage>;
 

@@ -156,7 +156,10 @@ pub async fn locate(call: &Call, text: &str) -> Result<Option<Elsewhere>, ApiErr
     {
         return Ok(there(&view, task));
     }
-    if !call.select_containers(Selection::Named(text)).await?.is_empty() {
+    let sees_all = !call.scope.is_read_only() && call.scope.stacks().is_none();
+    if sees_all && call.ports.local.knows_container(text)
+        || !call.select_containers(Selection::Named(text)).await?.is_empty()
+    {
         return Ok(None);
     }
     let here = call.select_containers(Selection::Similar(text)).await?;

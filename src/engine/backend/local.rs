@@ -64,6 +64,10 @@ impl Host for BoundLocal {
         })
     }
 
+    fn cgroup_version(&self) -> Answer<'_, u8> {
+        Box::pin(std::future::ready(Ok(self.info.cgroup_version)))
+    }
+
     fn disk_usage(&self) -> Answer<'_, DiskUsage> {
         Box::pin(async {
             let volumes = self.engine.volumes.list().await.map_err(|error| internal(&error))?;

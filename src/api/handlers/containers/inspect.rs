@@ -351,7 +351,7 @@ pub async fn inspect(call: Call, server: &Server, id: &str) -> Outcome {
         true => Some(call.ports.local.sizes(&container.id).await?),
         false => None,
     };
-    let default_cgroupns = if call.ports.local.info().await?.cgroup_version == 1 { "host" } else { "private" };
+    let default_cgroupns = if call.ports.local.cgroup_version().await? == 1 { "host" } else { "private" };
     let (path, args) = container.command.split_first().map_or(("", &[][..]), |(path, args)| (path.as_str(), args));
     let answer = Fields::new()
         .set("Id", container.id.as_str())

@@ -33,6 +33,12 @@ impl Catalog {
         Ok(known.unwrap_or_else(|| Arc::new(Entry { record: described(id.to_owned(), stored.spec.clone()), stored })))
     }
 
+    /// Whether it is up to date and has such a container.
+    pub(super) fn knows(&self, containers: &Containers, is_wanted: impl Fn(&ContainerRecord) -> bool) -> bool {
+        let (revision, state) = (Some(containers.revision()), self.lock());
+        state.revision == revision && state.entries.values().flatten().any(|entry| is_wanted(&entry.record))
+    }
+
     /// The IDs of the containers that may be wanted. The records that `is_wanted` sees have no state.
     pub(super) fn select(
         &self,

@@ -64,6 +64,10 @@ impl Containers for BoundLocal {
         })
     }
 
+    fn knows_container(&self, text: &str) -> bool {
+        self.catalog.knows(&self.engine.containers, |it| Selection::Named(text).includes(it))
+    }
+
     fn container_logs<'a>(&'a self, id: &'a str, options: LogOptions) -> Answer<'a, LogRecords> {
         Box::pin(async move {
             let options = RuntimeLogOptions {
