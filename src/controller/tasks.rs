@@ -39,12 +39,24 @@ impl TaskStatus {
     }
 }
 
+/// Tokio's task code is compiled again for each type of future, so long-lived tasks share this one.
+type Boxed<T> = std::pin::Pin<Box<dyn Future<Output = T> + Send>>;
+
 impl Tasks {
     /// Runs `start()` until `stop` is cancelled, and runs it again with backoff whenever it panics or returns.
     pub fn spawn<F>(&self, name: &'static str, stop: &CancellationToken, mut start: impl FnMut() -> F + Send + 'static)
     where
         F: Future<Output = ()> + Send + 'static,
     {
+        self.spawn_boxed(name, stop, Box::new(move || Box::pin(start())));
+    }
+
+    fn spawn_boxed(
+        &self,
+        name: &'static str,
+        stop: &CancellationToken,
+        mut start: Box<dyn FnMut() -> Boxed<()> + Send>,
+    ) {
         self.update(name, |_| ());
         let (tasks, stop) = (self.clone(), stop.clone());
         tokio::spawn(async move {
@@ -150,6 +162,7 @@ fn spawn_in_span<T: Send + 'static>(
     name: &'static str,
     work: impl Future<Output = T> + Send + 'static,
 ) -> JoinHandle<T> {
+    let work: Boxed<T> = Box::pin(work);
     tokio::spawn(work.instrument(tracing::debug_span!(parent: None, "task", name)))
 }
 

@@ -31,7 +31,7 @@ fn internal(error: &dyn std::error::Error) -> Failure {
 pub async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, Failure> + Send + 'static,
 ) -> Result<T, Failure> {
-    match tokio::task::spawn_blocking(work).await {
+    match crate::spawn_blocking(Box::new(work)).await {
         Ok(result) => result,
         Err(error) => Err(internal(&error)),
     }

@@ -49,7 +49,7 @@ struct Inner {
 fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, ImageError> + Send + 'static,
 ) -> impl Future<Output = Result<T, String>> {
-    let thread = tokio::task::spawn_blocking(work);
+    let thread = crate::spawn_blocking(Box::new(work));
     async { thread.await.map_err(|error| format!("internal error: {error}"))?.map_err(|error| error.one_line()) }
 }
 

@@ -59,7 +59,7 @@ fn tagged(name: &str) -> String {
 pub(super) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, Refused> + Send + 'static,
 ) -> Result<T, Refused> {
-    let done = tokio::task::spawn_blocking(work).await;
+    let done = crate::spawn_blocking(Box::new(work)).await;
     done.unwrap_or_else(|error| Err(Refused::Failed(format!("internal error: {error}"))))
 }
 

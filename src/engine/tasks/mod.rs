@@ -186,7 +186,7 @@ fn not_started(error: Error) -> NotStarted {
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, EngineError> + Send + 'static,
 ) -> Result<T, EngineError> {
-    match tokio::task::spawn_blocking(work).await {
+    match crate::spawn_blocking(Box::new(work)).await {
         Ok(result) => result,
         Err(error) => Err(EngineError(format!("internal error: {error}"))),
     }

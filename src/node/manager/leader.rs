@@ -82,9 +82,9 @@ impl LeaderTerm {
 
 fn spawn(stop: &CancellationToken, work: impl Future<Output = ()> + Send + 'static) -> tokio::task::JoinHandle<()> {
     let stop = stop.clone();
-    tokio::spawn(async move {
+    tokio::spawn(futures_util::FutureExt::boxed(async move {
         stop.run_until_cancelled(work).await;
-    })
+    }))
 }
 
 /// For a loop whose steps can take a second in a large cluster. On the runtime's workers, of which there may be only one
