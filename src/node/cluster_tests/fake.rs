@@ -35,6 +35,8 @@ pub struct FakeEngine {
     /// All containers are paused, and how many probes have waited for one that was.
     pub paused: watch::Sender<bool>,
     pub held: watch::Sender<u32>,
+    /// How often a lease was renewed.
+    pub renewals: watch::Sender<u32>,
     /// What all tasks share was given back since the last start.
     pub closed: AtomicBool,
 }
@@ -120,6 +122,7 @@ impl Engine for Shared {
     }
 
     fn lease(&self, _: TaskId, _: u64, _: Duration) -> BoxFuture<'static, Result<(), EngineError>> {
+        self.0.renewals.send_modify(|count| *count += 1);
         Box::pin(async { Ok(()) })
     }
 

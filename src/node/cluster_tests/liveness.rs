@@ -117,3 +117,16 @@ async fn the_leader_rejects_a_copy_that_the_startup_check_missed() {
     let status = &view.node(hosts[1].id()).unwrap().status;
     assert_eq!((status.state, status.addr), (NodeState::Ready, Some(hosts[1].ip)));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_of_a_large_cluster_gives_up_slow_heartbeats_for_a_lease() {
+    UNSEEN_NODES.set(1000);
+    let hosts = cluster(79, &[NodeRole::Worker]).await;
+    let (mode, on_worker) = (ServiceMode::Replicated { replicas: 1 }, ["node.role==worker".to_owned()]);
+    let lease = |task: &mut TaskSpec| task.at_most_one = Some(Duration::from_secs(30));
+    let service = hosts[0].service_with("db", mode, &on_worker, lease).await;
+    // Slow heartbeats would take longer than the timeout for these.
+    let mut renewals = hosts[1].engine.renewals.subscribe();
+    timeout(SOON, renewals.wait_for(|count| *count > 8)).await.expect("a renewal each second").unwrap();
+    assert_eq!(task_ids(&hosts[0].until("it runs", |view| running(view, service).len() == 1).await, service).len(), 1);
+}

@@ -36,6 +36,11 @@ use tokio_util::sync::CancellationToken;
 /// For anything that is waited for: long on a loaded machine, short for one that hangs.
 const SOON: Duration = Duration::from_secs(60);
 
+thread_local! {
+    /// How many more nodes the cluster seems to have. A daemon takes it from the thread that starts it.
+    pub static UNSEEN_NODES: std::cell::Cell<usize> = const { std::cell::Cell::new(0) };
+}
+
 struct Daemon {
     node: Node,
     done: NodeDone,
@@ -83,7 +88,13 @@ impl Host {
             certificates: crate::certificates::Received::default(),
         };
         let (root, stop) = (self.dir.path().to_owned(), CancellationToken::new());
-        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
+        let unseen = UNSEEN_NODES.get();
+        let runtime = tokio::runtime::Builder::new_multi_thread()
+            .on_thread_start(move || UNSEEN_NODES.set(unseen))
+            .worker_threads(2)
+            .enable_all()
+            .build()
+            .unwrap();
         let token = stop.clone();
         let started = runtime.spawn(async move {
             let dir = DataDir::open_soon(&root).await?;

@@ -97,7 +97,10 @@ impl SessionControl {
 
     /// See [`swarm_core::dispatch::slow_interval`].
     pub(super) fn slow_interval(&self) -> Option<Duration> {
-        swarm_core::dispatch::slow_interval(self.gossip.borrow().members.len() + 1)
+        let nodes = self.gossip.borrow().members.len() + 1;
+        #[cfg(test)]
+        let nodes = nodes + crate::cluster_tests::UNSEEN_NODES.get();
+        swarm_core::dispatch::slow_interval(nodes)
     }
 
     pub(super) fn is_lost_by_gossip(&self, manager: NodeId) -> bool {
@@ -107,10 +110,9 @@ impl SessionControl {
     /// The same, plus the overload grace unless gossip has lost the manager.
     pub(super) fn session_allowance(&self, manager: NodeId) -> Duration {
         let allowance = self.allowance(manager);
-        let members = &self.gossip.borrow().members;
-        match members.get(&manager).is_none_or(|member| member.alive) {
-            true => allowance + swarm_core::dispatch::overload_grace(members.len() + 1),
-            false => allowance,
+        match self.is_lost_by_gossip(manager) {
+            true => allowance,
+            false => allowance + swarm_core::dispatch::overload_grace(self.gossip.borrow().members.len() + 1),
         }
     }
 }
