@@ -25,7 +25,6 @@ jobs:
         targets: [check test-all, test-upgrade test-long test-windows]
     env:
       CARGO_INCREMENTAL: 0
-      CARGO_PROFILE_DEV_DEBUG: 0
     steps:
       - uses: actions/checkout@v4
         with:
