@@ -1,6 +1,6 @@
 //! A request costs what its answer needs, however many containers and volumes the host has.
 
-use crate::harness::{Cluster, Probe as _};
+use crate::harness::{Cluster, Probe as _, SOON};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use rustix::fs::inotify::{self, CreateFlags, WatchFlags};
@@ -58,20 +58,50 @@ fn a_request_for_one_object_reads_no_others() {
     assert_eq!(cluster.try_api(1, "GET", "/containers/one/json", None).unwrap().status, 404);
 }
 
+/// It continues when this is dropped.
+struct StoppedShim(Pid);
+
+impl StoppedShim {
+    fn of(pid: &serde_json::Value) -> Self {
+        let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).expect("the container runs");
+        let shim = Pid::from_raw(stat.split(' ').nth(3).and_then(|it| it.parse().ok()).expect("it has a parent"));
+        kill(shim, Signal::SIGSTOP).expect("the shim runs");
+        Self(shim)
+    }
+}
+
+impl Drop for StoppedShim {
+    fn drop(&mut self) {
+        let _ = kill(self.0, Signal::SIGCONT);
+    }
+}
+
 #[test]
 fn a_shim_that_hangs_holds_up_no_other_container() {
-    let cluster = Cluster::apart("hung-shim", 1);
+    let cluster = Cluster::up("hung-shim", 1);
     cluster.load_app(1);
     for name in ["hung", "other"] {
         cluster.swarm(1, &["run", "-d", "--network=none", "--name", name, "app:1", "sleep", "999"]);
     }
-    let pid = &cluster.api(1, "/containers/hung/json")["State"]["Pid"];
-    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap();
-    let shim = Pid::from_raw(stat.split(' ').nth(3).unwrap().parse().unwrap());
-    kill(shim, Signal::SIGSTOP).unwrap();
-    let responses = ["/containers/other/json", "/containers/json"].map(|path| cluster.try_api(1, "GET", path, None));
-    kill(shim, Signal::SIGCONT).unwrap();
-    let [other, list] = responses.map(|response| response.unwrap().json());
-    assert_eq!(other["State"]["Running"], true);
-    assert_eq!(list.as_array().unwrap().len(), 2, "both are listed as running");
+    cluster.swarm(1, &["service", "create", "--no-resolve-image", "--name=task", "app:1", "sleep", "999"]);
+    let task = cluster.wait_running(1, "task", 1, SOON).remove(0);
+    let pids = || {
+        ["hung", &task.container]
+            .map(|name| cluster.api(1, &format!("/containers/{name}/json"))["State"]["Pid"].clone())
+    };
+    let before = pids();
+    let stopped = before.each_ref().map(StoppedShim::of);
+    let assert_served = || {
+        assert_eq!(cluster.api(1, "/containers/other/json")["State"]["Running"], true);
+        assert_eq!(cluster.api(1, "/containers/json").as_array().unwrap().len(), 3, "all are listed as running");
+    };
+    assert_served();
+    // A new daemon has never had an answer from those shims.
+    cluster.dev(&["kill", "1"]);
+    cluster.dev(&["start", "1"]);
+    assert_served();
+    cluster.swarm(1, &["service", "scale", "-d", "task=2"]);
+    cluster.wait_running(1, "task", 2, SOON);
+    drop(stopped);
+    assert_eq!(pids(), before);
 }

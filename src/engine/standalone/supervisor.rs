@@ -192,7 +192,12 @@ impl Keeper {
         let containers = &self.maker.engine.containers;
         let mut due = Effects::default();
         let id = record.id.clone();
-        let life = match containers.status(&id).await {
+        let status = if record.runs { containers.status_at_startup(&id).await } else { containers.status(&id).await };
+        let life = match status {
+            Err(runtime::container::Error::Timeout(_)) if record.runs => {
+                tracing::warn!(container = id, "the container's shim does not respond; leaving it running");
+                Life::running(restart, auto_remove, record.past)
+            }
             Ok(Status::Running { .. } | Status::Paused { .. }) => {
                 (record.runs, record.past.started) = (true, true);
                 if record.places.is_empty() {

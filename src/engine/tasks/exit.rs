@@ -93,8 +93,12 @@ pub(super) async fn put_down(containers: &Containers, id: &str) -> Exit {
 pub(super) async fn find(containers: &Containers, task: &Task) -> Found {
     let id = container_id(task.id);
     let mut backoff = BACKOFF;
+    // Only a task that would be killed for its shim's silence is worth holding up the node for.
+    let was_running = task.status.state == swarm_core::model::TaskState::Running && task.status.container.is_some();
     for _ in 0..LOOKS_MAX {
-        match containers.status(&id).await {
+        let status = if was_running { containers.status_at_startup(&id).await } else { containers.status(&id).await };
+        match status {
+            Err(Error::Timeout(_)) if was_running => break,
             Ok(Status::Running { pid, .. } | Status::Paused { pid, .. }) => {
                 return running(containers, task, id, u32::try_from(pid).unwrap_or(0));
             }

@@ -27,14 +27,22 @@ pub enum Found {
     Lost(Exit),
 }
 
+/// A daemon that starts asks its shims in turn, and serves nothing meanwhile.
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(2);
+
 impl Containers {
+    /// As [`Self::status`], with a short timeout. After [`Error::Timeout`] the shim exists and has recorded no exit.
+    pub async fn status_at_startup(&self, id: &str) -> Result<Status> {
+        tokio::time::timeout(STARTUP_TIMEOUT, self.status(id)).await.map_err(|_| Error::Timeout(id.to_owned()))?
+    }
+
     /// Looks at each of these containers once: adopts those whose shim answers, reports those that ended, and kills what
     /// is left of those whose shim was killed or that a reboot ended. One that cannot be judged, such as one whose shim
     /// lives but does not answer in time, is logged and left out, unharmed.
     pub async fn recover(&self, ids: Vec<String>) -> Result<Vec<Recovered>> {
         let mut out = Vec::new();
         for id in ids {
-            let found = match self.status(&id).await {
+            let found = match self.status_at_startup(&id).await {
                 Ok(Status::Exited(exit)) => Ok(Found::Ended(exit)),
                 Ok(status) => {
                     // An earlier release may have left files.
