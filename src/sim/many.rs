@@ -150,7 +150,12 @@ fn each(
         for outcome in done {
             match outcome.is_good() {
                 true => tell(&outcome),
-                false => bad.push(outcome),
+                false => {
+                    if !stops(&outcome) {
+                        eprintln!("seed {} is NOT good; the report follows at the end", outcome.settings.seed);
+                    }
+                    bad.push(outcome);
+                }
             }
         }
     });
