@@ -20,7 +20,7 @@ impl World {
             false => status.pause == PauseState::Paused && !shim_stops_it && self.may_run(task),
         };
         if is_wrong && engine.running(task) {
-            self.check.fail(FROZEN, format!("h{host} reports task {task} as {:?}", status.pause));
+            self.check.fail_for(&[task], FROZEN, format!("h{host} reports task {task} as {:?}", status.pause));
         }
     }
 
