@@ -22,6 +22,11 @@ pub(super) fn going_on(service: &Service) -> Option<(&UpdateStatus, UpdateConfig
 pub(super) fn within_parallelism(view: &View, found: &mut Vec<String>) {
     for service in view.services().filter(|service| !service.removing) {
         let Some((_, config)) = going_on(service).filter(|(_, config)| config.parallelism > 0) else { continue };
+        // Sidecars that came with their pods have successors of the same origin, which cannot start without a main service.
+        let main = &service.spec.task.network_of;
+        if !main.is_empty() && view.service_by_name(main).is_none_or(|it| it.removing) {
+            continue;
+        }
         let brought_in = |task: &&Arc<Task>| is_brought_in(service, task) && task.up_since.is_none();
         let coming_up = |task: &&Arc<Task>| {
             // The successor of a task from before a change of ports has the old ports, and waits for its turn again.
