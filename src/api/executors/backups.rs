@@ -69,7 +69,7 @@ pub(crate) async fn load_image(
 
 async fn save_manifest(ports: &Ports, location: Location, draft: Draft) -> Result<Saved, Failure> {
     let manifest = draft.complete(&snapshots(ports, location.clone()).await?);
-    let manifest = manifest.ok_or_else(|| Failure::Internal("it would name no snapshot".to_owned()))?;
+    let manifest = manifest.ok_or_else(|| Failure::Internal("it would name no newer snapshots".to_owned()))?;
     let json = serde_json::to_vec_pretty(&manifest).map_err(|error| Failure::Internal(error.to_string()))?;
     ports
         .local

@@ -74,11 +74,21 @@ impl Manifest {
 
 impl Draft {
     /// A volume without a new snapshot keeps the one of the last manifest in `listed`.
+    ///
+    /// `None` if it would follow that manifest with an older snapshot, as the draft of a deposed leader may. Retention may
+    /// have removed that snapshot already.
     pub fn complete(self, listed: &[Snapshot]) -> Option<Manifest> {
         let last = Manifest::all(listed).into_iter().rfind(|one| self.own.owns(&one.header));
-        let mut earlier = last.map(|last| last.volumes).unwrap_or_default();
+        let mut earlier = last.as_ref().map(|last| last.volumes.clone()).unwrap_or_default();
         let entry = |(name, new): (String, Option<Snapshot>)| new.or(earlier.remove(&name)).map(|one| (name, one));
-        Manifest::new(String::new(), self.tags, self.volumes.into_iter().filter_map(entry).collect())
+        let new = Manifest::new(String::new(), self.tags, self.volumes.into_iter().filter_map(entry).collect())?;
+        let goes_back = |last: &Manifest| {
+            let is_older = |(name, one): (&String, &Snapshot)| {
+                last.volumes.get(name).is_some_and(|it| one.index().is_some() && one.order() < it.order())
+            };
+            new.header.order() >= last.header.order() && new.volumes.iter().any(is_older)
+        };
+        (!last.as_ref().is_some_and(goes_back)).then_some(new)
     }
 }
 
@@ -114,6 +124,18 @@ mod tests {
     use super::*;
     use crate::ClusterId;
     use crate::backup::snapshot::{INCIDENTAL, SCHEDULED};
+
+    #[test]
+    fn a_late_draft_does_not_replace_a_newer_snapshot() {
+        let own = Ancestry { cluster: ClusterId(1), epochs: Vec::new() };
+        let draft = |index: u64, time| {
+            let one =
+                Snapshot { id: index.to_string(), time: WallTime(time), size_bytes: 1, tags: own.all_tags(index) };
+            Draft { own: own.clone(), tags: own.all_tags(30), volumes: [("data".to_owned(), Some(one))].into() }
+        };
+        let listed = [Snapshot { tags: draft(20, 1).complete(&[]).unwrap().tags(), ..Snapshot::default() }];
+        assert_eq!([10, 25].map(|index| draft(index, 2).complete(&listed).is_some()), [false, true]);
+    }
 
     /// `wal` is due each hour and keeps 2. `data` is frozen with it, is due every tenth hour and keeps 3. `files` is
     /// backed up by itself at hours 0 and 5.
