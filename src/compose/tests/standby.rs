@@ -61,7 +61,7 @@ fn a_fragment_for_anchors_is_no_policy() {
 #[test]
 fn replicas_that_share_a_name_get_a_policy_only_from_its_owner() {
     let replicated = |service: &str| {
-        file("x-standby: {}", "")
+        file("x-standby: {every: 1m}", "")
             .replace(&format!("{service}: {{image"), &format!("{service}: {{deploy: {{replicas: 2}}, image"))
     };
     assert_eq!(intervals(&replicated("cache")), [None, Some(60), Some(60), None]);
