@@ -46,14 +46,26 @@ pub(super) fn remove_leftovers(engine: &LocalEngine) {
     }
 }
 
-/// Gets an image, and checks it against the image policy.
+/// Gets and checks the image of a program that the cluster runs for itself, such as restic.
+pub(super) async fn system_image(engine: &LocalEngine, name: &str, pull: bool) -> Result<Image, Failure> {
+    if pull {
+        engine.distribution.ensure_from_registry(name).await.map_err(|why| unavailable(name, &why))?;
+    }
+    image(engine, &NeededImage { name: name.to_owned(), pull, auth: None, stack: String::new(), restricted: false })
+        .await
+}
+
+fn unavailable(image: &str, why: &str) -> Failure {
+    Failure::Internal(format!("image {image} is unavailable: {why}"))
+}
+
+/// Gets an image of a task, and checks it against the image policy.
 pub(crate) async fn image(engine: &LocalEngine, needed: &NeededImage) -> Result<Image, Failure> {
     let NeededImage { name, pull, auth, stack, restricted } = needed.clone();
-    let unavailable = |why: String| Failure::Internal(format!("image {name} is unavailable: {why}"));
     let (need, policy) =
         (Need { image: name.clone(), stack, restricted }, if pull { PullPolicy::Missing } else { PullPolicy::Never });
-    engine.distribution.ensure(need.clone(), policy, auth).await.map_err(unavailable)?;
-    let image = engine.images.local_for(&need, policy).ok_or_else(|| unavailable("it was removed".to_owned()))?.image;
+    engine.distribution.ensure(need.clone(), policy, auth).await.map_err(|why| unavailable(&name, &why))?;
+    let image = engine.images.local_for(&need, policy).ok_or_else(|| unavailable(&name, "it was removed"))?.image;
     engine.image_policy.check(&name, &image, None).await.map_err(|violation| internal(&violation))?;
     Ok(image)
 }

@@ -13,7 +13,6 @@ use std::io::{self, Read as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use swarm_core::volume_move::NeededImage;
 
 const RESULT_BYTES_MAX: u64 = 1 << 20;
 const OUTPUT_LINES: usize = 6;
@@ -48,9 +47,7 @@ async fn run(engine: LocalEngine, task: SystemTask) -> Result<Vec<u8>, TaskFailu
 
 /// Returns the directory of the task's files.
 async fn start(engine: &LocalEngine, helper: &mut Helper, task: &SystemTask) -> Result<PathBuf, Failure> {
-    let name = task.image.clone();
-    let needed = NeededImage { name, pull: task.pull, auth: None, stack: String::new(), restricted: false };
-    let image = helper::image(engine, &needed).await?;
+    let image = helper::system_image(engine, &task.image, task.pull).await?;
     let files: Vec<_> = task.files.expose().iter().map(|(name, content)| (name.as_str(), content.as_str())).collect();
     let directory = helper.secrets(&files).map_err(|error| internal(&error))?;
     let HostAccess { mut mounts, mut env } = HostAccess::of_daemon();

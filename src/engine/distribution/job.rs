@@ -34,6 +34,8 @@ const STREAMS_MAX: usize = 4;
 pub(super) enum Sources {
     /// Other nodes, and then the registry.
     Any,
+    /// Only the registry. The leader is not asked.
+    Registry,
     /// The registry must resolve the tag. Layers may still come from other nodes.
     RegistryTag,
     /// Other nodes, if the tag no longer means the image with this ID.
@@ -120,9 +122,11 @@ impl Job {
     }
 
     pub(super) async fn run(mut self) -> Result<Image, String> {
-        let mut tracker = self.inner.tracker.subscribe();
-        let member = async { tracker.wait_for(Option::is_some).await.ok()?.clone() };
-        self.client = timeout(MEMBERSHIP_WAIT, member).await.ok().flatten();
+        if self.wanted.sources != Sources::Registry {
+            let mut tracker = self.inner.tracker.subscribe();
+            let member = async { tracker.wait_for(Option::is_some).await.ok()?.clone() };
+            self.client = timeout(MEMBERSHIP_WAIT, member).await.ok().flatten();
+        }
         let image = match self.download().await {
             Ok(image) => image,
             Err(error) => {
@@ -145,7 +149,7 @@ impl Job {
         let mut tried = Vec::new();
         let incoming = loop {
             let step = match self.wanted.sources.clone() {
-                Sources::RegistryTag => Step::Registry,
+                Sources::Registry | Sources::RegistryTag => Step::Registry,
                 Sources::Any | Sources::ClusterImage => self.ask(&[], &tried).await?,
                 Sources::NewerCopy(own) => match timeout(NEWER_COPY_WAIT, self.ask(&[], &tried)).await {
                     Ok(Ok(Step::Peer(offer))) if offer.source.grant.image != own.as_str() => Step::Peer(offer),
@@ -335,7 +339,8 @@ impl Job {
 
     /// What to ask the registry for; an error if it must not be asked.
     fn in_registry(&self) -> Result<Reference, String> {
-        let is_allowed = matches!(self.wanted.sources, Sources::Any | Sources::RegistryTag) && !self.is_cluster_image;
+        let is_allowed = matches!(self.wanted.sources, Sources::Any | Sources::Registry | Sources::RegistryTag)
+            && !self.is_cluster_image;
         let reference = self.wanted.pinned().or_else(|| self.wanted.reference.clone());
         reference.filter(|_| is_allowed).ok_or_else(|| not_here(&self.wanted.need.image))
     }

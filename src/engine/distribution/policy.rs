@@ -75,6 +75,17 @@ impl Distribution {
         self.resolve(need, policy, auth.as_ref(), "", &mpsc::channel(1).0).await.map(drop)
     }
 
+    /// Pulls an image that belongs to no task, unless it is here. The leader would refuse to name a source for it.
+    pub(crate) async fn ensure_from_registry(&self, name: &str) -> Result<(), String> {
+        let need = Need { image: name.to_owned(), stack: String::new(), restricted: false };
+        if self.0.images.local_for(&need, PullPolicy::Missing).is_some() {
+            return Ok(());
+        }
+        let reference = Some(Reference::parse(name).map_err(|error| error.one_line())?);
+        let wanted = Wanted { need, reference, digest: None, auth: None, sources: Sources::Registry };
+        self.download(wanted, &mpsc::channel(1).0).await.map(drop)
+    }
+
     /// Gets a pinned image with the manifests that lead to it. An image that was pushed from this node may lack them.
     pub(crate) async fn fetch_with_proof(&self, need: Need, auth: Option<RegistryAuth>) -> Result<Image, String> {
         let (reference, images) = (Reference::parse(&need.image).map_err(|error| error.one_line())?, &self.0.images);

@@ -17,7 +17,6 @@ use swarm_core::backup::snapshot::{Snapshot, allocated_tag, unneeded_images};
 use swarm_core::backup::writer::Ancestry;
 use swarm_core::backup::{Location, retention};
 use swarm_core::model::{Retention, TargetAccess};
-use swarm_core::volume_move::NeededImage;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
@@ -150,14 +149,7 @@ impl<'a> Restic<'a> {
             let message = format!("directory {} does not exist on this node; mount it on every node", access.address);
             return Err(Failure::Invalid(message));
         }
-        let needed = NeededImage {
-            name: access.image().to_owned(),
-            pull: true,
-            auth: None,
-            stack: String::new(),
-            restricted: false,
-        };
-        Ok(Self { backups, image: helper::image(&backups.engine, &needed).await?, location })
+        Ok(Self { backups, image: helper::system_image(&backups.engine, access.image(), true).await?, location })
     }
 
     /// Checks restic's version, and opens or creates the repository.
