@@ -407,7 +407,7 @@ paths:
   /swarm/rebalance:
     get:
       operationId: RebalancePlan
-      summary: Lists the task moves that a [rebalance](services.md#rebalancing) would make.
+      summary: Lists the task moves that a [rebalance](scheduling.md#rebalancing) would make.
       x-access: cluster read
       responses:
         "200": {description: The moves, schema: {type: array, items: {$ref: "#/definitions/TaskMove"}}}
@@ -422,7 +422,7 @@ paths:
   /swarm/upgrade/plan:
     post:
       operationId: SwarmUpgradePlan
-      summary: Asks each node whether it would [upgrade](backup-and-upgrade.md#swarm-upgrade) to a binary. Changes nothing.
+      summary: Asks each node whether it would [upgrade](upgrade.md#swarm-upgrade) to a binary. Changes nothing.
       x-access: full
       parameters:
         - {name: sha256, in: query, required: true, type: string, description: Of the binary}
@@ -473,7 +473,7 @@ paths:
   /swarm/backup:
     post:
       operationId: SwarmBackup
-      summary: Returns an unencrypted [backup](backup-and-upgrade.md#back-up) of the cluster state; the client encrypts it.
+      summary: Returns an unencrypted [backup](backups.md#a-backup-file) of the cluster state; the client encrypts it.
       x-access: full
       produces: [application/octet-stream]
       responses:
@@ -482,7 +482,7 @@ paths:
   /swarm/drill:
     delete:
       operationId: DrillEnd
-      summary: "Ends a [restore drill](restore.md#practise-a-restore), and resumes backups, notifications and schedules."
+      summary: "Ends a [restore drill](backups.md#practise-a-restore), and resumes backups, notifications and schedules."
       x-access: full
       responses:
         "204": {description: Ended.}
@@ -745,7 +745,7 @@ paths:
   /services/{id}/promote:
     post:
       operationId: ServicePromote
-      summary: Continues an update that is waiting at its [canaries](deploy.md#canaries).
+      summary: Continues an update that is waiting at its [canaries](canaries.md).
       x-access: stack write
       parameters: [{$ref: "#/parameters/id"}, {$ref: "#/parameters/dryRun"}]
       responses:
@@ -799,7 +799,7 @@ paths:
   /services/{id}/release:
     post:
       operationId: ServiceRelease
-      summary: "[Gives up](data.md#releasing) a service's host directories on a node that is down or removed."
+      summary: "[Gives up](volumes.md#releasing) a service's host directories on a node that is down or removed."
       x-access: full
       parameters: [{$ref: "#/parameters/id"}]
       responses:
@@ -808,7 +808,7 @@ paths:
   /services/{id}/run:
     post:
       operationId: ServiceRun
-      summary: "[Runs a job](services.md#running-a-job-now) now."
+      summary: "[Runs a job](jobs.md#running-a-job-now) now."
       x-access: stack write
       parameters: [{$ref: "#/parameters/id"}, {$ref: "#/parameters/dryRun"}]
       responses:
@@ -968,7 +968,7 @@ paths:
   /stacks/{id}/fetch-images:
     post:
       operationId: StackFetchImages
-      summary: Waits until nodes have fetched the stack's [private images](failover.md#private-images).
+      summary: Waits until nodes have fetched the stack's [private images](failover-reference.md#private-images).
       x-access: stack write
       parameters: [{$ref: "#/parameters/id"}]
       responses:
@@ -1144,7 +1144,7 @@ paths:
   /routes/ca:
     get:
       operationId: RouteCA
-      summary: Returns the root certificate of the [CA for private names](https.md#private-names).
+      summary: Returns the root certificate of the [CA for private names](certificates.md#private-names).
       x-access: stack read
       responses:
         "200":
@@ -1474,7 +1474,7 @@ paths:
   /cluster-volumes/{id}/backup:
     post:
       operationId: ClusterVolumeBackup
-      summary: Starts a [backup](data.md#backups) of the volume, and of the cluster's state if that has changed.
+      summary: Starts a [backup](backups.md#choose-the-volumes) of the volume, and of the cluster's state if that has changed.
       x-access: full
       parameters:
         - {$ref: "#/parameters/id"}
@@ -1521,7 +1521,7 @@ paths:
   /backups:
     get:
       operationId: BackupList
-      summary: Lists the [scheduled backups](backup-and-upgrade.md#scheduled-backups) and how they are doing.
+      summary: Lists the [scheduled backups](backups.md) and how they are doing.
       x-access: cluster read
       parameters:
         - {name: progress, in: query, type: boolean, description: Asks the nodes how far the requested ones are}
@@ -1538,7 +1538,7 @@ paths:
         default: {$ref: "#/responses/error"}
     post:
       operationId: RestoreStart
-      summary: "Starts a [restore](restore.md). If the same one is under way, returns that."
+      summary: "Starts a [restore](recovery.md). If the same one is under way, returns that."
       x-access: full
       parameters:
         - {name: body, in: body, required: true, schema: {$ref: "#/definitions/RestoreRequest"}}

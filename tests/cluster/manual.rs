@@ -1,4 +1,4 @@
-//! The commands of the manual's quickstart and guides, run as they are written.
+//! The commands of the README and the manual's guides, run as they are written.
 
 use crate::harness::builder::{BUSYBOX, Builder};
 use crate::harness::{Cluster, SWARM, assert_success, tool};
@@ -6,7 +6,7 @@ use crate::project::Laptop;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-const PAGE: &str = include_str!("../../docs/quickstart.md");
+const PAGE: &str = include_str!("../../docs/try.md");
 /// The page waits in `until` loops, which have no limit of their own.
 const LIMIT_SECONDS: &str = "200";
 
@@ -31,7 +31,7 @@ fn the_getting_started_page_works_from_top_to_bottom() {
     if !output.status.success() {
         Command::new(SWARM).args(["dev", "down", "--name", &name]).status().expect("swarm runs");
     }
-    assert_success("the quickstart page", &output);
+    assert_success("docs/try.md", &output);
 }
 
 /// The fenced blocks of one language under these headings of a page. An empty heading stands for the whole page.
@@ -76,10 +76,11 @@ fn the_guides_to_https_migrations_and_pipelines_work() {
     let (cluster, builder) = (Cluster::up_with("guides", 1, &["-H", "tcp://127.0.0.1:2376"]), Builder::new());
     let laptop = project(&cluster, &builder);
     // No public CA can reach this cluster.
-    let own = blocks("quickstart", &["Deploy your own"], "yaml").replace("port: 8080", "port: 8080, tls: internal");
+    let own = blocks("../README", &["# swarm"], "yaml").replace("port: 8080", "port: 8080, tls: internal");
     laptop.write("compose.yaml", &own);
-    let commands = blocks("quickstart", &["Deploy your own"], "console");
-    let commands = commands.lines().filter(|line| !line.contains("machine add")).map(|line| &line[2..]);
+    let commands = blocks("../README", &["# swarm"], "console");
+    let commands =
+        commands.lines().filter_map(|line| line.strip_prefix("$ ")).filter(|line| !line.contains("machine add"));
     let curl = "curl() { command curl -fsS --noproxy '*' --resolve shop.example.com:443:127.0.0.1 \
                 --cacert <(swarm route ca) \"$@\"; }";
     let said = cluster.within(1, || laptop.sh(&[curl].into_iter().chain(commands).collect::<Vec<_>>().join("\n")));

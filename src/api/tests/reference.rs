@@ -108,7 +108,7 @@ swarm's own version is the component `swarm` in `/version`, `Swarm.Version` in `
 ## Docker's routes
 A manager forwards a request for a task's container, or for an exec in it, to the node that runs it. It merges the
 results of all nodes for {}. The [node socket](daemon.md#per-node-tools) does neither.
-There are no plugins: the list is empty, and a named plugin is not found.
+`/plugins` lists nothing, because swarm installs no plugins. [Volume plugins](extend.md#volume-plugins) that run on a node are in `/info`.
 
 | Resource | Access | Routes |
 |---|---|---|

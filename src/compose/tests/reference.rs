@@ -7,7 +7,7 @@ const HEAD: &str = "\
 # Compose file reference
 <!-- Generated from src/compose/schema.rs: REGENERATE=1 cargo test -p compose reference -->
 
-Every key that `swarm deploy` and the `swarm stack` commands know. See [the guide](deploy.md#compose-files) for merging,
+Every key that `swarm deploy` and the `swarm stack` commands know. See [the guide](deploy-reference.md#compose-files) for merging,
 variables and examples. An unknown key is an error, unless its name starts with `x-`. Those are ignored, with a
 warning if they resemble one of the extensions below or are at the wrong level.
 
@@ -24,14 +24,11 @@ const EXTENSIONS: &[(&str, &str)] = &[
     ("deploy.x-liveness", "[Liveness probe](services.md#health-checks-and-probes): a task that fails it is replaced."),
     (
         "deploy.x-autoscale",
-        "[Scales](services.md#autoscaling) the replicas by CPU, memory or request rate, down to zero.",
+        "[Scales](scheduling.md#autoscaling) the replicas by CPU, memory or request rate, down to zero.",
     ),
-    ("deploy.x-schedule", "Runs a job on a [schedule](services.md#schedules): a cron expression, or a mapping."),
+    ("deploy.x-schedule", "Runs a job on a [schedule](jobs.md#schedules): a cron expression, or a mapping."),
     ("deploy.x-scheduler", "The name of an [external scheduler](extend.md#external-schedulers)."),
-    (
-        "<volume>.x-scratch",
-        "`true`: a volume that the tasks of a [pod](services.md#pods) share, and that ends with it.",
-    ),
+    ("<volume>.x-scratch", "`true`: a volume that the tasks of a [pod](pods.md#pods) share, and that ends with it."),
     ("deploy.x-role", "`server` or `one-shot`: [whether it is meant to exit](from-compose.md#servers-and-one-shots)."),
     ("deploy.x-deadline", "[Cancels a job or a one-shot](deploy.md#a-migration-that-hangs) that runs for longer."),
     ("deploy.x-autonomous", "`true`: [keeps running on a node that is cut off](nat.md#edge-nodes)."),
@@ -43,7 +40,7 @@ const EXTENSIONS: &[(&str, &str)] = &[
     ("deploy.x-endpoints", "[Further names](networking.md#named-endpoints), each for the tasks that pass a probe."),
     (
         "deploy.x-priority",
-        "An integer: tasks may [preempt](services.md#priority-and-preemption) those of a lower priority.",
+        "An integer: tasks may [preempt](scheduling.md#priority-and-preemption) those of a lower priority.",
     ),
     (
         "deploy.x-balance",
@@ -51,27 +48,21 @@ const EXTENSIONS: &[(&str, &str)] = &[
     ),
     (
         "deploy.x-placement",
-        "`pinned` (default), `any` or [`replaceable`](data.md#replaceable-volumes): whether [volumes bind a task](data.md#which-volumes-bind-a-task) to a node.",
+        "`pinned` (default), `any` or [`replaceable`](volumes.md#replaceable-volumes): whether [volumes bind a task](volumes.md#which-volumes-bind-a-task) to a node.",
     ),
     (
         "deploy.x-replace-after",
         "A duration or `never`: the delay before replacing a task whose [node is \
-         down](data.md#when-a-node-is-down).",
+         down](volumes.md#when-a-node-is-down).",
     ),
     ("deploy.restart_policy.x-backoff-max", "Doubles the [restart delay](services.md#restarts) up to this duration."),
-    (
-        "deploy.update_config.x-canary",
-        "Updates this many [canary tasks](deploy.md#canaries), then waits for promotion.",
-    ),
+    ("deploy.update_config.x-canary", "Updates this many [canary tasks](canaries.md), then waits for promotion."),
     (
         "deploy.update_config.x-canary-analysis",
-        "[Promotes the canaries or rolls them back](deploy.md#canary-analysis) by their requests.",
+        "[Promotes the canaries or rolls them back](canaries.md#canary-analysis) by their requests.",
     ),
     ("deploy.update_config.x-canary-promote-after", "Promotes the canaries once they have been up for this duration."),
-    (
-        "deploy.update_config.x-canary-weight",
-        "The percentage of [routed requests](deploy.md#canaries) that the canaries get.",
-    ),
+    ("deploy.update_config.x-canary-weight", "The percentage of [routed requests](canaries.md) that the canaries get."),
     (
         "x-routes",
         "[HTTP routes](https.md): the host names and paths at which every node serves the service, and their [options](routes.md).",
@@ -80,17 +71,20 @@ const EXTENSIONS: &[(&str, &str)] = &[
         "ports[].x-proxy-protocol",
         "`true`: sends the client's address in a [PROXY header](networking.md#proxy-protocol).",
     ),
-    ("secrets[].x-env", "Also delivers the secret [as this variable](deploy.md#a-secret-as-a-variable)."),
-    ("<secret>.x-command", "Takes the secret [from a program](deploy.md#a-secret-from-a-program)."),
+    ("secrets[].x-env", "Also delivers the secret [as this variable](secrets.md#a-secret-as-a-variable)."),
+    ("<secret>.x-command", "Takes the secret [from a program](secrets.md#a-secret-from-a-program)."),
     ("x-policy", "[Network policy](networking.md#policies): which connections the service accepts."),
-    ("<file>.x-backup", "[Backs up](data.md#backups) every volume that has no `x-backup` of its own."),
+    ("<file>.x-backup", "[Backs up](backups.md#choose-the-volumes) every volume that has no `x-backup` of its own."),
     (
         "<file>.x-mounts",
         "Overrides what a [mount from the project](from-compose.md#mounts) becomes: `files`, `volume` or `host`.",
     ),
     ("<file>.x-standby", "Keeps a [standby](standby.md) of all the project's volumes."),
     ("<network>.x-policy", "[Network policy](networking.md#policies) for every service on the network."),
-    ("<volume>.x-backup", "[Backs the volume up](data.md#backups) on a schedule: a target's name, or a mapping."),
+    (
+        "<volume>.x-backup",
+        "[Backs the volume up](backups.md#choose-the-volumes) on a schedule: a target's name, or a mapping.",
+    ),
     ("<volume>.x-placement", "Like `deploy.x-placement`, for one volume."),
     ("<volume>.x-standby", "Keeps a [recent copy](standby.md) of the volume on another node."),
 ];
@@ -100,8 +94,8 @@ const RESTRICTED: &[(&str, &str)] = &[
     ("external_links", "Rejected at deployment. Use an external network and `aliases`."),
     ("network_mode", "Only `bridge`, `default`, `host`, `none` and `service:NAME`."),
     ("container_name", "A DNS alias on each of the service's networks. Containers are named after their tasks."),
-    ("ipc", "`service:NAME` only [in a pod](services.md#pods). Not `container:NAME`."),
-    ("pid", "`service:NAME` only [in a pod](services.md#pods). Not `container:NAME`."),
+    ("ipc", "`service:NAME` only [in a pod](pods.md#pods). Not `container:NAME`."),
+    ("pid", "`service:NAME` only [in a pod](pods.md#pods). Not `container:NAME`."),
     (
         "pull_policy",
         "`daily`, `weekly` and `every_*` mean `always` for `swarm deploy`; `stack deploy` rejects them. `build` [builds](images.md#building) at every deploy.",
@@ -251,6 +245,7 @@ fn page() -> String {
                 }
             }
             match key.standing {
+                Standing::Ignored(_) | Standing::Refused(_) if key.in_compose.is_some() => {}
                 Standing::Ignored(message) => ignored.push((path, message.trim_start_matches("ignored; "))),
                 Standing::Refused(message) => rejected.push((path, message)),
                 Standing::Honoured => {
@@ -282,7 +277,7 @@ fn page() -> String {
         &table("Under | Keys", supported),
         "\n## Restricted keys\n",
         &table("Key | Restriction", rows(RESTRICTED)),
-        "\n## Only with swarm deploy\nThe `swarm stack` commands ignore or reject these keys, as listed in the next two sections.\n\n",
+        "\n## Only with swarm deploy\nThe `swarm stack` commands ignore or reject these keys.\n\n",
         &table("Key | With `swarm deploy`", by_message(compose_only)),
         &format!("\n## Ignored with a warning\nThese values cause no warning: {}.\n\n", code(harmless)),
         &table("Key | Reason", by_message(ignored)),
