@@ -1,5 +1,6 @@
 //! Tests of the whole command tree, with the arguments of `daemon` and `dev`.
 
+mod manual;
 mod reference;
 
 use clap::Command;
