@@ -13,6 +13,7 @@ mod interpolation;
 mod json_schema;
 mod limits;
 mod local_mounts;
+mod manual;
 mod marks;
 mod merging;
 mod messages;
