@@ -103,7 +103,7 @@ chown nobody $data
 if [ ! -d $data/db ]; then
     rm -rf $data/new
     $as_nobody /usr/bin/initdb -- -D $data/new -U "$POSTGRES_USER" --pwfile "$POSTGRES_PASSWORD_FILE" \
-        --auth scram-sha-256 --encoding UTF8 --no-locale --wal-segsize 1
+        --auth-host scram-sha-256 --auth-local trust --encoding UTF8 --no-locale --wal-segsize 1
     echo "CREATE DATABASE $POSTGRES_USER" | $as_nobody /usr/bin/postgres -- --single -D $data/new postgres
     echo 'host all all all scram-sha-256' >> $data/new/pg_hba.conf
     mv $data/new $data/db
@@ -111,7 +111,7 @@ fi
 exec $as_nobody /usr/bin/postgres -- -D $data/db -h '*' -k /tmp
 SCRIPT
     chmod -R a+rX "$root"
-    "$here/oci-image.sh" "$root" postgres:17 "$1" --cmd '["sh","/start"]'
+    "$here/oci-image.sh" "$root" postgres:17 "$1" --cmd '["sh","/start"]' --env PGHOST=/tmp
     rm -rf "$root"
 }
 

@@ -409,6 +409,8 @@ for part in "$@"; do
         vm-systemd) packages qemu-system-x86_64=qemu-system-x86 mmdebstrap=mmdebstrap mke2fs=e2fsprogs busybox=busybox-static
             take_postgres || die "cannot get PostgreSQL"
             take_conda restic restic=0.18 || die "cannot get restic: install it, or micromamba" ;;
+        vm-cluster) packages qemu-system-x86_64=qemu-system-x86 mmdebstrap=mmdebstrap mke2fs=e2fsprogs ssh=openssh-client wget=wget \
+                /usr/bin/python3=python3 /usr/lib/python3/dist-packages/yaml=python3-yaml ;;
         vm-arm64) packages qemu-system-aarch64=qemu-system-arm mmdebstrap=mmdebstrap mke2fs=e2fsprogs cpio=cpio depmod=kmod xz=xz-utils ;;
         cross) case $(uname -m) in
                 aarch64) packages cc=gcc x86_64-linux-gnu-gcc=gcc-x86-64-linux-gnu /usr/x86_64-linux-gnu/include/stdlib.h=libc6-dev-amd64-cross ;;
@@ -427,6 +429,6 @@ for part in "$@"; do
         check) packages cc=gcc; take_conda cargo-deny cargo-deny=0.19 || cargo_tool deny cargo-deny ;;
         # The fuzzer's engine is C++.
         fuzz) packages cc=gcc c++=g++; cargo_tool fuzz cargo-fuzz ;;
-        *) die "unknown part '$part'; known: build ui test test-quick test-upgrade docs test-docker test-proxy-comparison test-webapps test-projects test-failover check demo bench bench-network bench-proxy bench-dashboard bench-metrics bench-scale fuzz vm vm-systemd vm-arm64 cross dist client-linux client-macos client-windows wine check-dist check-api check-workflow publish lint-scripts lint-python wan" ;;
+        *) die "unknown part '$part'; known: build ui test test-quick test-upgrade docs test-docker test-proxy-comparison test-webapps test-projects test-failover check demo bench bench-network bench-proxy bench-dashboard bench-metrics bench-scale fuzz vm vm-systemd vm-cluster vm-arm64 cross dist client-linux client-macos client-windows wine check-dist check-api check-workflow publish lint-scripts lint-python wan" ;;
     esac
 done

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# Runs a scenario of scripts/vm/debian in a virtual machine with Debian 13 and no network device.
+# Runs a scenario in virtual machines with Debian 13, which cannot reach any outside network.
 # usage: scripts/vm-debian.sh systemd DIST RELEASE [PART]...   DIST: output of dist.sh; RELEASE: the binary of 0.1.0
 #        scripts/vm-debian.sh arm64 BINARY
+#        scripts/vm-debian.sh cluster DEB COMMAND...           runs COMMAND under tests/guides/world.sh
 # Needs root, to build the root file systems. They are cached in target/vm; delete them to get newer packages.
 # The processor is emulated unless VM_ACCEL=kvm is set.
 set -euo pipefail
@@ -100,7 +101,32 @@ arm64() {
         -kernel "$root/boot/vmlinuz-$release" -initrd "$work/boot.img" -append "console=ttyAMA0 quiet mitigations=off panic=-1 cgroup_disable=memory"
 }
 
+cluster() {
+    local etc=$work/root/etc host
+    [ "$(uname -m)" = x86_64 ] || die "this scenario needs an x86_64 machine"
+    bootstrap --variant=apt --include=systemd-sysv,udev,dbus,linux-image-cloud-amd64,initramfs-tools,kmod,iproute2,procps,netbase \
+        --include=apparmor,nftables,ca-certificates,openssh-server
+    cp -a "$root" "$work/root"
+    cp "$1" "$root"/boot/{vmlinuz,initrd.img}-* "$work/"; shift
+    # One key is both the reader's and every server's.
+    ssh-keygen -q -t ed25519 -N '' -f "$work/key"
+    rm -f "$etc"/ssh/ssh_host_* "$etc"/{hostname,resolv.conf,apt/sources.list}
+    cp "$work/key" "$etc/ssh/ssh_host_ed25519_key"
+    install -Dm 600 "$work/key.pub" "$work/root/root/.ssh/authorized_keys"
+    openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=ca -keyout "$work/ca.key" -out "$work/ca.crt" 2>/dev/null
+    cat "$work/ca.crt" >> "$etc/ssl/certs/ca-certificates.crt"
+    echo 'nameserver 192.0.2.254' > "$etc/resolv.conf"
+    for host in 1 2 3; do
+        printf '%s\n' '[Match]' "PermanentMACAddress=02:00:00:00:00:0$host" '[Network]' "Address=192.0.2.$host/24" Gateway=192.0.2.254 \
+            > "$etc/systemd/network/host$host.network"
+    done
+    disk "$work/root" "$work/disk.img"
+    # The PID namespace ends every server with the command.
+    env -i PATH="$PATH" VM_ACCEL="${VM_ACCEL-}" "$top/scripts/isolate.sh" unshare --pid --kill-child --mount-proc \
+        "$top/tests/guides/world.sh" "$work" "$@"
+}
+
 case ${1-}:$# in
-    systemd:[3-9] | arm64:2) "$@" ;;
-    *) sed -n '3,4s/^# //p' "$0" >&2; exit 2 ;;
+    systemd:[3-9] | arm64:2 | cluster:[3-9]) "$@" ;;
+    *) sed -n '3,5s/^# //p' "$0" >&2; exit 2 ;;
 esac

@@ -1,0 +1,127 @@
+"""Follows the newcomer's guides on virtual machines, and causes each failure that the recovery page describes.
+
+Run it with `make test-vm-cluster`. After each recovery, the shop must serve its one order over HTTPS.
+"""
+
+import json
+import sys
+from pathlib import Path
+
+from pipelines import deploy_from_both
+from reader import Failure, Reader
+
+SERVER = Path(__file__).resolve().with_name("server.sh")
+ORDERS = "curl -sS --max-time 20 https://shop.example.com/orders"
+
+
+def point_dns_at(reader: Reader, address: str, name: str = "shop.example.com") -> None:
+    record = json.dumps({"host": name, "addresses": [address]})
+    reader.run(f"curl -fsS -d '{record}' localhost:8055/clear-a localhost:8055/add-a")
+
+
+def check_orders(reader: Reader) -> None:
+    if (page := reader.run(ORDERS)) != "Orders: 1\n":
+        raise Failure(f"the shop has lost its data: {page}")
+
+
+def one_server(reader: Reader) -> None:
+    reader.run(f"{SERVER} create host1")
+    point_dns_at(reader, "192.0.2.1")
+    reader.follow("quickstart", "Set up the server", "Describe the application", "Deploy")
+    reader.follow("quickstart", "Release a change", "Look around")
+
+
+def checklist(reader: Reader) -> None:
+    reader.follow("production", "1. Back up to another place", "2. Restore a backup once")
+    reader.follow("production", "3. Let swarm check the application", "4. Get notified")
+    reader.follow("production", "5. Close what should be private", "6. Plan for updates")
+
+
+def daily_work(reader: Reader) -> None:
+    reader.follow("deploy", "Dry runs", "Rolling back")
+    reader.follow("data", "Running a database")
+    reader.follow("monitoring", "Top")
+    point_dns_at(reader, "192.0.2.1", "swarm.example.com")
+    deploy_from_both(reader)
+
+
+def damaged_data(reader: Reader) -> None:
+    reader.run("swarm compose exec db psql -U shop -c 'delete from orders'")
+    reader.follow("recovery", "Data is damaged")
+    check_orders(reader)
+
+
+def three_hosts(reader: Reader) -> None:
+    reader.run(f"{SERVER} create host2 & {SERVER} create host3 && wait $!")
+    reader.follow("failover", "Add two hosts", "See what a loss would mean")
+    reader.follow("failover", "Keep the site reachable", "A floating address")
+    point_dns_at(reader, "192.0.2.100")
+    reader.wait_for(ORDERS, "Orders: 1\n")
+
+
+def daily_work_on_three_hosts(reader: Reader) -> None:
+    reader.follow("services", "Replicas")
+    reader.follow("debug", "Diagnosing connections")
+    reader.follow("nodes", "Drain a node")
+
+
+def lost_host(reader: Reader) -> None:
+    reader.run(f"{SERVER} destroy host1")
+    reader.wait_for("cat $WORLD/logs/notifications", "hooks.slack.com .*shop_db.*host1")
+    reader.follow("recovery", "A host is lost")
+    check_orders(reader)
+    reader.run(f"{SERVER} create host1")
+    reader.follow("recovery", "Replace the host")
+
+
+def standby(reader: Reader) -> None:
+    # This also takes the database back to where the next guide expects it.
+    reader.follow("data", "Moving a volume")
+    reader.follow("failover", "Keep the data on a second host")
+    reader.wait_for("swarm volume standbys", " ago")
+    reader.follow("failover", "Check the forecast again")
+    reader.run(f"{SERVER} destroy host1")
+    reader.wait_for(ORDERS, "Orders: 1\n", seconds=120)
+    reader.follow("failover", "Switch a host off")
+
+
+def lost_quorum(reader: Reader) -> None:
+    reader.wait_for("swarm volume standbys", "host[23] +host[23] .* ago")
+    reader.run(f"{SERVER} destroy host2")
+    reader.wait_for("swarm status", "NO QUORUM")
+    reader.follow("recovery", "The quorum is lost")
+    reader.wait_for("swarm node ls", "host2 +Down")
+    reader.follow("recovery", "Remove the lost managers")
+    reader.wait_for(ORDERS, "Orders: 1\n")
+
+
+def lost_cluster(reader: Reader) -> None:
+    reader.run(f"{SERVER} destroy host3 && {SERVER} create host1")
+    reader.follow("recovery", "All hosts are lost")
+    point_dns_at(reader, "192.0.2.1")
+    check_orders(reader)
+
+
+def main() -> None:
+    reader = Reader()
+    try:
+        one_server(reader)
+        checklist(reader)
+        daily_work(reader)
+        damaged_data(reader)
+        three_hosts(reader)
+        daily_work_on_three_hosts(reader)
+        lost_host(reader)
+        standby(reader)
+        lost_quorum(reader)
+        lost_cluster(reader)
+    except Failure as failure:
+        logs = "for n in 1 2 3; do ssh -o ConnectTimeout=9 root@host$n journalctl -u swarm -n 60; done; swarm status"
+        sys.exit(f"{reader.attempt(logs).stdout}\nFAILED: {failure}")
+    if reader.outdated:
+        sys.exit("\n".join(["FAILED: the pages show lines that were not printed:", *reader.outdated]))
+    print("All guides passed.")
+
+
+if __name__ == "__main__":
+    main()
