@@ -17,7 +17,7 @@ PREFIX ?= /usr/local
 ARCH := $(shell uname -m)
 # The clients that `make dist` also builds.
 CLIENTS := linux-x86_64 linux-aarch64 macos-aarch64 macos-x86_64 windows-x86_64
-# A prebuilt binary for `install`, `dist`, `test-docker`, `test-compose`, `test-proxy-comparison`, `test-windows`, `bench`, `bench-proxy`, `bench-metrics`, `bench-backup`, `bench-restore`, `bench-standby`, `bench-scale`, `test-vm-systemd` and `test-vm-arm64` to use instead of building one.
+# A prebuilt binary for `install`, `dist`, `test-docker`, `test-compose`, `test-proxy-comparison`, `test-windows`, `bench`, `bench-proxy`, `bench-metrics`, `bench-backup`, `bench-restore`, `bench-standby`, `bench-scale`, `test-vm-systemd`, `test-vm-cluster` and `test-vm-arm64` to use instead of building one.
 BINARY :=
 # $(call with_binary,ARCH,PROFILE): sets the shell variable `binary`.
 with_binary = binary=$(or $(BINARY),$$(scripts/cross-build.sh $(1) $(2)));
@@ -137,9 +137,21 @@ test: ## run the crates' own tests, a few simulator seeds and one three-node dep
 test-all: ## run `make test`, then the kernel, cluster, dashboard and simulator tests
 	scripts/test.sh all $(if $(filter check,$(MAKECMDGOALS)),$(LINTS))
 
-test-release: ## run `make check test-all` and every long target; takes hours
-	$(MAKE) --keep-going SEEDS=1000 check test-all check-api check-workflow test-upgrade test-lifecycle test-long test-log-drivers test-timers test-optimized \
-	  test-ageing test-fleet test-docker test-buildx test-compose test-proxy-comparison test-webapps test-projects test-move-in test-failover test-windows test-wan chaos fuzz test-vm test-vm-arm64
+RELEASE_PARTS := test-all check-api check-workflow test-upgrade test-lifecycle test-long test-log-drivers test-timers test-optimized \
+  test-ageing test-fleet test-docker test-buildx test-compose test-proxy-comparison test-webapps test-projects test-move-in test-failover \
+  test-windows test-wan chaos fuzz test-vm-kernel test-vm-systemd test-vm-cluster test-vm-arm64
+# Has a file for each part that has passed, with the commit that it tested.
+PASSED := target/test-release/$(shell sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)
+test-release: ## run `make check test-all` and every long target; takes hours, and resumes; AGAIN="chaos fuzz" repeats parts
+	$(if $(filter-out $(RELEASE_PARTS),$(AGAIN)),$(error AGAIN has an unknown part; known: $(RELEASE_PARTS)))
+	@mkdir -p $(PASSED) && rm -f $(AGAIN:%=$(PASSED)/%)
+	@$(MAKE) --keep-going $(RELEASE_PARTS:%=$(PASSED)/%)
+	@echo "Each part has passed, at these commits:" && cd $(PASSED) && grep -H . $(RELEASE_PARTS)
+
+$(PASSED)/%:
+	@git describe --always --dirty > $@.running
+	$(MAKE) SEEDS=1000 $(if $(filter test-all,$*),check) $*
+	@mv $@.running $@
 
 test-unit: test-ui test-doc ## run each crate's and the dashboard's tests, without the cluster tests
 	scripts/test.sh profile default
@@ -298,7 +310,7 @@ chaos: ## PostgreSQL, then status and notifications, under random faults; SEED=n
 	CI=true SWARM_CHAOS_SEED=$(or $(SEED),$$RANDOM$$RANDOM) SWARM_CHAOS_SECONDS=$(or $(DURATION),600) \
 	  $(CARGO) nextest run --locked --workspace --run-ignored all --profile chaos --no-capture
 
-test-vm: test-vm-kernel test-vm-systemd ## run test-vm-kernel and test-vm-systemd
+test-vm: test-vm-kernel test-vm-systemd test-vm-cluster ## run test-vm-kernel, test-vm-systemd and test-vm-cluster
 
 test-vm-kernel: ## run the runtime, overlay and single-node tests in a cgroup v2 VM
 	scripts/setup.sh vm
@@ -310,6 +322,13 @@ test-vm-systemd: ## install, upgrade, reboot and purge the .deb in a Debian VM; 
 	$(call with_binary,x86_64,demo) scripts/dist.sh packages "$$binary" target/vm-dist
 	release=$${SWARM_RELEASE_BINARY:-$$(scripts/build-release.sh $(firstword $(RELEASES)))}; \
 	  $(AS_ROOT) env VM_ACCEL=$(VM_ACCEL) scripts/vm-debian.sh systemd target/vm-dist "$$release" $(ONLY)
+
+.PHONY: test-vm-cluster
+test-vm-cluster: $(if $(BINARY),,build-optimized) ## follow the guides on three Debian VMs: install, deploy, back up, lose hosts and recover
+	scripts/setup.sh test vm-cluster
+	rm -rf target/vm-cluster && mkdir -p target/vm
+	scripts/dist.sh deb $(or $(BINARY),target/optimized/swarm) target/vm-cluster
+	$(AS_ROOT) env VM_ACCEL=$(VM_ACCEL) scripts/vm-debian.sh cluster target/vm-cluster/*.deb /usr/bin/python3 -B $(CURDIR)/tests/guides/main.py
 
 test-vm-arm64: ## cross-build for arm64 and run a node in an emulated VM
 	scripts/setup.sh vm-arm64 $(call cross,aarch64)
@@ -344,9 +363,10 @@ lint-ui: ui ## run tsc, eslint and prettier on the dashboard and its browser tes
 
 lint-scripts: ## run shellcheck on the scripts and actionlint on the workflow
 	scripts/setup.sh lint-scripts
-	shellcheck -x src/cli/commands/machine/host.sh tests/webapps/setup.sh tests/projects/setup.sh tests/projects/images/*/usr/local/bin/*.sh tests/cluster/harness/bare-host.sh tests/cluster/lifecycle/app.sh compose/{postgres-ha,floating-address}/*.sh vagrant/scenario.sh packaging/hook.sh packaging/deb/{postinst,prerm,postrm} scripts/{install,dist,check-dist,cross-build,build-client,test-windows,vm-debian}.sh scripts/vm/debian/*.sh
+	shellcheck -x src/cli/commands/machine/host.sh tests/guides/*.sh tests/webapps/setup.sh tests/projects/setup.sh tests/projects/images/*/usr/local/bin/*.sh tests/cluster/harness/bare-host.sh tests/cluster/lifecycle/app.sh compose/{postgres-ha,floating-address}/*.sh vagrant/scenario.sh packaging/hook.sh packaging/deb/{postinst,prerm,postrm} scripts/{install,dist,check-dist,cross-build,build-client,test-windows,vm-debian}.sh scripts/vm/debian/*.sh
 	shellcheck -x --check-sourced .ci/run scripts/{test,isolate,low-priority,cgroup-v2,check-test-plan,check-api,check-workflow,build-release,docs}.sh
 	@if [ -x target/tools/actionlint ]; then target/tools/actionlint .github/workflows/*.yml; \
+	  sed -n '/^name: Deploy/,/^```/p' docs/ci.md | sed '$$d' | target/tools/actionlint -; \
 	else echo "lint-scripts: workflow NOT checked: install actionlint or micromamba" >&2; fi
 
 lint-python: export PYTHONPATH := $(CURDIR)/target/tools/python-lint
@@ -366,6 +386,10 @@ lint-python: ## run ruff, mypy and the unit tests of tests/docker and tests/comp
 	$$PYTHONPATH/bin/ruff format --no-cache --quiet --diff --config tests/docker/pyproject.toml tests/projects
 	$$PYTHONPATH/bin/ruff check --no-cache --quiet --config tests/docker/pyproject.toml --config 'src=["tests/projects"]' tests/projects
 	cd tests/projects && python3 -m mypy --strict --cache-dir $(CURDIR)/target/mypy --no-error-summary .
+	$$PYTHONPATH/bin/ruff format --no-cache --quiet --diff --config tests/docker/pyproject.toml tests/guides
+	$$PYTHONPATH/bin/ruff check --no-cache --quiet --config tests/docker/pyproject.toml --config 'src=["tests/guides"]' tests/guides
+	cd tests/guides && python3 -m mypy --strict --cache-dir $(CURDIR)/target/mypy --no-error-summary .
+	cd tests/guides && python3 -B -m unittest --quiet test_pages
 	$$PYTHONPATH/bin/ruff format --no-cache --quiet --diff --config tests/docker/pyproject.toml compose/shop compose/scheduler
 	$$PYTHONPATH/bin/ruff check --no-cache --quiet --config tests/docker/pyproject.toml compose/shop compose/scheduler
 	python3 -m mypy --strict --cache-dir target/mypy --no-error-summary compose/shop/web/app.py compose/scheduler/gang.py

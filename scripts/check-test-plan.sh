@@ -10,7 +10,7 @@ list() { "${CARGO:-cargo}" nextest list "${options[@]}" --message-format oneline
 
 planned() {
     local profile long
-    long=$(make --dry-run test-release | sed -n 's/.*--run-ignored only --profile \([a-z-]*\).*/\1/p')
+    long=$(make --dry-run --always-make test-release | sed -n 's/.*--run-ignored only --profile \([a-z-]*\).*/\1/p')
     for profile in quick shared exclusive; do list --profile "$profile"; done
     for profile in $long not-tests; do list --profile "$profile" --run-ignored only; done
 }
