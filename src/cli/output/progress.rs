@@ -79,9 +79,10 @@ impl Board {
     }
 }
 
-/// The text without its numbers.
+/// The text without its numbers. A size loses its fraction and its unit too, because they change as it grows.
 fn words(text: &str) -> String {
-    text.chars().filter(|c| !c.is_ascii_digit()).collect()
+    let words = text.split(' ').filter(|word| !word.starts_with(|c: char| c.is_ascii_digit()));
+    words.flat_map(str::chars).filter(|c| !c.is_ascii_digit()).collect()
 }
 
 fn style() -> ProgressStyle {
@@ -108,6 +109,11 @@ mod tests {
             words("waits for web.1.x7 to stop, 9 s at the most")
         );
         assert_ne!(words("1/3: preparing"), words("1/3: running"));
+    }
+
+    #[test]
+    fn a_size_is_one_number() {
+        assert_eq!(words("uploading: 328kB of 24MB"), words("uploading: 1.25MB of 24MB"));
     }
 
     #[test]
