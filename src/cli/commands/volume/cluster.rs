@@ -69,6 +69,9 @@ fn row(volume: &Value, copy: &Value) -> Value {
     let (state, size) = (text(copy, "/State"), int(copy, "/Size"));
     let standby = text(volume, "/StandbyNode");
     let holds_it = text(copy, "/NodeID") == text(volume, "/NodeID");
+    // The record outlives the data. That is a problem only if something needs the volume.
+    let is_removed = state == "missing" && volume["Removed"] == true && list(copy, "/Users").is_empty();
+    let state = if is_removed { "removed" } else { state };
     let status = match (object(volume, "/Move"), text(volume, "/Error")) {
         (Some(_), _) if holds_it && volume["Move"]["IsPromotion"] == true => {
             format!("{state}, its standby on {standby} is being promoted")

@@ -177,6 +177,7 @@ export interface Volume extends Row {
   Tasks: string[];
   Move: { NodeID: string; Node: string; Phase: "copy" | "cutover" } | null;
   Error: string;
+  Removed?: boolean;
 }
 
 export interface HttpRoute extends Row {

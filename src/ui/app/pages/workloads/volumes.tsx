@@ -84,8 +84,8 @@ function State({ row: { name, node, volume, copy } }: { row: Row }) {
       </Detailed>
     );
   }
-  const recorded =
-    nodes.get(node)?.State !== "ready" ? "unreachable" : copy?.State === "missing" ? "missing" : "current";
+  const absent = volume?.Removed && !copy?.Users.length ? "removed" : "missing";
+  const recorded = nodes.get(node)?.State !== "ready" ? "unreachable" : copy?.State === "missing" ? absent : "current";
   return (
     <Detailed detail={volume?.Error && `The last move did not finish: ${volume.Error}`}>
       <StateBadge state={volume ? recorded : (copy?.State ?? "")} />
