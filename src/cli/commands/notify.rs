@@ -166,7 +166,9 @@ pub async fn run(context: &Context, command: NotifyCommand) -> Result<()> {
             each(&args.names, async |name| client.delete(&path(&name, ""), &[]).await.map(drop)).await
         }
         NotifyCommand::Test(args) => {
-            each(&args.names, async |name| client.post(&path(&name, "/test"), &[], None).await.map(drop)).await
+            each(&args.names, async |name| client.post(&path(&name, "/test"), &[], None).await.map(drop)).await?;
+            eprintln!("The test message was accepted. Check that it has arrived.");
+            Ok(())
         }
     }
 }
