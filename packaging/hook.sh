@@ -67,6 +67,7 @@ installed() {
     if ! getent group swarm >/dev/null; then
         systemd-sysusers "$prefix/lib/sysusers.d/swarm.conf" 2>/dev/null || groupadd --system swarm
     fi
+    mkdir -p "$root/etc/swarm"
     replace_other_prefix
     retire_first_release
     systemd_runs || return 0

@@ -19,7 +19,6 @@ def run_job(reader: Reader, name: str, host: str, token: str, commands: list[str
 
 def deploy_from_both(reader: Reader) -> None:
     settings = shlex.quote(first_block("ci", "Over TCP"))
-    reader.run("ssh root@host1 mkdir -p /etc/swarm")
     reader.run(f"echo {settings} | ssh root@host1 'cat > /etc/swarm/daemon.json && systemctl restart swarm'")
     token = reader.run(f"exec 2> /dev/null; {first_block('ci', 'Deploy from a pipeline')}").strip()
     # The package's binary stands in for the static client.
