@@ -122,7 +122,7 @@ cluster() {
     done
     disk "$work/root" "$work/disk.img"
     # The PID namespace ends every server with the command.
-    env -i PATH="$PATH" VM_ACCEL="${VM_ACCEL-}" "$top/scripts/isolate.sh" unshare --pid --kill-child --mount-proc \
+    env -i PATH="$PATH" VM_ACCEL="${VM_ACCEL-}" "$top/scripts/isolate.sh" unshare --uts --pid --kill-child --mount-proc \
         "$top/tests/guides/world.sh" "$work" "$@"
 }
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Sets up what the guides expect around the servers, and runs a command on the reader's computer.
 # usage: tests/guides/world.sh DIRECTORY COMMAND...
-# It needs network, mount and PID namespaces of its own, as scripts/vm-debian.sh gives it. The network has no uplink.
+# It needs network, mount, UTS and PID namespaces of its own, as scripts/vm-debian.sh gives it. The network has no uplink.
 # Docker Hub, Let's Encrypt and S3 are local servers under those names, with a certificate that all machines trust.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
@@ -11,6 +11,9 @@ shift
 gateway=192.0.2.254
 cd "$WORLD"
 mkdir home logs registry s3
+# A stack's history shows the reader's host name and the project's commit.
+hostname laptop
+export GIT_CEILING_DIRECTORIES=$WORLD
 
 serve() { "${@:2}" > "logs/$1" 2>&1 < /dev/null & }
 request() { curl -fsS --retry 60 --retry-delay 1 --retry-all-errors "$@" 2>> logs/curl; }
@@ -36,7 +39,7 @@ cp "$here/nginx.conf" .
 serve nginx nginx -p "$WORLD" -e stderr -c nginx.conf
 
 echo '{"pebble": {"listenAddress": ":14000", "managementListenAddress": ":15000", "httpPort": 80, "tlsPort": 443,
-    "certificate": "tls.crt", "privateKey": "tls.key"}}' > pebble.json
+    "certificate": "tls.crt", "privateKey": "tls.key", "certificateValidityPeriod": 7776000}}' > pebble.json
 serve acme env PEBBLE_VA_NOSLEEP=1 PEBBLE_WFE_NONCEREJECT=0 pebble -dnsserver $gateway:53 -config pebble.json
 request https://acme-v02.api.letsencrypt.org:15000/roots/0 >> ca-certificates.crt
 
