@@ -572,7 +572,7 @@ paths:
   /image-policy/hook:
     post:
       operationId: ImagePolicySetHook
-      summary: Sets or replaces the [admission hook](security.md#admission-hook).
+      summary: Sets or replaces the [admission hook](image-policy.md#admission-hook).
       x-access: full
       parameters:
         - name: body

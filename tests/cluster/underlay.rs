@@ -56,7 +56,7 @@ fn a_routed_network_leaves_the_tunnel_only_where_the_wire_carries_it_and_bird_an
     let (host, switch) = (cluster.host(2), cluster.switch());
     let peer = Ipv4Addr::from(u32::from(host.address) & !0xff | 253);
     shell(&switch, &format!("ip address add {peer}/24 dev br0"));
-    let manual = include_str!("../../docs/networking.md").lines().filter(|line| line.starts_with("protocol "));
+    let manual = include_str!("../../docs/network-reference.md").lines().filter(|line| line.starts_with("protocol "));
     let of_host = manual.collect::<String>().replace("192.0.2.254", &peer.to_string());
     let of_router = format!(
         "protocol device {{}} protocol kernel {{ ipv4 {{ export all; }}; }}

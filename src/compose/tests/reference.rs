@@ -37,7 +37,10 @@ const EXTENSIONS: &[(&str, &str)] = &[
         "deploy.x-min-available",
         "Updates, drains and maintenance [leave this many replicas up](deploy.md#keeping-replicas-available).",
     ),
-    ("deploy.x-endpoints", "[Further names](networking.md#named-endpoints), each for the tasks that pass a probe."),
+    (
+        "deploy.x-endpoints",
+        "[Further names](network-reference.md#named-endpoints), each for the tasks that pass a probe.",
+    ),
     (
         "deploy.x-priority",
         "An integer: tasks may [preempt](scheduling.md#priority-and-preemption) those of a lower priority.",
@@ -69,7 +72,7 @@ const EXTENSIONS: &[(&str, &str)] = &[
     ),
     (
         "ports[].x-proxy-protocol",
-        "`true`: sends the client's address in a [PROXY header](networking.md#proxy-protocol).",
+        "`true`: sends the client's address in a [PROXY header](network-reference.md#proxy-protocol).",
     ),
     ("secrets[].x-env", "Also delivers the secret [as this variable](secrets.md#a-secret-as-a-variable)."),
     ("<secret>.x-command", "Takes the secret [from a program](secrets.md#a-secret-from-a-program)."),
@@ -109,7 +112,7 @@ const RESTRICTED: &[(&str, &str)] = &[
     ("depends_on.<name>.restart", "`true` is ignored with a warning."),
     (
         "networks.<name>.driver_opts",
-        "[Three options](networking.md#interface-settings) have an effect; others yield a warning.",
+        "[Three options](network-reference.md#interface-settings) have an effect; others yield a warning.",
     ),
     ("gpus[].options", "Rejected unless empty."),
     ("deploy.resources.reservations.devices[].options", "Rejected unless empty."),
