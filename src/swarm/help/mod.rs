@@ -80,8 +80,12 @@ fn every_example_parses_and_uses_its_command() {
 }
 
 /// One list per release, with a line `COMMAND | FLAGS` per command. A hidden alias is enough to keep an entry working.
-const RELEASED: [&str; 3] =
-    [include_str!("released/0.1.0.txt"), include_str!("released/0.2.0.txt"), include_str!("released/0.3.0.txt")];
+const RELEASED: [&str; 4] = [
+    include_str!("released/0.1.0.txt"),
+    include_str!("released/0.2.0.txt"),
+    include_str!("released/0.3.0.txt"),
+    include_str!("released/0.4.0.txt"),
+];
 
 #[test]
 fn every_released_command_and_flag_still_exists() {
