@@ -78,7 +78,7 @@ def standby(reader: Reader) -> None:
     # This also takes the database back to where the next guide expects it.
     reader.follow("data", "Moving a volume")
     reader.follow("failover", "Keep the data on a second host")
-    reader.wait_for("swarm volume standbys", " ago")
+    reader.wait_for("swarm volume standbys", "automatic +ok")
     reader.follow("failover", "Check the forecast again")
     reader.run(f"{SERVER} destroy host1")
     reader.wait_for(ORDERS, "Orders: 1\n", seconds=120)
@@ -86,7 +86,7 @@ def standby(reader: Reader) -> None:
 
 
 def lost_quorum(reader: Reader) -> None:
-    reader.wait_for("swarm volume standbys", "host[23] +host[23] .* ago")
+    reader.wait_for("swarm volume standbys", "host[23] +host[23] .* automatic +ok")
     reader.run(f"{SERVER} destroy host2")
     reader.wait_for("swarm status", "NO QUORUM")
     reader.follow("recovery", "The quorum is lost")

@@ -8,7 +8,7 @@ from pathlib import Path
 DOCS = Path(__file__).resolve().parents[2] / "docs"
 # What differs from run to run: times, and most words with a digit. Small counts such as 2 and 1/2 do not, nor does the
 # first host. The other hosts are interchangeable.
-TIME = r"(less than a|about an?|\d+) (second|minute|hour|day|week|month)s?"
+TIME = r"(less than a|about an?|\d+) (second|minute|hour|day|week|month)s?|\d+ (s|min)\b"
 CONSTANT = r"(\d(/\d)?|host1)[,:]?(?!\S)"
 VARIES = re.compile(rf"{TIME}|(?<!\S)(?!{CONSTANT})\S*\d\S*", re.IGNORECASE)
 
