@@ -32,7 +32,7 @@ impl Shim {
         // Both directions closed: nobody is there any more. (Half closed, only the input is over.)
         client.ended |= events & libc::POLLERR != 0 || (events & libc::POLLHUP != 0 && client.input_over);
         match client.role {
-            Role::Asking => self.request(index),
+            Role::Asking => self.request(index, events & libc::POLLHUP != 0),
             Role::Attached { stdin, keep_input_open, .. } => self.attached_input(index, stdin, keep_input_open),
             Role::Starting | Role::Waiting | Role::Executing { .. } | Role::Freezing | Role::Answered => {}
         }
@@ -49,7 +49,7 @@ impl Shim {
         self.feed();
     }
 
-    fn request(&mut self, index: usize) {
+    fn request(&mut self, index: usize, has_hung_up: bool) {
         let client = &mut self.clients[index];
         let request: Request = match decode(&client.input) {
             Ok(None) => return,
@@ -73,6 +73,8 @@ impl Shim {
                 finish(&mut self.clients[index], &response);
             }
             Request::Wait => self.clients[index].role = Role::Waiting,
+            // The daemon has given up and reported a failure. A user who tries again must not get the effect twice.
+            Request::Signal { .. } | Request::Exec { .. } if has_hung_up => self.clients[index].ended = true,
             Request::Signal { signal, pid, all } => self.signal(index, signal, pid, all),
             Request::Exec { process } => self.exec(index, &process),
             Request::Attach { stdin, stdout, stderr, keep_input_open } => {
