@@ -259,10 +259,11 @@ impl Client {
         for warning in response.headers().get_all(api_types::WARNING_HEADER) {
             eprintln!("warning: {}", percent_decode(warning.as_bytes()).decode_utf8_lossy());
         }
-        if response.status().is_success() || response.status() == StatusCode::SWITCHING_PROTOCOLS {
+        let status = response.status();
+        // With 304, a container is already started or stopped as requested.
+        if status.is_success() || matches!(status, StatusCode::SWITCHING_PROTOCOLS | StatusCode::NOT_MODIFIED) {
             return Ok(response);
         }
-        let status = response.status();
         let bytes = self.collect(response.into_body()).await?;
         let words = serde_json::from_slice::<Value>(&bytes).ok();
         let message = words.as_ref().and_then(|value| value["message"].as_str()).map(str::to_owned);

@@ -24,14 +24,6 @@ const TASK_TIMEOUT: Duration = Duration::from_secs(120);
 /// For a node on the same host to close its ports.
 const PORT_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Docker's response if a container is in the wanted state already.
-fn unless_unchanged(result: Result<Value>) -> Result<()> {
-    match result {
-        Ok(_) | Err(CliError::Daemon { status: 304, .. }) => Ok(()),
-        Err(error) => Err(error),
-    }
-}
-
 /// The keys of the services in groups, dependants first.
 pub fn order(survey: &Survey, stack: &Stack) -> Vec<Vec<String>> {
     let keys: BTreeSet<&String> =
@@ -77,7 +69,7 @@ impl Docker {
         let stop = async {
             // With `restart: always`, the host's next boot would start it beside the cluster's.
             client.post(&format!("{path}/update"), &[], Some(&json!({ "RestartPolicy": { "Name": "no" } }))).await?;
-            unless_unchanged(client.post(&format!("{path}/stop"), &[], None).await)?;
+            client.post(&format!("{path}/stop"), &[], None).await?;
             client.get(&format!("{path}/json")).await
         };
         match stop.await {
@@ -107,7 +99,7 @@ impl Docker {
         }
         eprintln!("Starting {} under Docker", container.key);
         let began = Instant::now();
-        while let Err(error) = unless_unchanged(client.post(&format!("{path}/start"), &[], None).await) {
+        while let Err(error) = client.post(&format!("{path}/start"), &[], None).await {
             if began.elapsed() > PORT_TIMEOUT || !error.to_string().contains("address already in use") {
                 return Err(error);
             }
