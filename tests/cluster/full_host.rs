@@ -59,10 +59,10 @@ fn a_request_for_one_object_reads_no_others() {
 }
 
 /// It continues when this is dropped.
-struct StoppedShim(Pid);
+pub struct StoppedShim(Pid);
 
 impl StoppedShim {
-    fn of(pid: &serde_json::Value) -> Self {
+    pub fn of(pid: impl std::fmt::Display) -> Self {
         let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).expect("the container runs");
         let shim = Pid::from_raw(stat.split(' ').nth(3).and_then(|it| it.parse().ok()).expect("it has a parent"));
         kill(shim, Signal::SIGSTOP).expect("the shim runs");
@@ -104,4 +104,31 @@ fn a_shim_that_hangs_holds_up_no_other_container() {
     cluster.wait_running(1, "task", 2, SOON);
     drop(stopped);
     assert_eq!(pids(), before);
+}
+
+#[test]
+fn a_container_whose_shim_hangs_can_be_restarted_killed_and_removed() {
+    let cluster = Cluster::apart("hung-own", 1);
+    cluster.load_app(1);
+    let pid = |name: &str| cluster.api(1, &format!("/containers/{name}/json"))["State"]["Pid"].clone();
+    let lines = ["restart -t0 restart", "rm --force rm", "kill kill", "exec exec mkdir /late"];
+    let before = ["restart", "rm", "kill", "exec"].map(|name| {
+        cluster.swarm(1, &["run", "-d", "--network=none", "--name", name, "app:1", "sleep", "999"]);
+        pid(name)
+    });
+    let stopped = before.each_ref().map(StoppedShim::of);
+    assert_eq!(cluster.api(1, "/containers/exec/stats?stream=0&one-shot=1")["name"], "/exec");
+    // Together, because some wait 30 s for the shim.
+    let commands = lines.map(|line| cluster.swarm_command(1).args(line.split(' ')).spawn().unwrap());
+    assert_eq!(commands.map(|mut command| command.wait().unwrap().success()), [true, true, true, false]);
+    let runs = |pid: &serde_json::Value| std::fs::read_link(format!("/proc/{pid}/exe")).is_ok();
+    assert_eq!(before.each_ref().map(runs), [false, false, false, true]);
+    assert!(runs(&pid("restart")));
+    drop(stopped);
+    // This fails if the exec that timed out has run after all.
+    cluster.swarm(1, &["exec", "exec", "sh", "-c", "sleep 1; mkdir /late"]);
+
+    // Both are in that state already.
+    cluster.swarm(1, &["start", "restart"]);
+    cluster.swarm(1, &["stop", "kill"]);
 }

@@ -280,7 +280,7 @@ impl Maker {
         let (id, task) = (&record.id, record.task);
         let spec = self.engine.containers.spec(id).ok();
         let check = spec.and_then(|spec| Notes::of(&spec).checked).filter(|check| probing::is_on(Some(check)));
-        let age = match self.engine.containers.status(id).await {
+        let age = match self.engine.containers.known_status(id).await {
             Ok(Status::Running { started_at_ms, .. } | Status::Paused { started_at_ms, .. }) => {
                 let now = u64::try_from(clock.wall().0).unwrap_or(0);
                 Duration::from_millis(now.saturating_sub(started_at_ms))
@@ -305,7 +305,7 @@ impl Maker {
     pub async fn remove(&self, record: &Record, following: Option<JoinHandle<()>>) -> Result<(), Refused> {
         let (containers, id) = (&self.engine.containers, &record.id);
         let known = self.engine.attributes(id);
-        if matches!(containers.status(id).await, Ok(Status::Running { .. } | Status::Paused { .. })) {
+        if containers.may_run(id).await {
             self.engine.tell("kill", id, &[("signal", libc::SIGKILL.to_string())]);
             containers.kill(id).await.map_err(|error| failed(&error))?;
         }

@@ -150,7 +150,7 @@ impl LocalEngine {
             spec => spec.map_err(|error| node::error::chain(&error))?,
         };
         let task = task_of(id, &spec).ok_or_else(|| format!("container {id} does not belong to a task"))?;
-        if matches!(self.containers.status(id).await, Ok(Status::Running { .. } | Status::Paused { .. })) {
+        if self.containers.may_run(id).await {
             self.tell("kill", id, &[("signal", libc::SIGKILL.to_string())]);
         }
         self.clean_task(task).await;

@@ -6,10 +6,14 @@
 use super::{Containers, DAMAGED, Error, Result, Status, check_id, io_error};
 use crate::shim::protocol::SPEC_FILE;
 use crate::spec::ContainerSpec;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
+use std::time::Duration;
+
+/// For a shim whose last request timed out. It is still asked, so that its recovery is noticed.
+const SILENT_SHIM_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// A container's specification, as it was read.
 #[derive(Debug)]
@@ -32,6 +36,7 @@ struct Entries {
     revision: u64,
     specs: HashMap<String, Arc<StoredSpec>>,
     started: HashMap<String, Weak<Started>>,
+    silent: HashSet<String>,
 }
 
 impl Cache {
@@ -58,9 +63,19 @@ impl Cache {
         self.lock().started.get(id)?.upgrade()
     }
 
+    /// Records whether the last request to the container's shim timed out.
+    pub fn set_silent(&self, id: &str, is_silent: bool) {
+        if is_silent {
+            self.lock().silent.insert(id.to_owned());
+        } else {
+            self.lock().silent.remove(id);
+        }
+    }
+
     /// Before the record of its exit is removed.
     pub fn forget_run(&self, id: &str) {
         self.lock().started.remove(id);
+        self.set_silent(id, false);
     }
 }
 
@@ -97,12 +112,27 @@ impl Containers {
     /// As [`Self::status`], without asking the shim again. It is for showing a container, and does not notice a shim that hangs.
     pub async fn known_status(&self, id: &str) -> Result<Status> {
         let Some((pid, started_at_ms)) = self.inner.cache.started(id).and_then(|it| it.get().copied()) else {
-            return self.status(id).await;
+            let is_silent = self.inner.cache.lock().silent.contains(id);
+            return if is_silent { self.status_within(id, SILENT_SHIM_TIMEOUT).await } else { self.status(id).await };
         };
         Ok(match self.exit(id)? {
             Some(exit) => Status::Exited(exit),
             None if self.is_paused(id) => Status::Paused { pid, started_at_ms },
             None => Status::Running { pid, started_at_ms },
         })
+    }
+
+    /// Whether its program may have started and not ended. A shim that does not respond proves no exit.
+    pub async fn may_run(&self, id: &str) -> bool {
+        match self.known_status(id).await {
+            Ok(Status::Running { .. } | Status::Paused { .. }) => true,
+            Ok(Status::Created { .. } | Status::Exited(_)) | Err(Error::NotFound(_)) => false,
+            Err(_) => matches!(self.exit(id), Ok(None)),
+        }
+    }
+
+    /// As [`Self::status`], with a shorter timeout.
+    pub(super) async fn status_within(&self, id: &str, limit: Duration) -> Result<Status> {
+        tokio::time::timeout(limit, self.status(id)).await.map_err(|late| self.link_error(id, late.into()))?
     }
 }

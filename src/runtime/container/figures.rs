@@ -34,7 +34,7 @@ pub struct NetworkFigures {
 impl Containers {
     /// Figures of a running container, read now.
     pub async fn figures(&self, id: &str) -> Result<Figures> {
-        let pid = match self.status(id).await? {
+        let pid = match self.known_status(id).await? {
             Status::Created { pid } | Status::Running { pid, .. } | Status::Paused { pid, .. } => pid,
             Status::Exited(_) => {
                 return Err(Error::Refused { id: id.to_owned(), message: "it is not running".to_owned() });

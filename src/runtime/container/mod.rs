@@ -604,6 +604,7 @@ impl Containers {
         // From before the request, so that the answer of one run is never kept for the next.
         let started = self.inner.cache.started(id);
         let response = self.link(id).await?.ask(request).await.map_err(|error| self.link_error(id, error))?;
+        self.inner.cache.set_silent(id, false);
         if let (Some(started), Response::State { pid, running: true, started_at_ms }) = (started, &response) {
             started.get_or_init(|| (*pid, *started_at_ms));
         }
@@ -629,7 +630,11 @@ impl Containers {
             | io::ErrorKind::ConnectionReset
             | io::ErrorKind::BrokenPipe
             | io::ErrorKind::UnexpectedEof => Error::NotFound(id.to_owned()),
-            io::ErrorKind::TimedOut => Error::Timeout(id.to_owned()),
+            // A connection would block once the backlog of a hung shim is full.
+            io::ErrorKind::TimedOut | io::ErrorKind::WouldBlock => {
+                self.inner.cache.set_silent(id, true);
+                Error::Timeout(id.to_owned())
+            }
             _ => io_error("communicate with the shim in", &self.run_dir(id))(error),
         }
     }

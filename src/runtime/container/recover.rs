@@ -33,7 +33,7 @@ const STARTUP_TIMEOUT: Duration = Duration::from_secs(2);
 impl Containers {
     /// As [`Self::status`], with a short timeout. After [`Error::Timeout`] the shim exists and has recorded no exit.
     pub async fn status_at_startup(&self, id: &str) -> Result<Status> {
-        tokio::time::timeout(STARTUP_TIMEOUT, self.status(id)).await.map_err(|_| Error::Timeout(id.to_owned()))?
+        self.status_within(id, STARTUP_TIMEOUT).await
     }
 
     /// Looks at each of these containers once: adopts those whose shim answers, reports those that ended, and kills what

@@ -6,7 +6,6 @@ use crate::backend::images::{failure as image_failure, reader};
 use crate::tasks::{LocalEngine, Notes};
 use api::backend::{CommitRequest, Failure};
 use node::error::chain;
-use runtime::container::Status;
 use runtime::image::{CommitOptions, ImageConfig, Reference, RootParts};
 use runtime::spec::ContainerSpec;
 
@@ -27,7 +26,7 @@ pub async fn commit(
         "" => None,
         text => Some(Reference::parse(text).map_err(image_failure)?),
     };
-    let runs = matches!(engine.containers.status(id).await, Ok(Status::Running { .. }));
+    let runs = engine.containers.may_run(id).await && !engine.containers.is_paused(id);
     let pause = request.pause && runs;
     if pause {
         engine.containers.hold(id).await.map_err(failure)?;

@@ -133,7 +133,11 @@ impl Containers for BoundLocal {
                 standalone::halt(self, id).await?;
             }
             let ended = standalone::ended(self, id);
-            containers.signal(id, number).await.map_err(failure)?;
+            match containers.signal(id, number).await {
+                Err(Error::Timeout(_)) if number == libc::SIGKILL => containers.put_down(id).await.map(drop),
+                sent => sent,
+            }
+            .map_err(failure)?;
             // What stands still could not even end.
             if number == libc::SIGKILL && matches!(containers.status(id).await, Ok(Status::Paused { .. })) {
                 containers.resume(id).await.map_err(failure)?;

@@ -39,7 +39,7 @@ pub async fn record(local: &BoundLocal, id: String, limit: Duration) -> Option<C
         true => Some(Status::Created { pid: 0 }),
         false => match tokio::time::timeout(limit, engine.containers.known_status(&id)).await {
             // It has recorded no exit. A prune must not take it for stopped.
-            Err(_) | Ok(Err(Error::Timeout(_))) => {
+            Err(_) | Ok(Err(Error::Timeout(_) | Error::Refused { .. })) => {
                 record.error = Error::Timeout(id).to_string();
                 Some(Status::Running { pid: 0, started_at_ms: 0 })
             }
@@ -114,6 +114,7 @@ fn add_own(record: &mut ContainerRecord, own: &Seen) {
         Phase::Created | Phase::Starting => ContainerState::Created,
         // As its shim says; one that has just ended is about to be known so.
         Phase::Running => return,
+        Phase::Removing if matches!(record.state, ContainerState::Running | ContainerState::Paused) => return,
         Phase::Waiting(_) => ContainerState::Restarting,
         // It could never be started; why is told all the same.
         Phase::Exited if !kept.past.ran => ContainerState::Created,

@@ -4,7 +4,6 @@ use super::{BoundLocal, exec, grace, signal_number, stop_signal};
 use crate::standalone::{Refused, Seen, Standalone, Until};
 use crate::tasks::Notes;
 use api::backend::{AttachRequest, AttachSession, ContainerEnd, Failure, WaitFor};
-use runtime::container::Status;
 use swarm_core::standalone::Phase;
 
 pub fn failure(refused: Refused) -> Failure {
@@ -76,7 +75,7 @@ pub async fn restart(local: &BoundLocal, id: &str, signal: &str, timeout_s: Opti
     let grace = grace(timeout_s.or(Notes::of(&spec).stop_grace_s));
     // A container that could not start again is left running.
     local.engine.check_container_image(id).await.map_err(|error| Failure::Forbidden(error.0))?;
-    if matches!(containers.status(id).await, Ok(Status::Running { .. } | Status::Paused { .. })) {
+    if containers.may_run(id).await {
         let ended = local.standalone.wait(id, Until::NextExit);
         local.standalone.halt(id, true).await.map_err(failure)?;
         local.engine.tell("kill", id, &[("signal", signal.to_string())]);
