@@ -416,6 +416,7 @@ async fn a_list_has_what_its_filters_let_through() {
         (r#"{"network":["front"]}"#, &one),
         (r#"{"volume":["db"]}"#, &one),
         (r#"{"id":["^cd"]}"#, &two),
+        (r#"{"id":["d"]}"#, &vec![]),
         (r#"{"isolation":["default"]}"#, &both),
     ] {
         assert_eq!(&names(query).await, expected, "{query}");

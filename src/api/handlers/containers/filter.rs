@@ -137,7 +137,9 @@ impl Wanted {
             patterns.is_empty() || patterns.iter().any(|pattern| texts.iter().any(|text| pattern.is_match(text)))
         };
         let is_wanted_name = |name: &String| one_of(&self.names, &[name, &format!("/{name}")]);
-        one_of(&self.ids, &[&container.id])
+        // Docker takes an ID's prefix. Any short text is somewhere inside most IDs.
+        let is_prefix = |pattern: &Regex| pattern.find(&container.id).is_some_and(|found| found.start() == 0);
+        (self.ids.is_empty() || self.ids.iter().any(is_prefix))
             && std::iter::once(&container.name).chain(&container.aliases.compose_name).any(is_wanted_name)
             && self.is_task.is_none_or(|wanted| container.task.is_some() == wanted)
             && self.filters.labels("label", &container.labels)
