@@ -528,6 +528,8 @@ fn progress(service: &Value, all: &[Value], nodes: &BTreeSet<String>) -> Progres
         let (state, node) = (text(task, "/Status/State"), text(task, "/NodeID"));
         // One without a readiness probe says nothing of it.
         let unready = task.pointer("/Status/ContainerStatus/Ready").and_then(Value::as_bool) == Some(false);
+        // It is being stopped, and its state stays "running" until it has ended.
+        let unready = unready || text(task, "/Status/ContainerStatus/Health") == "unhealthy";
         if job { state == "complete" } else { state == "running" && !unready && nodes.contains(node) }
     };
     let wanted = match mode {
@@ -620,6 +622,14 @@ mod tests {
         let found = progress(&service, &tasks, &["a".to_owned()].into());
         assert_eq!((found.running, found.wanted), (1, 3));
         assert_eq!(found.places["1/3"].0, "preparing");
+    }
+
+    #[test]
+    fn an_unhealthy_task_does_not_count_while_it_stops() {
+        let service = json!({"Spec": {"Mode": {"Replicated": {"Replicas": 1}}}});
+        let mut task = task(1, "a", "1", "running");
+        task["Status"]["ContainerStatus"] = json!({"Health": "unhealthy"});
+        assert_eq!(progress(&service, &[task], &["a".to_owned()].into()).running, 0);
     }
 
     #[test]
