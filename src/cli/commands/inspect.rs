@@ -91,13 +91,17 @@ async fn get(client: &Client, kind: Kind, name: &str, size: bool) -> Result<Valu
 }
 
 async fn find(client: &Client, name: &str, size: bool) -> Result<(Object, Value)> {
+    let mut ambiguous = None;
     for kind in Kind::value_variants() {
         match get(client, *kind, name, size).await {
             Ok(value) => return Ok((kind.object(), value)),
+            Err(error @ CliError::Daemon { status: 400, .. }) if matches!(kind, Kind::Container) => {
+                ambiguous = Some(error)
+            }
             // A name may be none for one kind, and a host that is no manager knows nothing of services.
             Err(CliError::Daemon { status: 400 | 404 | 406 | 503, .. }) => {}
             Err(error) => return Err(error),
         }
     }
-    Err(CliError::usage(format!("Error: No such object: {name}")))
+    Err(ambiguous.unwrap_or_else(|| CliError::usage(format!("Error: No such object: {name}"))))
 }
