@@ -148,6 +148,8 @@ fn a_drain_moves_volumes_only_when_asked_and_nothing_else_deletes_them() {
     wait_until("the removal is reported", SOON, || cluster.api(1, "/cluster-volumes/restored")["Removed"] == true);
     let list = ["volume", "ls", "--cluster", "--filter", "name=restored", "--format", "{{.Status}}"];
     assert_eq!(cluster.swarm(1, &list).trim(), "removed");
+    let forecast = cluster.swarm(1, &["node", "plan-loss", &node]);
+    assert!(!forecast.contains("volume restored"), "{forecast}");
     cluster.swarm(target, &["node", "update", "--availability", "drain", "--move-volumes", &node]);
 
     cluster.swarm(1, &["volume", "release", "--force", "restored"]);

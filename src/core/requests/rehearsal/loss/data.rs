@@ -38,7 +38,7 @@ pub(super) fn effects(view: &View, end: &View, node: &Node, now: WallTime) -> Ve
     for record in view.volumes().filter(|it| it.node == node.id && it.released.is_empty()) {
         let (name, backup) = (&record.name, last_backup(view, &record.name));
         seen.insert(name);
-        if copies::is_unwritten(view, record) {
+        if copies::is_unwritten(view, record) || copies::is_removed(view, record) {
             continue;
         }
         if let Some(effect) =
