@@ -13,6 +13,7 @@ use super::journal::{Check, lock};
 use super::project::Project;
 use super::site::{Caller, HOSTS, Site, TARGET};
 use super::traits::TRAITS;
+use crate::full_host::StoppedShim;
 use crate::harness::{Probe as _, SOON, wait_until};
 
 #[derive(Clone, Copy)]
@@ -48,6 +49,7 @@ pub const EVENTS: &[(&str, Act)] = &[
     ("move-volume", Act::Project(|site, project, _| move_data(site, project, project.data_host % 3 + 1))),
     ("prune", Act::Cluster(prune)),
     ("daemon-kill", Act::Host(kill_daemon)),
+    ("hung-shim", Act::Host(hang_a_shim)),
     ("power-cut", Act::Host(cut_power)),
     ("partition", Act::Host(partition)),
     ("drain", Act::Host(drain_and_return)),
@@ -255,6 +257,18 @@ fn deploy_after_upgrade(site: &Site, projects: &mut [Project], before: Vec<BTree
 fn kill_daemon(site: &mut Site, _: &mut [Project], host: u8) {
     site.cluster.dev(&["kill", &host.to_string()]);
     site.cluster.dev(&["start", &host.to_string()]);
+}
+
+/// The daemon restarts while the shim of one database does not respond. That must cost no project a task.
+fn hang_a_shim(site: &mut Site, projects: &mut [Project], host: u8) {
+    let before = each(projects, |project| project.tasks(site));
+    let on_host = projects.iter().filter(|project| project.data_host == host);
+    let task = on_host.flat_map(|project| site.tasks(&format!("{}_db", project.name))).find(|(_, pid)| *pid != 0);
+    let _stopped = task.map(|(_, pid)| StoppedShim::of(pid));
+    kill_daemon(site, projects, host);
+    succeeds(site, &Caller { host: Some(host), ..Caller::default() }, "ps");
+    each(projects, |project| serves_after(site, project, "has restarted beside a hung shim"));
+    projects.iter().zip(before).for_each(|(project, before)| keeps_tasks(site, project, &before, "a hung shim"));
 }
 
 fn cut_power(site: &mut Site, projects: &mut [Project], host: u8) {
