@@ -18,7 +18,7 @@ const NETWORK_ROUNDS: usize = 8;
 /// Each with the number of polls in a row in which it must be seen.
 pub(super) fn problems(view: &View, node: &Node, seen: &Observation, now: WallTime) -> Vec<(Problem, usize)> {
     let mut found = Vec::from_iter(seen.disks.iter().flat_map(|disk| disk.problems(node, now)).map(|it| (it, ROUNDS)));
-    found.extend(seen.silent_shims.iter().map(|container| (shim(view, node, container, now), ROUNDS)));
+    found.extend(shims(view, node, seen, now).map(|it| (it, ROUNDS)));
     if matches!(seen.name_servers, NameServers::Failing | NameServers::NeverWorked) {
         let message = "its name servers do not answer, so its containers cannot resolve outside names".to_owned();
         let problem = of_node(node, "dns", now, message, "check the servers in /etc/resolv.conf there");
@@ -38,17 +38,24 @@ pub(super) fn problems(view: &View, node: &Node, seen: &Observation, now: WallTi
     found
 }
 
-fn shim(view: &View, node: &Node, container: &str, now: WallTime) -> Problem {
+fn shims(view: &View, node: &Node, seen: &Observation, now: WallTime) -> impl Iterator<Item = Problem> {
     let message = |of: String| format!("the shim of {of} does not respond, so the container blocks when it logs");
-    let task = view.tasks_of_node(node.id).find(|task| task.id.container_id() == container);
-    let problem = match task.and_then(|task| Some((task, view.service(task.service)?))) {
-        Some((task, service)) => {
-            let message = message(format!("task {} on {}", task.name(), node.display_name()));
-            let remedy =
-                advise!("check that node's disk; {} replaces the task", Advice::service_restart(&service.spec.name));
-            health::of_service(view, service, "shim", now, message, remedy)
-        }
-        None => of_node(node, "shim", now, message(format!("container {container:.12}")), "restart that container"),
-    };
-    Problem { severity: Severity::Unknown, ..problem }
+    let (mut found, mut standalone) = (Vec::new(), Vec::new());
+    for container in &seen.silent_shims {
+        let task = view.tasks_of_node(node.id).find(|task| task.id.container_id() == *container);
+        let Some((task, service)) = task.and_then(|task| Some((task, view.service(task.service)?))) else {
+            standalone.push(format!("{container:.12}"));
+            continue;
+        };
+        let message = message(format!("task {} on {}", task.name(), node.display_name()));
+        let remedy =
+            advise!("check that node's disk; {} replaces the task", Advice::service_restart(&service.spec.name));
+        found.push(health::of_service(view, service, "shim", now, message, remedy));
+    }
+    // A node has one problem of each kind, so that problem must account for all containers.
+    if let [first, others @ ..] = &standalone[..] {
+        let more = if others.is_empty() { String::new() } else { format!(" (and {} more)", others.len()) };
+        found.push(of_node(node, "shim", now, message(format!("container {first}{more}")), "restart that container"));
+    }
+    found.into_iter().map(|problem| Problem { severity: Severity::Unknown, ..problem })
 }

@@ -285,8 +285,11 @@ fn a_disk_is_as_severe_as_its_harm_and_a_rise_is_announced() {
 #[test]
 fn a_silent_shim_is_named_by_its_service_or_its_node() {
     let mut world = World::new();
-    world.report(10, |seen| seen.silent_shims = [TaskId(1).container_id(), "standalone".into()].into());
+    world.report(10, |seen| seen.silent_shims = [TaskId(1).container_id(), "one".into(), "two".into()].into());
     assert_eq!(world.recorded(), ["node/host3/shim unknown", "service/web/shim unknown"]);
+    let view = world.view();
+    let first = view.monitor().unwrap().problems().next().unwrap();
+    assert!(first.message.contains("container one (and 1 more)"), "{}", first.message);
 }
 
 #[test]
