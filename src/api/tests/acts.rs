@@ -391,6 +391,7 @@ async fn a_list_has_what_its_filters_let_through() {
         id: "cd".repeat(32),
         name: "web.2.y".into(),
         created_ns: 9_000_000_000,
+        image: "pinned:latest@sha256:22".into(),
         state: ContainerState::Exited,
         ..ContainerRecord::default()
     };
@@ -409,6 +410,7 @@ async fn a_list_has_what_its_filters_let_through() {
         (r#"{"before":["web.2.y"]}"#, &one),
         (r#"{"since":["web.1.x"]}"#, &two),
         (r#"{"ancestor":["web"]}"#, &one),
+        (r#"{"ancestor":["pinned"]}"#, &two),
         (r#"{"publish":["8000-9000/tcp"]}"#, &one),
         (r#"{"expose":["53/udp"]}"#, &one),
         (r#"{"expose":["54"]}"#, &vec![]),

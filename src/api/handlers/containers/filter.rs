@@ -70,6 +70,8 @@ impl Ancestor {
             || container.image == self.name
             || container.image_id == self.name
             || tagged(&container.image) == tagged(&self.name)
+            // A task's image is pinned by its digest, and may have no tag on this node.
+            || container.image.split_once('@').is_some_and(|(name, _)| name == tagged(&self.name))
     }
 }
 
