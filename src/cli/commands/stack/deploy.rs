@@ -359,7 +359,7 @@ pub(super) fn waited(told: &Value, asked: bool) -> Vec<Waited> {
     let waited = |service: &Value| Waited {
         id: text(service, "/ID").to_owned(),
         name: text(service, "/Name").to_owned(),
-        asked,
+        asked: asked && text(service, "/Action") != "keep",
         kept: text(service, "/Action") == "keep",
         time: text(told, "/Time").to_owned(),
     };
@@ -414,5 +414,8 @@ mod tests {
             time: String::new(),
         };
         assert_eq!(waited(&told, false), [service("shop_web"), service("shop_api")]);
+        let rollback =
+            json!({"Objects": [object("keep", "service", "shop_db"), object("update", "service", "shop_web")]});
+        assert_eq!(Vec::from_iter(waited(&rollback, true).iter().map(|it| it.asked)), [false, true]);
     }
 }
