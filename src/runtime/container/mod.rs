@@ -211,21 +211,43 @@ impl Containers {
         let creating = Arc::new(());
         self.creating().push((id.to_owned(), Arc::downgrade(&creating)));
         let (state_dir, run_dir) = (self.state_dir(id), self.run_dir(id));
-        match builder().create(&state_dir) {
-            Ok(()) => {}
+        let file = state_dir.join(SPEC_FILE);
+        let text = serde_json::to_vec(spec).map_err(|error| io_error("write", &file)(error.into()))?;
+        let create = move |dir: &Path| {
+            builder().create(dir)?;
+            // Atomically: a reader would report half a file as damage.
+            let written = fsutil::replace(&file, &file.with_extension("new"), &text, fsutil::PRIVATE, Fsync::Never);
+            Ok(written.map_err(io_error("write", &file)))
+        };
+        let result = match self.change_files(id, create).await {
+            Ok(Ok(())) => self.create_in(id, &state_dir, &run_dir).await,
+            Ok(unwritten) => unwritten,
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => return Err(Error::Exists(id.to_owned())),
             Err(error) => return Err(io_error("create", &state_dir)(error)),
-        }
-        let result = self.create_in(id, spec, &state_dir, &run_dir).await;
+        };
         if result.is_err() {
             if let Ok(cgroup) = self.cgroup(id) {
                 let _ = blocking(move || cgroup.remove()).await; // Nothing, unless the shim itself died halfway.
             }
             let _ = std::fs::remove_dir_all(&run_dir);
-            let _ = std::fs::remove_dir_all(&state_dir);
-            self.inner.cache.spec_changed(id);
+            let _ = self.change_files(id, |dir| std::fs::remove_dir_all(dir)).await;
         }
         result
+    }
+
+    /// Changes the container's state directory on a blocking thread, because its disk may stall for seconds.
+    async fn change_files<T: Send + 'static>(
+        &self,
+        id: &str,
+        change: impl FnOnce(&Path) -> io::Result<T> + Send + 'static,
+    ) -> io::Result<T> {
+        let (this, id) = (self.clone(), id.to_owned());
+        let work = move || {
+            let result = change(&this.state_dir(&id));
+            this.inner.cache.spec_changed(&id);
+            result
+        };
+        tokio::task::spawn_blocking(work).await?
     }
 
     /// Whether [`Self::create`] is still at work on the container. Until then it has no status.
@@ -239,16 +261,9 @@ impl Containers {
         creating
     }
 
-    async fn create_in(&self, id: &str, spec: &ContainerSpec, state_dir: &Path, run_dir: &Path) -> Result<()> {
+    async fn create_in(&self, id: &str, state_dir: &Path, run_dir: &Path) -> Result<()> {
         let _ = std::fs::remove_dir_all(run_dir);
         builder().create(run_dir).map_err(io_error("create", run_dir))?;
-        let file = state_dir.join(SPEC_FILE);
-        let text = serde_json::to_vec(spec).map_err(|error| io_error("write", &file)(error.into()))?;
-        // Atomically: a reader would report half a file as damage.
-        let partial = file.with_extension("new");
-        let written = fsutil::replace(&file, &partial, &text, fsutil::PRIVATE, Fsync::Never);
-        self.inner.cache.spec_changed(id);
-        written.map_err(io_error("write", &file))?;
         match self.spawn_shim(id, state_dir, run_dir).await? {
             Response::State { .. } => Ok(()),
             Response::Failed { message, .. } => Err(Error::Create { id: id.to_owned(), message }),
@@ -512,16 +527,10 @@ impl Containers {
         blocking(move || cgroup.remove()).await??;
         self.inner.foreign.forget(id);
         self.inner.cache.forget_run(id);
-        for dir in [self.run_dir(id), self.state_dir(id)] {
-            let removed = std::fs::remove_dir_all(&dir);
-            self.inner.cache.spec_changed(id);
-            match removed {
-                Ok(()) => {}
-                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-                Err(error) => return Err(io_error("remove", &dir)(error)),
-            }
-        }
-        Ok(())
+        let (run_dir, remove) =
+            (self.run_dir(id), |dir: &Path| fsutil::if_present(std::fs::remove_dir_all(dir)).map(drop));
+        remove(&run_dir).map_err(io_error("remove", &run_dir))?;
+        self.change_files(id, remove).await.map_err(io_error("remove", &self.state_dir(id)))
     }
 
     /// Removes the cgroup that all containers and shims have theirs in; says whether it is gone. For when the last
