@@ -183,7 +183,11 @@ impl Agent {
         let wishes = session::Wishes { me, wish, control: parts.session, network: fabric_seen };
         let sessions_run = session::run(endpoint, managers, clock, wishes, outgoing, inbox);
         spawn_until_stop(Box::pin(sessions_run));
-        spawn(Box::pin(shell.run(requests_seen, observed, from_session, stop.clone())));
+        // The shell writes task records. On a worker of the runtime, a stalled disk would also stop the heartbeats.
+        let shell_run =
+            supervisor.fatal_on_panic("agent", shell.run(requests_seen, observed, from_session, stop.clone()));
+        let runtime = tokio::runtime::Handle::current();
+        tasks.spawn_blocking(move || runtime.block_on(shell_run));
         tasks.close();
         Ok(Self { requests, cluster: cluster_seen, connected: connected_seen, sessions, tasks })
     }

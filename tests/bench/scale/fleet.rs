@@ -109,8 +109,13 @@ impl Drop for Fleet {
 pub fn serve(numbers: std::ops::Range<usize>) {
     // The kernel's autogroups share CPU time by session. In one session, all nodes together would weigh as one manager.
     nix::unistd::setsid().expect("a new session");
-    let runtime =
-        tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().expect("a runtime");
+    // Each node's agent occupies a blocking thread.
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(1)
+        .max_blocking_threads(1 << 14)
+        .enable_all()
+        .build()
+        .expect("a runtime");
     let hosts: Vec<Host> = numbers.map(|number| runtime.block_on(Host::start(number))).collect();
     let mut marked: BTreeSet<TaskId> = BTreeSet::new();
     for line in std::io::stdin().lines() {

@@ -18,4 +18,5 @@ mod removal;
 mod route_options;
 mod routes;
 mod schedule;
+mod stalled_disk;
 mod update;
