@@ -325,7 +325,7 @@ test-vm-systemd: ## install, upgrade, reboot and purge the .deb in a Debian VM; 
 
 .PHONY: test-vm-cluster
 test-vm-cluster: $(if $(BINARY),,build-optimized) ## follow the guides on three Debian VMs: install, deploy, back up, lose hosts and recover
-	scripts/setup.sh test vm-cluster
+	scripts/setup.sh test test-docker vm-cluster
 	rm -rf target/vm-cluster && mkdir -p target/vm
 	scripts/dist.sh deb $(or $(BINARY),target/optimized/swarm) target/vm-cluster
 	$(AS_ROOT) env VM_ACCEL=$(VM_ACCEL) scripts/vm-debian.sh cluster target/vm-cluster/*.deb /usr/bin/python3 -B $(CURDIR)/tests/guides/main.py

@@ -102,6 +102,19 @@ def lost_cluster(reader: Reader) -> None:
     check_orders(reader)
 
 
+def move_in(reader: Reader) -> None:
+    posts = "psql -U blog -Atc 'select title from posts'"
+    reader.run(str(SERVER.with_name("old-host.sh")))
+    point_dns_at(reader, "192.0.2.9", "blog.example.com")
+    reader.follow("move-in", "Prepare", "Move")
+    point_dns_at(reader, "192.0.2.1", "blog.example.com")
+    reader.follow("move-in", "Switch over")
+    reader.wait_for("curl -sS https://blog.example.com/upload.txt", "An upload", seconds=30)
+    reader.run(f"swarm compose exec db {posts} | grep -x 'A post'")
+    reader.follow("move-in", "Go back")
+    reader.wait_for(f'ssh root@old-host "docker exec blog-db-1 {posts}"', "A post", seconds=30)
+
+
 def main() -> None:
     reader = Reader()
     try:
@@ -115,6 +128,7 @@ def main() -> None:
         standby(reader)
         lost_quorum(reader)
         lost_cluster(reader)
+        move_in(reader)
     except Failure as failure:
         logs = "for n in 1 2 3; do ssh -o ConnectTimeout=9 root@host$n journalctl -u swarm -n 60; done; swarm status"
         sys.exit(f"{reader.attempt(logs).stdout}\nFAILED: {failure}")

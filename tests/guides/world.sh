@@ -26,7 +26,7 @@ replace /etc/resolv.conf <<< "nameserver $gateway"
 replace /etc/ssl/certs/ca-certificates.crt < ca.crt
 for host in 1 2 3; do request -d "{\"host\": \"host$host\", \"addresses\": [\"192.0.2.$host\"]}" localhost:8055/add-a; done
 
-echo "host* $(cat key.pub)" > known_hosts
+echo "host*,old-host $(cat key.pub)" > known_hosts
 replace /etc/ssh/ssh_config <<END
 IdentityFile $WORLD/key
 UserKnownHostsFile $WORLD/known_hosts
