@@ -60,6 +60,10 @@ fn on_absent_node(view: &View, task: &Task, now: WallTime) -> Option<String> {
     Some(match stay(view, view.service(task.service)?, task)? {
         Stay::Volume(name) => volume::waiting_for(view, &name, node, "is down"),
         Stay::Never => format!("{}, and replace-after is never; drain or remove the node to replace this task", down()),
+        // Its replacement could not start anywhere else.
+        Stay::Until(_) if volume::host_anchor(view, task) == Some(node) => {
+            format!("waiting for its host directory on {}, which is down", view.node_name(node))
+        }
         Stay::Until(due) => format!("{}; this task is replaced in {}", down(), seconds(due.since(now))),
     })
 }

@@ -87,6 +87,8 @@ fn a_lost_host_directory_is_waited_for_until_it_is_released() {
     let release = |world: &World| crate::control::volume::release_host(&world.view(), db, world.now);
     assert!(release(&world).is_err());
     world.node_state(home.0, NodeState::Down);
+    let reason = crate::plan::waiting_reason(&world.view(), &world.only(db), world.now).unwrap();
+    assert!(reason.starts_with("waiting for its host directory"), "{reason}");
     world.pass(MINUTE);
     assert!(world.only(db).status.err.contains("\"swarm service release db\""), "{:?}", world.only(db).status);
     world.apply(&release(&world).unwrap());
