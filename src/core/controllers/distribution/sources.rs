@@ -48,6 +48,12 @@ fn needs(task: &Task, need: &Need) -> bool {
     !task.status.state.is_terminal() && own.stack == need.stack && wanted.any(|it| it == (&need.image, need.restricted))
 }
 
+/// Whether backups are verified in the task's image. That goes on after the task has ended, as in a stopped project.
+fn verifies_in(view: &View, task: &Task, need: &Need) -> bool {
+    let mut policies = view.service(task.service).into_iter().flat_map(|service| &service.spec.backups);
+    policies.any(|policy| !policy.verify.is_empty()) && Need::of(task) == *need
+}
+
 impl<'a> Search<'a> {
     /// The error is the reason why the node gets nothing.
     pub(super) fn new(view: &'a View, node: NodeId, query: &'a Query) -> Result<Self, String> {
@@ -57,7 +63,7 @@ impl<'a> Search<'a> {
                 || volume.standby_copy().is_some_and(|copy| copy.node == node)
         });
         let mut tasks = view.tasks_of_node(node).chain(arriving.flat_map(|volume| view.tasks_of_volume(volume.id)));
-        let task = tasks.find(|task| needs(task, &query.need));
+        let task = tasks.find(|task| needs(task, &query.need) || verifies_in(view, task, &query.need));
         let service = task.map(|task| task.service).or_else(|| kept::fetched_for(view, node, &query.need));
         let service = service.ok_or("no task of this node needs the image")?;
         let platform = view.node(node).and_then(|node| node.description.as_ref()).map(|it| &it.platform);

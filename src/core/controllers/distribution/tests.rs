@@ -235,6 +235,21 @@ fn a_new_leader_waits_briefly_for_a_task_that_it_does_not_know() {
 }
 
 #[test]
+fn a_node_gets_the_image_of_an_ended_task_only_to_verify_a_backup() {
+    for (verify, answer) in [(&[][..], "no task of this node needs the image"), (&["true"][..], "registry")] {
+        let mut world = World::new(1, PINNED, false);
+        let policy = BackupPolicy { verify: strings(verify), ..BackupPolicy::new("data", "s3") };
+        let mut spec = ServiceSpec::new("db", ServiceMode::Global, ContainerSpec::default());
+        spec.backups.push(policy);
+        world.objects.push(Object::Service(Service::new(ServiceId(1), spec).into()));
+        let mut ended = task(1, &world.need);
+        ended.status.state = TaskState::Shutdown;
+        world.set_task(ended);
+        assert_eq!(world.ask(1, &[]), answer);
+    }
+}
+
+#[test]
 fn a_node_gets_only_what_its_tasks_need_and_only_from_the_named_source() {
     let mut world = World::new(3, PINNED, true);
     let public = |name| NodeImage { public: true, ..image("i", name, &["a"]) };
