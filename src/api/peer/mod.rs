@@ -156,10 +156,7 @@ pub async fn locate(call: &Call, text: &str) -> Result<Option<Elsewhere>, ApiErr
     {
         return Ok(there(&view, task));
     }
-    let sees_all = !call.scope.is_read_only() && call.scope.stacks().is_none();
-    if sees_all && call.ports.local.knows_container(text)
-        || !call.select_containers(Selection::Named(text)).await?.is_empty()
-    {
+    if call.has_container(text).await? {
         return Ok(None);
     }
     let here = call.select_containers(Selection::Similar(text)).await?;

@@ -173,6 +173,13 @@ impl Call {
         Ok(containers)
     }
 
+    /// Whether [`Self::select_containers`] has one with this ID or name. A scope that hides nothing needs no record.
+    pub async fn has_container(&self, text: &str) -> Result<bool, ApiError> {
+        let sees_all = !self.scope.is_read_only() && self.scope.stacks().is_none();
+        Ok(sees_all && self.ports.local.knows_container(text)
+            || !self.select_containers(Selection::Named(text)).await?.is_empty())
+    }
+
     /// The volumes of this host, likewise: those that the scope owns.
     pub async fn volumes(&self) -> Result<Vec<VolumeRecord>, ApiError> {
         Ok(self.own_volumes(self.ports.local.volumes().await?))
