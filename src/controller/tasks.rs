@@ -40,7 +40,7 @@ impl TaskStatus {
 }
 
 /// Tokio's task code is compiled again for each type of future, so long-lived tasks share this one.
-type Boxed<T> = std::pin::Pin<Box<dyn Future<Output = T> + Send>>;
+type Boxed<T> = futures_util::future::BoxFuture<'static, T>;
 
 impl Tasks {
     /// Runs `start()` until `stop` is cancelled, and runs it again with backoff whenever it panics or returns.

@@ -516,10 +516,10 @@ async fn converse(
                 Some(Ok(Some(Heard::Maintenance(instruction)))) => control.maintenance.instruct(instruction),
                 Some(Ok(Some(Heard::ConfirmNetwork(index)))) => drop(outgoing.network_asked.send_replace(index)),
                 Some(Ok(Some(Heard::Challenge))) => {
-                        is_challenged = true;
-                        beat.reset_immediately();
-                    }
-                    Some(Ok(Some(Heard::RestartAck))) => {
+                    is_challenged = true;
+                    beat.reset_immediately();
+                }
+                Some(Ok(Some(Heard::RestartAck))) => {
                     control.restart.send_replace(Restart::Committed);
                     break Over::Agent;
                 }
