@@ -165,6 +165,14 @@ async fn the_start_of_an_id_must_mean_one_container_of_the_whole_cluster() {
 }
 
 #[tokio::test]
+async fn an_id_goes_before_a_name_that_equals_it() {
+    let (two, id) = (Two::new().await, "bb".repeat(32));
+    two.own(&"aa".repeat(32), &id, 1);
+    two.own(&id, "meant", 2);
+    assert_eq!(two.manager.get(&format!("/containers/{id}/json")).await.json()["Name"], "/meant");
+}
+
+#[tokio::test]
 async fn a_container_is_found_without_a_leader_wherever_it_is() {
     let two = Two::new().await;
     two.own(&"aa".repeat(32), "mine", 1);

@@ -132,7 +132,9 @@ fn write_networks(container: &ContainerRecord) -> Value {
 
 /// By full ID, name, unique start of the ID, or alias.
 pub async fn find(call: &Call, text: &str) -> Result<ContainerRecord, ApiError> {
-    if let Some(container) = call.select_containers(Selection::Named(text)).await?.into_iter().next() {
+    // A user may give a container the ID of another as its name, or the name of a task.
+    let named = call.select_containers(Selection::Named(text)).await?;
+    if let Some(container) = named.into_iter().max_by_key(|it| (it.id == text, it.task.is_some())) {
         call.audit.container(text, &container);
         return Ok(container);
     }
