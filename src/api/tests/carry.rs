@@ -173,6 +173,16 @@ async fn an_id_goes_before_a_name_that_equals_it() {
 }
 
 #[tokio::test]
+async fn the_last_container_is_the_newest_of_its_second() {
+    let two = Two::new().await;
+    for (nanoseconds, name) in [(1, "a"), (3, "b"), (2, "c")] {
+        two.own(&name.repeat(64), name, 1 << 32);
+        two.manager.local.containers.lock().unwrap().last_mut().unwrap().created_ns += nanoseconds;
+    }
+    assert_eq!(two.names("?limit=3").await, ["b", "c", "a"]);
+}
+
+#[tokio::test]
 async fn a_container_is_found_without_a_leader_wherever_it_is() {
     let two = Two::new().await;
     two.own(&"aa".repeat(32), "mine", 1);

@@ -95,17 +95,19 @@ impl ClusterList {
         let query = query(call, filters, wanted.all());
         let answers = stream::iter(asked).map(|there| ask(call, there, &query)).buffer_unordered(AT_ONCE);
         let mut answers = std::pin::pin!(answers.take_until(tokio::time::sleep(DEADLINE)));
+        let mut by_node = BTreeMap::new();
         while let Some((node, answer)) = answers.next().await {
             match answer {
                 Ok(listed) => {
                     missing.remove(&node);
-                    rows.extend(listed.into_iter().filter(|row| self.made_between(row)));
+                    by_node.insert(node, listed);
                 }
                 Err(error) => {
                     tracing::debug!(%node, error = error.message, "failed to list containers on node")
                 }
             }
         }
+        rows.extend(by_node.into_values().flatten().filter(|row| self.made_between(row)));
         for (node, tasks) in missing {
             rows.extend(self.stored_rows(node, &tasks, wanted, now));
         }
@@ -118,7 +120,8 @@ impl ClusterList {
         }
         rows.iter_mut().for_each(|row| self.name_node(row));
         rows.retain(|row| self.names.labels("label", &labels(row)));
-        sort(&mut rows);
+        // Rows have whole seconds. The sort is stable, so within a second each node's newest container stays first.
+        rows.sort_by_key(|row| std::cmp::Reverse(row["Created"].as_i64().unwrap_or(0)));
         rows
     }
 
@@ -163,12 +166,6 @@ fn task_of(row: &Value) -> Option<TaskId> {
 fn labels(row: &Value) -> BTreeMap<String, String> {
     let labels = row["Labels"].as_object().into_iter().flatten();
     labels.filter_map(|(name, value)| Some((name.clone(), value.as_str()?.to_owned()))).collect()
-}
-
-/// The newest first; what is of the same second always in the same order.
-fn sort(rows: &mut [Value]) {
-    let name = |row: &Value| row["Names"][0].as_str().unwrap_or_default().to_owned();
-    rows.sort_by_cached_key(|row| (std::cmp::Reverse(row["Created"].as_i64().unwrap_or(0)), name(row)));
 }
 
 /// The limit is the manager's: each node's newest need not be the newest of all.
