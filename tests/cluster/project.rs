@@ -324,6 +324,12 @@ fn a_task_outlives_a_slow_start_and_comes_back_under_its_names() {
     laptop.exec("web", "echo > /site/migrated; rm /site/install");
     wait_until("it is healthy", SOON, || laptop.try_sh("swarm status").status.success());
     assert_eq!(laptop.task("web").id, first);
+    let image = laptop.sh("swarm inspect --format '{{.Image}}' shop-web-1");
+    for (names, warnings) in [("shop-web-1 free", 1), ("free shop-web-1", 1), ("free unused", 0)] {
+        let create = format!("swarm create --name $1 {} true", image.trim());
+        let said = laptop.sh(&format!("set -- {names}; ({create} && swarm rename $1 $2 && swarm rm $2) 2>&1"));
+        assert_eq!(said.matches("a project's container is also called shop-web-1").count(), warnings, "{said}");
+    }
     laptop.sh("swarm kill --signal TERM shop-web-1");
     wait_until("the server is started again", SOON, || laptop.task("web").id != first);
     wait_until("its names lead to the new task", SOON, || answers("shop-web-1") && answers(&hostname));

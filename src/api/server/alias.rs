@@ -1,8 +1,9 @@
 //! Finds a task's container by one of its [aliases](swarm_core::model::ContainerAliases). Names and IDs go first, so
 //! that a stack cannot take over the requests for another container.
 
-use crate::backend::{ContainerRecord, ContainerState};
+use crate::backend::{ContainerRecord, ContainerState, Selection};
 use crate::server::error::ApiError;
+use crate::server::request::Call;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use swarm_core::model::Task;
@@ -40,6 +41,20 @@ pub fn in_cluster<'a>(view: &'a View, alias: &str) -> Result<Option<&'a Arc<Task
     let found: Vec<_> = view.tasks().filter(has_it).collect();
     check_one_service(alias, found.iter().map(|task| &task.service_name))?;
     Ok(found.into_iter().max_by_key(|it| (has_run(&it.status) && it.occupies_node(), it.meta.created.index)))
+}
+
+/// The warning for a standalone container that gets a task's alias as its name. That is no conflict, or a stack could
+/// keep others from using any name.
+pub async fn takeover_warning(call: &Call, name: &str) -> Result<Option<String>, ApiError> {
+    let is_in_cluster = call.ports.cluster.known().is_some_and(|view| !matches!(in_cluster(&view, name), Ok(None)));
+    let is_alias =
+        is_in_cluster || !call.select_containers(Selection::Where(&|it| it.aliases.contains(name))).await?.is_empty();
+    Ok(is_alias.then(|| {
+        format!(
+            "a project's container is also called {name}; on this host, commands now reach the standalone container \
+             by that name until you remove or rename it"
+        )
+    }))
 }
 
 #[cfg(test)]

@@ -3,10 +3,11 @@
 use super::find;
 use crate::backend::{ContainerRecord, ContainerState, Failure};
 use crate::json::{Fields, Object, check_log, parse_moment_ns, read_limits, read_restart, read_standalone};
+use crate::server::alias;
 use crate::server::error::ApiError;
 use crate::server::filters::Filters;
 use crate::server::request::{Call, Outcome, created, empty, ok};
-use axum::http::StatusCode;
+use axum::http::{HeaderValue, StatusCode};
 use serde_json::json;
 use std::sync::Arc;
 use swarm_core::model::{KernelLimits, StandaloneSpec};
@@ -36,6 +37,9 @@ pub async fn create(mut call: Call) -> Outcome {
     discard_unknown(&call, &mut spec.kernel_limits, &mut warnings).await?;
     warn_of_memory(&call, spec.resources.limit_memory_bytes, &mut warnings).await?;
     warnings.extend(call.ports.local.admit_container(&spec.container.image).await?);
+    if !name.is_empty() {
+        warnings.extend(alias::takeover_warning(&call, &name).await?);
+    }
     let id = call.ports.local.create_container(name, spec).await?;
     created(Fields::new().set("Id", id).set("Warnings", warnings))
 }
@@ -154,8 +158,13 @@ pub async fn rename(call: Call, id: &str) -> Outcome {
     if name.is_empty() {
         return Err(ApiError::bad("Neither old nor new names may be empty"));
     }
+    let warning = alias::takeover_warning(&call, name).await?;
     call.ports.local.rename(&container.id, name.to_owned()).await?;
-    empty(StatusCode::NO_CONTENT)
+    let mut response = empty(StatusCode::NO_CONTENT)?;
+    if let Some(warning) = warning.and_then(|text| HeaderValue::try_from(text).ok()) {
+        response.headers_mut().append(api_types::WARNING_HEADER, warning);
+    }
+    Ok(response)
 }
 
 /// API `Resources` and `RestartPolicy`; what is absent or zero stays.
