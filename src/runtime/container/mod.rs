@@ -350,6 +350,7 @@ impl Containers {
                 Ok(()) => {}
                 // Refused, such as a signal there is not.
                 Err(error @ Error::Refused { .. }) => return Err(error),
+                Err(Error::Timeout(_)) => return self.stop_without_shim(id, signal, grace).await,
                 Err(_) => return self.kill(id).await,
             }
             if self.cgroup(id)?.is_frozen() {

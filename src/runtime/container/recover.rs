@@ -29,6 +29,7 @@ pub enum Found {
 
 /// A daemon that starts asks its shims in turn, and serves nothing meanwhile.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(2);
+const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 impl Containers {
     /// As [`Self::status`], with a short timeout. After [`Error::Timeout`] the shim exists and has recorded no exit.
@@ -81,6 +82,26 @@ impl Containers {
             Found::Ended(exit) | Found::Lost(exit) => Ok(exit),
             Found::Alive(_) => Err(Error::Running(id.to_owned())),
         }
+    }
+
+    /// As [`Self::stop`], for a container whose shim hangs. A database must still get its chance to shut down cleanly.
+    pub(super) async fn stop_without_shim(&self, id: &str, signal: i32, grace: Duration) -> Result<Exit> {
+        tracing::warn!(container = id, "the container's shim does not respond; sending the stop signal directly");
+        let cgroup = self.cgroup(id)?;
+        // The main process is the oldest one.
+        let aged = cgroup.processes().into_iter().filter_map(|pid| Some((crate::shim::start_time(pid)?, pid)));
+        if let Some((_, pid)) = aged.min() {
+            // SAFETY: kill(2) takes plain numbers; the pid was read from the cgroup just now.
+            unsafe { libc::kill(pid, signal) };
+            if cgroup.is_frozen() {
+                cgroup.freeze(false)?;
+            }
+            let began = tokio::time::Instant::now();
+            while began.elapsed() < grace && cgroup.processes().contains(&pid) {
+                tokio::time::sleep(EXIT_POLL_INTERVAL).await;
+            }
+        }
+        self.kill(id).await
     }
 
     async fn bury(&self, id: &str) -> Result<Found> {
