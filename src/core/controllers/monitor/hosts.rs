@@ -39,7 +39,9 @@ pub(super) fn problems(view: &View, node: &Node, seen: &Observation, now: WallTi
 }
 
 fn shims(view: &View, node: &Node, seen: &Observation, now: WallTime) -> impl Iterator<Item = Problem> {
-    let message = |of: String| format!("the shim of {of} does not respond, so the container blocks when it logs");
+    let message = |of: String| {
+        format!("the shim of {of} does not respond, so its logging blocks and its exit would go unnoticed")
+    };
     let (mut found, mut standalone) = (Vec::new(), Vec::new());
     for container in &seen.silent_shims {
         let task = view.tasks_of_node(node.id).find(|task| task.id.container_id() == *container);
