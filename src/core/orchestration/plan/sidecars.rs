@@ -43,7 +43,11 @@ pub(super) fn scale<R: RngCore>(view: &View, service: &Service, rng: &mut R, pla
     let Some(main) = view.main_of(service) else { return };
     let slots = plan.slots(view, service);
     // One that was only stopped, as when its node seemed lost, runs again whatever its restart policy.
-    let is_over = |slot: &Slot| slot.newest().is_some_and(|task| has_exited(task)) && is_finished(view, service, slot);
+    // A pause holds back the rollback that reopens a slot, so the successor would be of the version that has failed.
+    let is_over = |slot: &Slot| {
+        slot.newest().is_some_and(|task| has_exited(task))
+            && (service.paused.is_some() || is_finished(view, service, slot))
+    };
     let mut served: BTreeSet<TaskId> = BTreeSet::new();
     for (key, slot) in slots.iter() {
         match main_task(view, *key).filter(|task| task.service == main.id && task.desired < TaskState::Remove) {

@@ -277,3 +277,31 @@ fn a_sidecar_that_is_rolled_back_in_a_restarted_pod_does_not_run_again() {
     world.pass(LONG);
     assert_eq!(world.update_state(ids[1]).unwrap().0, UpdateState::RollbackCompleted);
 }
+
+#[test]
+fn a_paused_sidecar_that_has_failed_for_good_waits_for_its_rollback() {
+    let specs = |version| {
+        let [web, mut proxy] = pod(StopFirst, 1, [1, version]);
+        proxy.task.restart.max_attempts = 1;
+        [web, proxy]
+    };
+    let pause = |world: &mut World, id, paused| {
+        let txn = crate::control::pause_service(&world.view(), id, paused, world.now).unwrap();
+        world.apply(&txn);
+    };
+    let mut world = World::upgraded(3);
+    let ids = deploy(&mut world, specs(1));
+    world.pass(LONG);
+    world.fate("proxy:2", Fate::CannotStart);
+    deploy(&mut world, specs(2));
+    world.pass(LONG);
+
+    pause(&mut world, ids[1], true);
+    world.watch = Some(Box::new(|view| {
+        assert!(!view.tasks().any(|task| task.is_wanted() && task.spec.container.image == "proxy:2"));
+    }));
+    world.rollback(ids[1]);
+    world.pass(LONG);
+    pause(&mut world, ids[1], false);
+    assert_runs(&mut world, ids, 1, [1, 1]);
+}
