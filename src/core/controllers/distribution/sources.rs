@@ -63,7 +63,9 @@ impl<'a> Search<'a> {
                 || volume.standby_copy().is_some_and(|copy| copy.node == node)
         });
         let mut tasks = view.tasks_of_node(node).chain(arriving.flat_map(|volume| view.tasks_of_volume(volume.id)));
-        let task = tasks.find(|task| needs(task, &query.need) || verifies_in(view, task, &query.need));
+        let task = tasks
+            .find(|task| needs(task, &query.need))
+            .or_else(|| view.tasks_of_node(node).find(|task| verifies_in(view, task, &query.need)));
         let service = task.map(|task| task.service).or_else(|| kept::fetched_for(view, node, &query.need));
         let service = service.ok_or("no task of this node needs the image")?;
         let platform = view.node(node).and_then(|node| node.description.as_ref()).map(|it| &it.platform);
