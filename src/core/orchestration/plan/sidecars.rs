@@ -85,7 +85,9 @@ fn beside<R: RngCore>(view: &View, service: &Service, main: &Task, rng: &mut R) 
     // A sidecar whose failure has rolled its update back must not run again.
     let has_failed = view.tasks_beside(main, service.id).any(|task| has_exited(task));
     let is_planned = (main.origin != TaskOrigin::Restart || has_failed) && is_open(view, service);
-    match earlier.max_by_key(likeness) {
+    // A service that is started after a stop begins anew, even if its old tasks have not ended yet.
+    let was_stopped = view.tasks_beside(main, service.id).map(|task| task.desired).min() == Some(TaskState::Remove);
+    match earlier.max_by_key(likeness).filter(|_| !was_stopped) {
         None => Some(added(view, service, key, rng))
             .filter(|new| new.spec.network_of == service.spec.task.network_of)
             .unwrap_or_else(|| fresh(service, key, TaskOrigin::Scale, TaskState::Ready, rng)),

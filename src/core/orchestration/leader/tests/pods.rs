@@ -305,3 +305,23 @@ fn a_paused_sidecar_that_has_failed_for_good_waits_for_its_rollback() {
     pause(&mut world, ids[1], false);
     assert_runs(&mut world, ids, 1, [1, 1]);
 }
+
+#[test]
+fn a_sidecar_that_is_started_while_it_still_stops_begins_no_update() {
+    let stop = |world: &mut World, id, stopped| {
+        world.apply(&crate::control::stop_service(&world.view(), &world.service(id), stopped, world.now).unwrap());
+        world.pass(Duration::from_secs(1));
+    };
+    let mut world = World::upgraded(3);
+    world.stop_time = Duration::from_secs(8);
+    let ids = deploy(&mut world, pod(StopFirst, 3, [1, 1]));
+    world.pass(LONG);
+
+    stop(&mut world, ids[1], true);
+    world.update(ids[1], |spec| spec.task.container.image = "proxy:2".to_owned());
+    stop(&mut world, ids[1], false);
+    let view = world.view();
+    let origins: Vec<_> = view.tasks_of_service(ids[1]).filter(|it| it.is_wanted()).map(|it| it.origin).collect();
+    assert_eq!(origins, [TaskOrigin::Scale; 3]);
+    assert_runs(&mut world, ids, 3, [1, 2]);
+}
