@@ -76,11 +76,10 @@ pub(crate) fn queue(record: &mut MonitorRecord, notice: Notice) {
 pub(crate) fn trim(record: &mut MonitorRecord, view: &View, now: WallTime) {
     let channels = view.cluster().into_iter().flat_map(|cluster| &cluster.alerting.channels);
     let channels = channels.filter(|channel| channel.kind != ChannelKind::Heartbeat);
-    let cursors: Vec<_> =
-        channels.map(|it| (record.delivery(it).and_then(|delivery| delivery.sent), it.created)).collect();
-    let is_due = |notice: &Notice| {
-        cursors.iter().any(|(sent, created)| sent.map_or(notice.time >= *created, |sent| notice.number > sent))
-    };
+    let cursors: Vec<_> = channels.map(|it| record.delivery(it).and_then(|delivery| delivery.sent)).collect();
+    // A new channel may have had its first message before that is stored. Its time of creation cannot tell what it still
+    // needs, because that comes from another clock than the notices' times.
+    let is_due = |notice: &Notice| cursors.iter().any(|sent| sent.is_none_or(|sent| notice.number > sent));
     record.notices.retain(|notice| is_due(notice) && now.since(notice.time) < NOTICE_AGE_MAX);
     record.notices.drain(..record.notices.len().saturating_sub(NOTICES_MAX));
 }

@@ -64,6 +64,27 @@ fn a_new_leader_delivers_what_is_left_and_nothing_twice() {
 }
 
 #[test]
+fn a_new_channel_hears_the_end_of_what_it_was_told_although_the_leaders_time_is_behind() {
+    let mut harness = Harness::new(Notifier::default(), []);
+    open(&mut harness, [1]);
+    let channel = Channel::new("ops", ChannelKind::Webhook, "http://localhost/");
+    harness.commit(&control::alerting::add_channel(&harness.store.view(), channel, WallTime(2000)).unwrap());
+    assert_eq!(incidents(&attempts(&mut harness, 0, true)), [1]);
+
+    let view = harness.store.view();
+    let mut record = MonitorRecord::clone(view.monitor().unwrap());
+    assert!(record.deliveries.iter().all(|it| it.sent.is_none()), "the delivery is not stored yet");
+    let ended = record.incidents.remove(0);
+    queue(&mut record, notice_of(&ended, NoticeEvent::Resolved, WallTime(1000)));
+    trim(&mut record, &view, WallTime(1000));
+    harness.commit(&monitor::store(&view, record));
+
+    let messages = attempts(&mut harness, 10, true);
+    let events: Vec<_> = messages.iter().flat_map(|message| &message.notices).map(|notice| notice.event).collect();
+    assert_eq!(events, [NoticeEvent::Resolved]);
+}
+
+#[test]
 fn after_a_recovery_channels_hear_again_what_is_open_and_no_number_is_reused() {
     let mut harness = with_channel(Notifier::default(), ChannelKind::Webhook);
     open(&mut harness, [1]);
