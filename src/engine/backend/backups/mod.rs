@@ -147,6 +147,21 @@ async fn within<T>(timeout: Duration, work: impl Future<Output = Result<T, Failu
     tokio::time::timeout(timeout, work).await.map_err(late)?
 }
 
+/// As [`within`], for a step whose limit is fixed. The error must not send the user to the `timeout` key.
+async fn within_limit<T>(
+    step: &str,
+    limit: Duration,
+    work: impl Future<Output = Result<T, Failure>>,
+) -> Result<T, Failure> {
+    let late = |_| {
+        let limit = swarm_core::units::format_duration(limit);
+        Failure::Internal(format!(
+            "{step} exceeded its fixed limit of {limit}; the host or the target may be overloaded"
+        ))
+    };
+    tokio::time::timeout(limit, work).await.map_err(late)?
+}
+
 impl Backups for BoundBackups {
     fn run(&self, operation: Operation) -> Answer<'_, Reply> {
         Box::pin(self.perform(operation))

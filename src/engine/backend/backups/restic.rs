@@ -1,7 +1,7 @@
 //! Runs restic's commands on one repository, and turns their output into results and errors.
 
 use super::helper::{self, Helper, bind};
-use super::{BoundBackups, Turn, within};
+use super::{BoundBackups, Turn, within_limit};
 use crate::backend::host_access::HostAccess;
 use crate::backend::{internal, usage};
 use api::backend::Failure;
@@ -282,7 +282,8 @@ impl<'a> Restic<'a> {
     }
 
     async fn query(&self, args: &[&str]) -> Result<Report, Failure> {
-        within(QUERY_TIMEOUT, Box::pin(self.run(args, None, None, QUERY_RETRIES))).await
+        let step = format!("restic {}", args.first().unwrap_or(&""));
+        within_limit(&step, QUERY_TIMEOUT, Box::pin(self.run(args, None, None, QUERY_RETRIES))).await
     }
 
     /// `unlock` removes only locks that nobody has renewed for 30 minutes.
@@ -295,7 +296,12 @@ impl<'a> Restic<'a> {
         let run = async |options: &[&str]| {
             let args = [options, args].concat();
             // The future is large, and each caller would hold copies of it on the stack.
-            within(TRANSFER_TIMEOUT, Box::pin(self.run(&args, mount.clone(), progress, TRANSFER_RETRIES))).await
+            within_limit(
+                "restic",
+                TRANSFER_TIMEOUT,
+                Box::pin(self.run(&args, mount.clone(), progress, TRANSFER_RETRIES)),
+            )
+            .await
         };
         let report = run(&[]).await?;
         if report.code != LOCKED {

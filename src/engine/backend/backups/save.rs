@@ -2,7 +2,7 @@
 
 use super::freeze::ShadowTurn;
 use super::restic::Restic;
-use super::{BoundBackups, Turn, within};
+use super::{BoundBackups, Turn, within, within_limit};
 use crate::backend::{internal, on_own_thread};
 use crate::tasks::container_id;
 use api::backend::{Failure, FileContent};
@@ -247,8 +247,9 @@ impl After {
         let hook = async move {
             let mut result = Ok(());
             for (task, command) in commands(&save, |policy| &policy.after).into_iter().rev() {
-                result = result
-                    .and(within(AFTER_TIMEOUT, backups.execute(Some(task), "the after command", command, None)).await);
+                let step = "the after command";
+                let run = backups.execute(Some(task), step, command, None);
+                result = result.and(within_limit(step, AFTER_TIMEOUT, run).await);
             }
             result
         };
