@@ -136,7 +136,7 @@ fn a_failed_backup_says_why_and_leaves_no_snapshot_and_the_service_running() {
     let backup = || cluster.try_swarm(1, &["volume", "backup", "s_data"]);
     cluster.deploy(1, "s", &stack("command: 'echo half; echo out of tea >&2; exit 3', after: 'touch /data/after'"));
     let task = cluster.wait_running(1, "s_app", 1, SOON).remove(0);
-    assert_fails(&backup(), "the backup command exited with 3: out of tea");
+    assert_fails(&backup(), "s_data on offsite: failed: the backup command exited with 3: out of tea");
     wait_until("the after command has run", SOON, || file(&cluster, 1, "s_data", "after").exists());
     assert!(snapshots(&cluster).is_empty());
 

@@ -102,7 +102,7 @@ async fn follow(client: &Client, started: &[Value]) -> Result<Vec<CliError>> {
                 continue;
             }
             Some((_, "", error)) => {
-                watch.end(name, None);
+                watch.fail(name, error);
                 failures.push(CliError::usage(format!("volume {name} was not restored: {error}")));
                 continue;
             }

@@ -147,10 +147,13 @@ pub async fn run(client: &Client, path: &str, duty: &str, detach: bool) -> Resul
                 }
                 _ => Err("its settings were changed meanwhile"),
             };
-            watch.end(&label, outcome.as_deref().ok());
-            let failed =
-                |error: &str| CliError::usage(format!("the {} of {label} failed: {error}", duty.to_lowercase()));
-            failures.extend(outcome.err().map(failed));
+            match outcome {
+                Ok(result) => watch.end(&label, Some(&result)),
+                Err(error) => {
+                    watch.fail(&label, error);
+                    failures.push(CliError::usage(format!("the {} of {label} failed: {error}", duty.to_lowercase())));
+                }
+            }
             false
         });
     }

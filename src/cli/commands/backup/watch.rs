@@ -67,6 +67,11 @@ impl Watch {
         self.board.set(label, &format!("{label}: {}", if result.is_some() { "done" } else { "failed" }));
         self.results.extend(result.map(|result| escape::line(&format!("{label}: {result}")).to_string() + "\n"));
     }
+
+    /// Shows the reason at once, because the other work may go on for long.
+    pub fn fail(&mut self, label: &str, reason: &str) {
+        self.board.set(label, &format!("{label}: failed: {reason}"));
+    }
 }
 
 impl Drop for Watch {
