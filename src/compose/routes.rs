@@ -37,6 +37,22 @@ pub(crate) fn add(context: &mut Context<'_>, service: &Node, path: &str, endpoin
         let (item, key) = (&items[index], key_of(field));
         context.report.error(item.get(&key).unwrap_or(item).pos, &join(&at(index), &key), reason);
     }
+    for (index, (route, item)) in endpoint.routes.iter().zip(items).enumerate() {
+        if let Some(target) = published_as(&endpoint.ports, route.port) {
+            let message = format!(
+                "{} is the port that is published on the hosts, but a route needs the container's port; did you mean {target}?",
+                route.port
+            );
+            context.report.warn(item.get("port").unwrap_or(item).pos, &join(&at(index), "port"), message);
+        }
+    }
+}
+
+/// The container's port behind `port`, if `ports` knows that number only as a published one.
+fn published_as(ports: &[PortConfig], port: u16) -> Option<u16> {
+    let tcp = || ports.iter().filter(|it| it.protocol == Protocol::Tcp);
+    let mapping = tcp().find(|it| port != 0 && it.published_port == port)?;
+    tcp().all(|it| it.target_port != port).then_some(mapping.target_port)
 }
 
 /// `max_body` for `MaxBody`, and `tls` for `TLS`.

@@ -30,6 +30,16 @@ fn routes_have_defaults_and_survive_the_canonical_form() {
 }
 
 #[test]
+fn a_route_to_the_published_port_is_warned_of() {
+    let file = |ports| service(&format!("ports: {ports}\nx-routes: [{{host: a.example, port: 8080}}]"));
+    let warnings = loaded(&[&file("['8080:3000']")]).warnings;
+    assert!(warnings.len() == 1 && warnings[0].to_string().ends_with("did you mean 3000?"), "{warnings:?}");
+    for ports in ["['8080:8080']", "['8080:3000', '9000:8080']", "['8080:3000/udp']", "['9000:3000']"] {
+        assert_eq!(routes(&[&file(ports)])[0].port, 8080);
+    }
+}
+
+#[test]
 fn the_secrets_of_a_route_have_the_stack_s_names_and_are_not_mounted() {
     let file = service("x-routes: [{host: a.example, port: 80, tls: {certificate: chain, key: key}}]")
         + "secrets: {chain: {file: ./token.txt}, key: {external: true}}\n";
