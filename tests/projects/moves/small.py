@@ -75,7 +75,7 @@ def rejections(site: Site) -> None:
         site.write("compose.yaml", original)
 
     check("web:/named" in site.move("--dry-run"), "the dry run does not list a volume")
-    rejected("no container of project other", "-p", "other")
+    rejected("no container of project other, only of shop", "-p", "other")
     rejected("names no mount", "--no-copy", "web:/typo")
     write_project(site, MOUNTS)
     rejected("--no-copy 'web:/settings.txt'")

@@ -9,6 +9,7 @@ use crate::json::{flag, int, list, text, texts};
 use crate::output::logs::{Output, Reader};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use swarm_core::model::{LABEL_NAMESPACE, clean_path};
 
 pub const LABEL_PROJECT: &str = "com.docker.compose.project";
@@ -158,6 +159,18 @@ impl Docker {
         let slot = label("com.docker.compose.container-number")?.parse().ok()?;
         let is_own = label(LABEL_PROJECT)? == self.project && label("com.docker.compose.oneoff")? == "False";
         is_own.then_some((label("com.docker.compose.service")?.to_owned(), slot, false))
+    }
+
+    /// The names of all projects and stacks that have a container.
+    pub async fn projects(&self) -> Result<BTreeSet<String>> {
+        let mut names = BTreeSet::new();
+        for client in &self.hosts {
+            for listed in containers(client, "").await? {
+                let label = |name: &str| listed["Labels"][name].as_str();
+                names.extend(label(LABEL_NAMESPACE).or(label(LABEL_PROJECT)).map(str::to_owned));
+            }
+        }
+        Ok(names)
     }
 
     pub async fn survey(&self) -> Result<Survey> {

@@ -114,7 +114,9 @@ impl Move<'_> {
         self.journal.before = self.docker.survey().await?.after(&self.journal.before);
         if self.journal.before.containers.is_empty() {
             let hint = "name the project with -p; after \"docker compose down\", run \"docker compose create\" there";
-            return Err(CliError::hinted(format!("Docker has no container of project {name}"), hint));
+            let others = Vec::from_iter(self.docker.projects().await?.into_iter().filter(|other| *other != *name));
+            let others = if others.is_empty() { String::new() } else { format!(", only of {}", others.join(", ")) };
+            return Err(CliError::hinted(format!("Docker has no container of project {name}{others}"), hint));
         }
         self.adapt(!dry_run && !self.args.yes)?;
         let matched = self.match_mounts().await?;
