@@ -79,15 +79,17 @@ fn beside<R: RngCore>(view: &View, service: &Service, main: &Task, rng: &mut R) 
         let its_main = old.network_of.and_then(|id| view.task(id));
         (its_main.map(|it| (it.spec_version == main.spec_version, it.up_since.is_some())), old.meta.created.index)
     };
+    // A service that is started after a stop begins anew, even if its removed tasks have not ended yet.
     let earlier = view
         .tasks_of_service(service.id)
+        .filter(|old| old.desired < TaskState::Remove)
         .filter(|old| old.replica() == main.replica() && old.spec.network_of == service.spec.task.network_of);
     // A sidecar whose failure has rolled its update back must not run again.
     let has_failed = view.tasks_beside(main, service.id).any(|task| has_exited(task));
-    let is_planned = (main.origin != TaskOrigin::Restart || has_failed) && is_open(view, service);
-    // A service that is started after a stop begins anew, even if its old tasks have not ended yet.
-    let was_stopped = view.tasks_beside(main, service.id).map(|task| task.desired).min() == Some(TaskState::Remove);
-    match earlier.max_by_key(likeness).filter(|_| !was_stopped) {
+    // Pods that return with their node wait for their turn, or a broken version would take them all down at once.
+    let is_new_pod = main.origin != TaskOrigin::Restart && main.up_since.is_none();
+    let is_planned = (is_new_pod || has_failed) && is_open(view, service);
+    match earlier.max_by_key(likeness) {
         None => Some(added(view, service, key, rng))
             .filter(|new| new.spec.network_of == service.spec.task.network_of)
             .unwrap_or_else(|| fresh(service, key, TaskOrigin::Scale, TaskState::Ready, rng)),

@@ -312,16 +312,39 @@ fn a_sidecar_that_is_started_while_it_still_stops_begins_no_update() {
         world.apply(&crate::control::stop_service(&world.view(), &world.service(id), stopped, world.now).unwrap());
         world.pass(Duration::from_secs(1));
     };
-    let mut world = World::upgraded(3);
-    world.stop_time = Duration::from_secs(8);
+    for with_main in [false, true] {
+        let mut world = World::upgraded(3);
+        world.stop_time = Duration::from_secs(8);
+        let ids = deploy(&mut world, pod(StopFirst, 3, [1, 1]));
+        world.pass(LONG);
+
+        let stopped = if with_main { &ids[..] } else { &ids[1..] };
+        stopped.iter().for_each(|id| stop(&mut world, *id, true));
+        world.update(ids[1], |spec| spec.task.container.image = "proxy:2".to_owned());
+        stopped.iter().for_each(|id| stop(&mut world, *id, false));
+        let view = world.view();
+        let origins: Vec<_> = view.tasks_of_service(ids[1]).filter(|it| it.is_wanted()).map(|it| it.origin).collect();
+        assert_eq!(origins, [TaskOrigin::Scale; 3], "with its main service: {with_main}");
+        assert_runs(&mut world, ids, 3, [1, 2]);
+    }
+}
+
+#[test]
+fn pods_that_return_with_their_node_do_not_all_get_a_broken_sidecar() {
+    let mut world = World::upgraded(1);
     let ids = deploy(&mut world, pod(StopFirst, 3, [1, 1]));
     world.pass(LONG);
+    let mains = |world: &World| world.running(ids[0]).iter().map(|task| task.id).collect::<Vec<_>>();
+    let before = mains(&world);
 
-    stop(&mut world, ids[1], true);
+    world.node_state(1, NodeState::Down);
+    world.pass(LONG);
+    world.fate("proxy:2", Fate::CannotStart);
     world.update(ids[1], |spec| spec.task.container.image = "proxy:2".to_owned());
-    stop(&mut world, ids[1], false);
-    let view = world.view();
-    let origins: Vec<_> = view.tasks_of_service(ids[1]).filter(|it| it.is_wanted()).map(|it| it.origin).collect();
-    assert_eq!(origins, [TaskOrigin::Scale; 3]);
-    assert_runs(&mut world, ids, 3, [1, 2]);
+    world.pass(Duration::from_secs(1));
+    world.node_state(1, NodeState::Ready);
+    world.pass(LONG);
+
+    assert_eq!(mains(&world), before);
+    assert_eq!(receivers(&world.view()).len(), 2);
 }
