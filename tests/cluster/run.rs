@@ -153,6 +153,20 @@ fn a_container_keeps_its_files_its_name_and_its_limits_until_it_is_removed(clust
 }
 
 #[test]
+fn a_container_with_a_health_check_has_a_status_as_soon_as_it_has_started() {
+    let cluster = host("runhealth");
+    let post = |path: &str, body| cluster.try_api(1, "POST", path, body).expect("a response").status;
+    let check = serde_json::json!({"Test": ["CMD", "false"], "Retries": 100});
+    let body = serde_json::json!({"Image": "app:1", "Cmd": ["sleep", "100000"], "Healthcheck": check});
+    // The inspect races with the start of the checks, so one container would show little.
+    for number in 0..20 {
+        assert_eq!(post(&format!("/containers/create?name=c{number}"), Some(&body)), 201);
+        assert_eq!(post(&format!("/containers/c{number}/start"), None), 204);
+        assert_eq!(cluster.api(1, &format!("/containers/c{number}/json"))["State"]["Health"]["Status"], "starting");
+    }
+}
+
+#[test]
 fn a_container_is_started_again_as_its_policy_says_and_tells_of_its_health() {
     prereq::require!("docker");
     let cluster = host("runagain");

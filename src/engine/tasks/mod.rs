@@ -45,6 +45,7 @@ use node::agent::engine::{
     Contents, Engine, EngineError, Exited, Found, LogLine, LogLines, LogQuery, NotStarted, Prepared, Probed, Progress,
     Started, Usage,
 };
+use node::agent::probing;
 use node::logs::merge::Followed;
 use runtime::Containers;
 use runtime::container::{Error, LogOptions, MarkedLogStream, Status};
@@ -275,6 +276,10 @@ impl Engine for LocalEngine {
             }
             if let Ok(spec) = engine.containers.spec(&id) {
                 engine.events.tell_attached(&id, &spec);
+                // Clients inspect a container as soon as it has started, and take no health status for no health check.
+                if probing::is_on(Notes::of(&spec).checked.as_ref()) {
+                    engine.judged(task, Health::Starting, 0);
+                }
             }
             engine.tell("start", &id, &[]);
             let pid = match engine.containers.status(&id).await {
