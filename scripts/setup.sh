@@ -223,15 +223,15 @@ take_bench_image() {
     rm -rf "$work"
 }
 
-# Fetches the package lists of Debian testing and unstable into a new directory. Sets the caller's `work` to that, and
-# its `apt` to the options that make apt use them.
-use_debian_testing() {
+# use_debian SUITE...: fetches the package lists of these suites into a new directory. Sets the caller's `work` to that,
+# and its `apt` to the options that make apt use them.
+use_debian() {
     local keyring=/usr/share/keyrings/debian-archive-keyring.gpg site suite
     apt_update
     site=$(apt-get indextargets --format '$(REPO_URI)' 'Origin: Debian' 'Label: Debian' | sed -n 1p)
     [ -n "$site" ] || return
     work=$(mktemp -d); mkdir -p "$work"/{lists,cache/archives}/partial
-    for suite in testing unstable; do echo "deb [signed-by=$keyring] $site $suite main"; done > "$work/sources.list"
+    for suite in "$@"; do echo "deb [signed-by=$keyring] $site $suite main"; done > "$work/sources.list"
     apt=(-qq -o "Dir::Etc::sourcelist=$work/sources.list" -o Dir::Etc::sourceparts=- -o "Dir::State::lists=$work/lists"
         -o "Dir::Cache=$work/cache" -o Acquire::Languages=none -o APT::Sandbox::User=root)
     apt-get "${apt[@]}" update >&2
@@ -242,9 +242,22 @@ take_wireguard_go() {
     local program=$top/target/tools/wireguard-go work apt
     [ -x "$program" ] && return
     say "fetching wireguard-go into target/tools"
-    use_debian_testing || return
+    use_debian testing unstable || return
     (cd "$work" && apt-get "${apt[@]}" download wireguard-go && dpkg-deb -x ./*.deb . \
         && usr/bin/wireguard-go --version >/dev/null && install -D usr/bin/wireguard-go "$program")
+    rm -rf "$work"
+    [ -x "$program" ]
+}
+
+# Debian 12's QEMU 7 emulates too slowly for three hosts on two cores, which then miss Raft's heartbeats. The backport
+# goes into target/tools/qemu, and uses the libraries and the firmware of the installed package.
+take_qemu() {
+    local program=$top/target/tools/qemu/qemu-system-x86_64 work apt
+    [ ! -x "$program" ] && [[ $(qemu-system-x86_64 --version) = *"version 7."*deb12* ]] || return 0
+    say "fetching a newer QEMU into target/tools/qemu"
+    use_debian bookworm-backports || return
+    (cd "$work" && apt-get "${apt[@]}" download qemu-system-x86/bookworm-backports && dpkg-deb -x ./*.deb . \
+        && usr/bin/qemu-system-x86_64 --version >/dev/null && install -D usr/bin/qemu-system-x86_64 "$program")
     rm -rf "$work"
     [ -x "$program" ]
 }
@@ -266,7 +279,7 @@ take_docker_28() {
     local PATH=$into/bin:$PATH:/usr/sbin work version package program wanted=() apt
     is_docker_28 dockerd && is_docker_28 docker && { [ ! -d "$into" ] || [ -x "$top/target/tools/docker-buildx" ]; } && return
     say "fetching Docker 28 (not its service) into target/tools/docker-28"
-    use_debian_testing || return
+    use_debian testing unstable || return
     version=$(apt-cache "${apt[@]}" madison docker.io | awk '$3 ~ /^28\./ && !found++ { print $3 }')
     [ ! -e "$into/bin/docker" ] && is_docker_28 docker || wanted=("docker-cli=$version")
     if [ -n "$version" ] && (cd "$work" && apt-get "${apt[@]}" download "docker.io=$version" containerd docker-buildx "${wanted[@]}" \
@@ -410,7 +423,8 @@ for part in "$@"; do
             take_postgres || die "cannot get PostgreSQL"
             take_conda restic restic=0.18 || die "cannot get restic: install it, or micromamba" ;;
         vm-cluster) packages qemu-system-x86_64=qemu-system-x86 mmdebstrap=mmdebstrap mke2fs=e2fsprogs ssh=openssh-client wget=wget \
-                /usr/bin/python3=python3 /usr/lib/python3/dist-packages/yaml=python3-yaml ;;
+                /usr/bin/python3=python3 /usr/lib/python3/dist-packages/yaml=python3-yaml
+            take_qemu || say "cannot get QEMU from bookworm-backports: the emulated hosts may be too slow" ;;
         vm-arm64) packages qemu-system-aarch64=qemu-system-arm mmdebstrap=mmdebstrap mke2fs=e2fsprogs cpio=cpio depmod=kmod xz=xz-utils ;;
         cross) case $(uname -m) in
                 aarch64) packages cc=gcc x86_64-linux-gnu-gcc=gcc-x86-64-linux-gnu /usr/x86_64-linux-gnu/include/stdlib.h=libc6-dev-amd64-cross ;;

@@ -16,6 +16,7 @@ say() { printf 'vm-debian: %s\n' "$*" >&2; }
 die() { say "$*"; exit 1; }
 
 top=$(cd "$(dirname "$0")/.." && pwd)
+PATH=$top/target/tools/qemu:$PATH
 vm=$top/target/vm guest=$top/scripts/vm/debian
 [ "$(id -u)" = 0 ] || die "must run as root"
 mkdir -p "$vm"

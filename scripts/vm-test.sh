@@ -17,6 +17,7 @@ say() { printf 'vm-test: %s\n' "$*" >&2; }
 die() { say "$*"; exit 1; }
 
 top=$(cd "$(dirname "$0")/.." && pwd)
+PATH=$top/target/tools/qemu:$PATH
 vm=$top/target/vm root=$top/target/vm/root boot=$top/target/vm/boot
 [ "$(uname -m)" = x86_64 ] || die "only x86_64 is supported"
 [ $# -gt 0 ] || set -- runtime overlay swarm
