@@ -10,7 +10,7 @@ DOCS = Path(__file__).resolve().parents[2] / "docs"
 # first host. The other hosts are interchangeable.
 TIME = r"(less than a|about an?|\d+) (second|minute|hour|day|week|month)s?|\d+ (s|min)\b"
 CONSTANT = r"(\d(/\d)?|host1)[,:]?(?!\S)"
-VARIES = re.compile(rf"{TIME}|(?<!\S)(?!{CONSTANT})\S*\d\S*", re.IGNORECASE)
+VARIES = re.compile(rf"\(?({TIME})|(?<!\S)(?!{CONSTANT})\S*\d\S*", re.IGNORECASE)
 
 
 @dataclass

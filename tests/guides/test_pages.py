@@ -34,3 +34,8 @@ class Pages(unittest.TestCase):
         command = Command("", ["3ef81bb5   5 seconds ago   ok", "...", "Orders: 1"])
         self.assertEqual(command.missing_from("a0c2 About a minute ago ok\nmore\nOrders: 1\n"), [])
         self.assertEqual(command.missing_from("a0c2 1 second ago failed\nOrders: 0\n"), command.shown[::2])
+
+    def test_a_time_in_parentheses_may_have_another_unit(self) -> None:
+        command = Command("", ["backup (2 minutes ago, 36.3MB)"])
+        for age in ["52 seconds", "About a minute"]:
+            self.assertEqual(command.missing_from(f"backup ({age} ago, 36.1MB)"), [])
