@@ -56,7 +56,8 @@ fn a_project_goes_back_to_its_backup_in_place_and_as_a_copy_although_its_leader_
     assert_eq!([rows("check"), rows("shop"), exec("check_web", "cat /tmp/seen")], ["old\nold", "new\nnew", "2"]);
     assert_eq!(laptop.sh("swarm stack services --format '{{.Ports}}' check"), "");
 
-    assert!(laptop.sh("swarm stack restore --detach shop").contains("Run again on the older data: shop_migrate"));
+    let plan = laptop.sh("swarm stack restore --detach shop");
+    assert!(plan.contains("started again: shop_db, shop_web\nRun again on the older data: shop_migrate"), "{plan}");
     cluster.dev(&["kill", "1"]);
     cluster.dev(&["start", "1"]);
     wait_until("the restore has ended", SOON * 2, || {

@@ -148,11 +148,13 @@ fn write(view: &View, run: &RestoreRun, now: WallTime) -> Restore {
             members.get(stack.name.as_str()).into_iter().flatten().filter(|_| stack.step == RestoreStep::Starting);
         let waiting = services.filter_map(|it| Some(format!("{}: {}", it.spec.name, readiness(view, it, now)?.1)));
         let held = || stack.held.iter().filter_map(|id| Some(view.service(*id)?.spec.name.clone()));
+        let mut restarts: Vec<String> = held().filter(|name| !stack.reruns.contains(name)).collect();
+        restarts.sort();
         RestoredStack {
             name: stack.name.clone(),
             step: stack.step,
             volumes: stack.volumes.iter().map(|volume| write_volume(view, volume)).collect(),
-            restarts: held().filter(|name| !stack.reruns.contains(name)).collect(),
+            restarts,
             reruns: stack.reruns.clone(),
             waiting: waiting.collect(),
             is_left_stopped: stack.step.has_ended() && stack.is_holding && held().next().is_some(),
