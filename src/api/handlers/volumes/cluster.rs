@@ -52,7 +52,7 @@ pub fn write(view: &View, volume: &Volume) -> Value {
         "Tasks": bound.map(|task| task.id.to_string()).collect::<Vec<_>>(),
         "Move": moving,
         "Error": volume.error,
-        "StandbyNode": volume.standby_copy().map(|copy| view.node_name(copy.node)),
+        "StandbyNode": volume.standby_copy().and_then(|copy| view.node(copy.node)).map(|node| node.display_name()),
         "Removed": swarm_core::copies::is_removed(view, volume),
         "Generation": volume.current.as_ref().map(|current| current.generation),
     })
