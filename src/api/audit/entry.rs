@@ -7,12 +7,11 @@ use crate::backend::{Cluster, ContainerRecord, SubmitError};
 use crate::browser;
 use crate::json::says_nothing;
 use crate::server::lookup;
-use crate::server::request::Query;
+use crate::server::request::{Query, add_warnings};
 use crate::server::routes::Route;
 use axum::body::{Body, HttpBody as _, to_bytes};
-use axum::http::{HeaderMap, HeaderValue, StatusCode};
+use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
-use percent_encoding::{CONTROLS, utf8_percent_encode};
 use serde_json::Value;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use swarm_core::access::Scope;
@@ -350,13 +349,7 @@ impl Entry {
             warnings.truncate(WARNINGS_MAX);
             warnings.push(format!("more guards were weakened; see {WEAKEN} in \"swarm audit\""));
         }
-        for warning in warnings {
-            if let Ok(value) =
-                HeaderValue::try_from(utf8_percent_encode(&warning, const { &CONTROLS.add(b'%') }).to_string())
-            {
-                headers.append(api_types::WARNING_HEADER, value);
-            }
-        }
+        add_warnings(headers, warnings);
     }
 
     /// Waits briefly for the commit of this node's earlier records, so that a client reads those of its own requests.

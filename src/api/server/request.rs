@@ -14,9 +14,9 @@ use crate::server::version::ApiVersion;
 use axum::body::Body;
 use axum::extract::Query as AxumQuery;
 use axum::http::header::CONTENT_TYPE;
-use axum::http::{HeaderMap, StatusCode, Uri};
+use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
-use percent_encoding::percent_decode_str;
+use percent_encoding::{CONTROLS, percent_decode_str, utf8_percent_encode};
 use serde_json::Value;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
@@ -266,4 +266,21 @@ fn json(status: StatusCode, value: impl Written) -> Response {
 
 pub fn empty(status: StatusCode) -> Outcome {
     Ok(status.into_response())
+}
+
+/// A 204 response with warnings.
+pub fn no_content(warnings: impl IntoIterator<Item = String>) -> Outcome {
+    let mut response = StatusCode::NO_CONTENT.into_response();
+    add_warnings(response.headers_mut(), warnings);
+    Ok(response)
+}
+
+/// For a response that has no body to carry them.
+pub fn add_warnings(headers: &mut HeaderMap, warnings: impl IntoIterator<Item = String>) {
+    for warning in warnings {
+        let encoded = utf8_percent_encode(&warning, const { &CONTROLS.add(b'%') }).to_string();
+        if let Ok(value) = HeaderValue::try_from(encoded) {
+            headers.append(api_types::WARNING_HEADER, value);
+        }
+    }
 }

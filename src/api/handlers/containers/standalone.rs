@@ -6,8 +6,8 @@ use crate::json::{Fields, Object, check_log, parse_moment_ns, read_limits, read_
 use crate::server::alias;
 use crate::server::error::ApiError;
 use crate::server::filters::Filters;
-use crate::server::request::{Call, Outcome, created, empty, ok};
-use axum::http::{HeaderValue, StatusCode};
+use crate::server::request::{Call, Outcome, created, empty, no_content, ok};
+use axum::http::StatusCode;
 use serde_json::json;
 use std::sync::Arc;
 use swarm_core::model::{KernelLimits, StandaloneSpec};
@@ -160,11 +160,7 @@ pub async fn rename(call: Call, id: &str) -> Outcome {
     }
     let warning = alias::takeover_warning(&call, name).await?;
     call.ports.local.rename(&container.id, name.to_owned()).await?;
-    let mut response = empty(StatusCode::NO_CONTENT)?;
-    if let Some(warning) = warning.and_then(|text| HeaderValue::try_from(text).ok()) {
-        response.headers_mut().append(api_types::WARNING_HEADER, warning);
-    }
-    Ok(response)
+    no_content(warning)
 }
 
 /// API `Resources` and `RestartPolicy`; what is absent or zero stays.
