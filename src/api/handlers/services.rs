@@ -7,15 +7,17 @@ use crate::json::{Fields, Object, ServiceReading, keep_extension, read_service_s
 use crate::server::compat::{Answer, Request};
 use crate::server::error::ApiError;
 use crate::server::filters::Filters;
-use crate::server::request::{Call, Outcome, created, empty, ok};
+use crate::server::request::{Call, Outcome, created, empty, no_content, ok};
 use crate::server::{list, logs, lookup, version};
 use axum::http::StatusCode;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use swarm_core::backup::{restore, unit_of};
 use swarm_core::dispatch::conditions::has_dead_ports;
 use swarm_core::model::{Service, ServiceMode, TaskState};
 use swarm_core::store::{Conflict, ObjectRef, Precondition, Txn, View};
+use swarm_core::volume::lost_host;
 use swarm_core::{Sensitive, ServiceId, WallTime, control};
 
 const FILTERS: [&str; 5] = ["id", "label", "mode", "name", "runtime"];
@@ -278,11 +280,11 @@ async fn apply(call: Call, decide: impl Fn(&View, swarm_core::WallTime) -> Resul
 
 /// `POST /services/{id}/release`.
 pub async fn release(call: Call, name: &str) -> Outcome {
-    decide_and_submit(&call, |view, now| {
-        Ok(control::volume::release_host(view, lookup::service(view, name)?.id, now)?)
-    })
-    .await?;
-    empty(StatusCode::NO_CONTENT)
+    let before = call.view().await?;
+    let service = lookup::service(&before, name)?;
+    decide_and_submit(&call, |view, now| Ok(control::volume::release_host(view, service.id, now)?)).await?;
+    let loses_data = |it: &Service| unit_of(it) == unit_of(service) && lost_host(&before, it).is_some();
+    no_content(restore::lost_migrations(&before, loses_data))
 }
 
 fn leaves_digests(call: &Call) -> bool {

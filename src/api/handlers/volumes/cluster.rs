@@ -7,11 +7,12 @@ use crate::peer::volumes::volumes_of;
 use crate::server::error::ApiError;
 use crate::server::filters::Filters;
 use crate::server::lookup;
-use crate::server::request::{Call, Outcome, empty, ok};
+use crate::server::request::{Call, Outcome, empty, no_content, ok};
 use axum::http::StatusCode;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+use swarm_core::backup::{coverage, restore};
 use swarm_core::control::volume as control;
 use swarm_core::model::{CopyContent, CopyMismatch, CopyOrigin, CopyStamp, CurrentCopy, MovePhase, NodeState, Volume};
 use swarm_core::store::View;
@@ -307,6 +308,7 @@ pub async fn remove_copy(call: Call, name: &str) -> Outcome {
 
 /// With `node=ID`, only if that node still holds the volume.
 pub async fn release(call: Call, name: &str) -> Outcome {
+    let before = call.view().await?;
     decide_and_submit(&call, |view, now| {
         let (holder, expected) = (control::find(view, name)?.node, call.query.text("node"));
         if !expected.is_empty() && expected != holder.to_string() {
@@ -316,5 +318,5 @@ pub async fn release(call: Call, name: &str) -> Outcome {
         Ok(control::release(view, name, now)?)
     })
     .await?;
-    empty(StatusCode::NO_CONTENT)
+    no_content(restore::lost_migrations(&before, |it| coverage::volumes_of(&before, it).contains_key(name)))
 }

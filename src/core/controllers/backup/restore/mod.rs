@@ -10,7 +10,7 @@ pub mod plan;
 pub mod restorer;
 mod services;
 
-pub use services::{Affected, affected, members};
+pub use services::{Affected, affected, lost_migrations, members};
 
 use crate::model::{Cluster, RestoreOrder, RestoreRun, RestoreStep, StackRestore, VolumeRestore};
 use crate::spec::Refusal;

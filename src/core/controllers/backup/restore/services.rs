@@ -1,4 +1,4 @@
-//! Decides which services a restore stops, and which completed ones run again.
+//! Decides which services a restore stops, and which completed ones have to run again on other data.
 
 use crate::backup::snapshot::Snapshot;
 use crate::backup::writer::Whose;
@@ -59,21 +59,23 @@ pub(super) fn affected_by<Content>(
     is_later: impl Fn(&Service, &Content) -> bool,
 ) -> Affected {
     let mounted: BTreeMap<ServiceId, _> = services.iter().map(|it| (it.id, coverage::volumes_of(view, it))).collect();
-    let has_completed =
-        |it: &Service| it.spec.can_complete() && it.spec.schedule.is_none() && release::has_completed(view, it);
     let (mut found, mut held) = (Affected::default(), BTreeSet::new());
-    for service in services.iter().filter(|it| has_completed(it)) {
+    for service in services.iter().filter(|it| has_completed(view, it)) {
         let name = &service.spec.name;
         let is_behind = |(volume, content): (&&str, &Content)| {
             let users = services.iter().filter(|it| mounted[&it.id].contains_key(*volume)).map(|it| it.id).collect();
-            // One that names nothing may write to any of the stack's databases.
-            let is_unknown = service.spec.depends_on.is_empty() && mounted[&service.id].is_empty();
-            (is_unknown || with_dependents(services, users).contains(&service.id)) && is_later(service, content)
+            may_write_to(view, services, service, users) && is_later(service, content)
         };
-        let is_migration = service.spec.runs_with_release() || release::is_awaited(view, service);
-        if !volumes.iter().any(is_behind) || service.one_shot.skipped == Some(service.spec_version) {
+        if !volumes.iter().any(is_behind) {
             found.completed.push(name.clone());
-        } else if is_migration {
+        } else if service.one_shot.skipped == Some(service.spec_version) {
+            // The data may have the schema of the release that was rolled back, which this version could damage.
+            found.completed.push(name.clone());
+            found.warnings.push(format!(
+                "service {name} was rolled back and does not run again; if the restored data lacks its changes, \
+                 \"swarm service update --force {name}\" runs it"
+            ));
+        } else if is_migration(view, service) {
             found.reruns.push(name.clone());
             held.insert(service.id);
         } else {
@@ -99,6 +101,42 @@ pub(super) fn affected_by<Content>(
     let all = with_dependents(services, held);
     found.held = services.iter().filter(|it| all.contains(&it.id) && may_stop(it)).map(|it| it.id).collect();
     found
+}
+
+/// A warning for each migration whose work may be lost with the data of the services that `loses_data` selects.
+///
+/// They do not run again by themselves, because the user may be about to import data with another schema.
+pub fn lost_migrations(view: &View, loses_data: impl Fn(&Service) -> bool) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for services in members(view).values() {
+        let users: BTreeSet<ServiceId> = services.iter().filter(|it| loses_data(it)).map(|it| it.id).collect();
+        if users.is_empty() {
+            continue;
+        }
+        let migrations = services.iter().filter(|it| has_completed(view, it) && is_migration(view, it));
+        for name in migrations.filter(|it| may_write_to(view, services, it, users.clone())).map(|it| &it.spec.name) {
+            warnings.push(format!(
+                "service {name} has completed and does not run again; if it has to set up the new data, run \
+                 \"swarm service update --force {name}\" once the services that it needs are up"
+            ));
+        }
+    }
+    warnings
+}
+
+fn has_completed(view: &View, service: &Service) -> bool {
+    service.spec.can_complete() && service.spec.schedule.is_none() && release::has_completed(view, service)
+}
+
+fn is_migration(view: &View, service: &Service) -> bool {
+    service.spec.runs_with_release() || release::is_awaited(view, service)
+}
+
+/// Whether `service` may write to the data of `users`. All are among the `services` of one stack.
+fn may_write_to(view: &View, services: &[&Service], service: &Service, users: BTreeSet<ServiceId>) -> bool {
+    // One that names nothing may write to any of the stack's databases.
+    let is_unknown = service.spec.depends_on.is_empty() && coverage::volumes_of(view, service).is_empty();
+    is_unknown || with_dependents(services, users).contains(&service.id)
 }
 
 /// Adds the services that depend on these or share their network, and so on.

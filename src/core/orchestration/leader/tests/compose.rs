@@ -131,7 +131,7 @@ fn migrating(mode: &ServiceMode, version: u32) -> [ServiceSpec; 2] {
 }
 
 /// Returns the number of skipped one-shots.
-fn roll_back(world: &mut World) -> usize {
+pub(super) fn roll_back(world: &mut World) -> usize {
     let deployment = Deployment::begin(&world.view(), "shop", None, world.now).unwrap();
     let deployed = deployment.restore(None, "", &mut || 77).unwrap();
     deployed.txns.iter().for_each(|txn| world.apply(txn));

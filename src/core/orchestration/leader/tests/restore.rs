@@ -1,6 +1,6 @@
 //! Restores of a stack, with the real orchestrator. The test stands in for the mover.
 
-use super::compose::{deploy, service};
+use super::compose::{deploy, roll_back, service};
 use super::release::{after, images, problems};
 use super::volumes::mount;
 use super::world::*;
@@ -130,6 +130,28 @@ fn only_a_migration_that_is_newer_than_the_data_runs_again_and_the_application_w
     let [db, migrate, web] = shop.ids.map(|id| shop.world.tasks(id).pop().unwrap());
     assert!(db.up_since < migrate.ended && migrate.ended <= web.up_since, "{db:?} {migrate:?} {web:?}");
     assert_eq!((images(&shop.world, web.service), problems(&shop.world)), (vec!["web:2".to_owned()], vec![]));
+}
+
+#[test]
+fn a_restore_warns_of_a_migration_that_was_rolled_back_after_the_backup() {
+    let mut shop = Shop::new();
+    shop.release(2);
+    shop.release(3);
+    assert_eq!(roll_back(&mut shop.world), 1);
+    for is_warned in [true, false] {
+        assert!(shop.restore(of_shop()).reruns.is_empty());
+        let warnings = shop.world.view().restores().last().unwrap().warnings.join("\n");
+        assert_eq!(warnings.contains("swarm service update --force migrate"), is_warned, "{warnings}");
+        shop.back_up();
+    }
+}
+
+#[test]
+fn giving_up_data_names_the_migration_that_had_set_it_up() {
+    let view = Shop::new().world.view();
+    let warnings = |name: &str| restore::lost_migrations(&view, |it| it.spec.name == name);
+    assert_eq!(["db", "web", "other"].map(|name| warnings(name).len()), [1, 0, 0]);
+    assert!(warnings("db")[0].contains("swarm service update --force migrate"));
 }
 
 #[test]
