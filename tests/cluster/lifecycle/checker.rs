@@ -107,13 +107,23 @@ pub fn outage_is_reported(site: &Site, projects: &mut [Project], host: u8) {
 
 /// The commands that a problem advises, as far as they can be typed and change something.
 fn advice(problem: &Value) -> Vec<String> {
-    let quoted =
-        ["Message", "Remedy"].into_iter().flat_map(|field| problem[field].as_str().unwrap_or_default().split('"'));
-    let commands = quoted.filter_map(|text| Some(text.strip_prefix("swarm ")?.replace("TARGET", TARGET)));
+    ["Message", "Remedy"]
+        .into_iter()
+        .flat_map(|field| commands_in(problem[field].as_str().unwrap_or_default()))
+        .collect()
+}
+
+fn commands_in(text: &str) -> Vec<String> {
+    let commands = text.split('"').filter_map(|text| Some(text.strip_prefix("swarm ")?.replace("TARGET", TARGET)));
     let is_placeholder = |word: &str| word.chars().all(|c| c.is_ascii_uppercase());
     let only_reads =
         |word: &str| ["ps", "ls", "logs", "info", "inspect", "doctor", "status", "standbys"].contains(&word);
     commands.filter(|line| !line.split(' ').any(|word| is_placeholder(word) || only_reads(word))).collect()
+}
+
+/// The commands for the migrations that a restore or a release says it does not run.
+pub fn migrations_in(output: &str) -> Vec<String> {
+    output.lines().filter(|line| line.contains("does not run again")).flat_map(commands_in).collect()
 }
 
 /// An administrator who follows the status.
@@ -122,6 +132,8 @@ struct Operator {
     /// Since when each command has been advised.
     advised: BTreeMap<String, Instant>,
     done: BTreeSet<String>,
+    /// The migrations that its commands warned of. They can run once the services are back.
+    afterwards: BTreeSet<String>,
 }
 
 impl Operator {
@@ -143,8 +155,15 @@ impl Operator {
                 false => since.elapsed() >= ADVICE_DELAY,
             };
             if is_due {
-                site.run(&Caller::default(), line);
+                let output = site.run(&Caller::default(), line);
+                self.afterwards.extend(migrations_in(&output.text));
                 self.done.insert(line.clone());
+            }
+        }
+        if self.advised.is_empty() {
+            for line in std::mem::take(&mut self.afterwards) {
+                site.run(&Caller::default(), &line);
+                self.done.insert(line);
             }
         }
         self.done.len() > count

@@ -8,7 +8,9 @@ use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 use rand::seq::IteratorRandom as _;
 
-use super::checker::{deploy_changes_nothing, each, keeps_tasks, outage_is_reported, serves_after, succeeds, waits};
+use super::checker::{
+    deploy_changes_nothing, each, keeps_tasks, migrations_in, outage_is_reported, serves_after, succeeds, waits,
+};
 use super::journal::{Check, lock};
 use super::project::Project;
 use super::site::{Caller, HOSTS, Site, TARGET};
@@ -37,7 +39,7 @@ pub const EVENTS: &[(&str, Act)] = &[
     ("edit-code", Act::Project(|site, project, _| edit(site, project, Project::edit_code))),
     ("edit-file", Act::Project(|site, project, _| edit(site, project, |it| it.release.files += 1))),
     ("edit-secret", Act::Project(|site, project, _| edit(site, project, |it| it.release.secret += 1))),
-    ("restore", Act::Project(restore)),
+    ("restore", Act::Project(restore_volumes)),
     ("restore-stack", Act::Project(restore_stack)),
     ("restore-copy", Act::Project(restore_a_copy)),
     ("failing-release", Act::Project(deploy_a_failing_release)),
@@ -184,24 +186,25 @@ pub fn back_up(site: &Site, projects: &mut [Project]) {
     }
 }
 
-fn restore(site: &Site, project: &mut Project, _: u64) {
+fn restore_volumes(site: &Site, project: &mut Project, _: u64) {
+    restore(site, project, &format!("volume restore {}", project.backed_up_volumes().join(" ")));
+}
+
+fn restore_stack(site: &Site, project: &mut Project, _: u64) {
+    restore(site, project, &format!("stack restore {}", project.name));
+}
+
+/// The command waits, so the project must serve its saved rows when it ends, or after the migrations that it names.
+fn restore(site: &Site, project: &mut Project, line: &str) {
     if !project.has("backups") {
         return;
     }
-    let line = format!("volume restore {}", project.backed_up_volumes().join(" "));
-    if succeeds(site, &project.administrator(), &line).is_some() {
-        lock(&project.client).rows.extend(project.saved.clone());
-        serves_after(site, project, &line);
+    let Some(output) = succeeds(site, &project.administrator(), line) else { return };
+    lock(&project.client).rows.extend(project.saved.clone());
+    for migration in BTreeSet::from_iter(migrations_in(&output)) {
+        succeeds(site, &project.administrator(), &migration);
     }
-}
-
-/// The command waits, so the project must serve its saved rows when it ends.
-fn restore_stack(site: &Site, project: &mut Project, _: u64) {
-    let line = format!("stack restore {}", project.name);
-    if project.has("backups") && succeeds(site, &project.administrator(), &line).is_some() {
-        lock(&project.client).rows.extend(project.saved.clone());
-        serves_after(site, project, &line);
-    }
+    serves_after(site, project, line);
 }
 
 /// A stack token's images may not be used in another stack.
