@@ -183,7 +183,7 @@ pub async fn volumes(call: Call) -> Outcome {
     }
     let node = Some(call.query.text("node")).filter(|node| !node.is_empty());
     let node = node.map(|node| lookup::node(&view, node).map(|node| node.id)).transpose()?;
-    let mut started = start(&call, &chosen, node).await?;
+    let mut started = start(&call, &chosen, node, &mut warnings).await?;
     if let Some(first) = started.first_mut().filter(|_| !warnings.is_empty()) {
         first["Warnings"] = warnings.into();
     }
@@ -209,7 +209,12 @@ impl Chosen {
 }
 
 /// Returns what is being restored.
-async fn start(call: &Call, chosen: &[Chosen], node: Option<NodeId>) -> Result<Vec<Value>, ApiError> {
+async fn start(
+    call: &Call,
+    chosen: &[Chosen],
+    node: Option<NodeId>,
+    warnings: &mut Vec<String>,
+) -> Result<Vec<Value>, ApiError> {
     let (view, started) = (call.view().await?, call.ports.cluster.now());
     let names: Vec<String> = chosen.iter().map(|one| one.name.clone()).collect();
     let to = node.or_else(|| recovery::destination(&view, &names)).or(call.ports.cluster.status().node);
@@ -217,6 +222,7 @@ async fn start(call: &Call, chosen: &[Chosen], node: Option<NodeId>) -> Result<V
     let volumes: Vec<_> = chosen.iter().map(|one| (one.name.clone(), one.source.clone())).collect();
     let in_place = chosen.iter().filter(|one| one.name == one.source.volume);
     let in_place = in_place.map(|one| (one.name.clone(), (one.source.target.clone(), one.snapshot.clone()))).collect();
+    warnings.extend(plan::warnings_for(&view, &in_place)?);
     let run_id = AtomicU64::new(0);
     decide_and_submit(call, |view, _| {
         let Some(mut run) = plan::with_reruns(view, &in_place, to, started)? else {
@@ -275,7 +281,7 @@ pub async fn everything(call: Call, name: &str) -> Outcome {
                 }
                 chosen.push(Chosen::new(&name, target, &name, snapshot));
             }
-            start(&call, &chosen, None).await
+            start(&call, &chosen, None, &mut warnings).await
         };
         match restore.await {
             Ok(volumes) => started.extend(volumes),

@@ -28,6 +28,7 @@ pub fn plan(
     let found = affected(view, &services, run.order.scope, &whose(view, &run.order)?, &snapshots);
     let restored: BTreeSet<String> = chosen.keys().filter_map(|name| sources.get(name)).cloned().collect();
     let txns = deployment.copy(&from, &restored, &found.completed, &mut run.warnings, id)?.txns;
+    run.warnings.extend(found.warnings(|name| copied_name(&from, &to, name)));
     let empty =
         coverage::unprotected(view, |service| unit_of(service) == from).into_iter().filter(|it| !it.is_host_directory);
     run.warnings.extend(empty.map(|it| format!("{} has no backup, so its copy starts empty", it.describe())));

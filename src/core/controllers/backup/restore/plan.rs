@@ -1,6 +1,6 @@
 //! Plans a restore: which snapshots and images it takes, where they go, and what it cannot bring back.
 
-use super::services::{affected, affected_by, is_updating, members};
+use super::services::{Affected, affected, affected_by, is_updating, members};
 use crate::backup::choice::{Catalog, Choice, Wanted};
 use crate::backup::snapshot::Snapshot;
 use crate::backup::writer::Whose;
@@ -74,14 +74,38 @@ pub fn plan(view: &View, run: &mut RestoreRun, catalog: &Catalog) -> Result<(), 
 /// move is enough, and it stops only the volumes' own tasks.
 pub fn with_reruns(view: &View, chosen: &Chosen, node: NodeId, now: WallTime) -> Result<Option<RestoreRun>, Refusal> {
     let order = RestoreOrder { scope: RestoreScope::Volumes, ..RestoreOrder::default() };
-    let uses = |service: &&Service| coverage::volumes_of(view, service).keys().any(|name| chosen.contains_key(name));
-    for (name, services) in members(view).into_iter().filter(|(_, services)| services.iter().any(uses)) {
+    for (name, services) in stacks_using(view, |name| chosen.contains_key(name)) {
         let part = stack(view, (name, &services), &order, chosen, Some(node), &mut Vec::new())?;
         if !part.reruns.is_empty() && feature::require_of_managers(view, 4, "").is_ok() {
             return Ok(Some(RestoreRun { stacks: vec![part], is_planned: true, ..super::new_run(view, order, now)? }));
         }
     }
     Ok(None)
+}
+
+/// The warnings about completed services that a restore of these volumes does not run again.
+pub fn warnings_for(view: &View, chosen: &Chosen) -> Result<Vec<String>, Refusal> {
+    let (order, mut warnings) = (RestoreOrder { scope: RestoreScope::Volumes, ..RestoreOrder::default() }, Vec::new());
+    for (_, services) in stacks_using(view, |name| chosen.contains_key(name)) {
+        warnings.extend(affected_by_chosen(view, &services, &order, chosen)?.warnings(str::to_owned));
+    }
+    Ok(warnings)
+}
+
+/// The stacks that mount one of the selected volumes, with their services.
+fn stacks_using(view: &View, is_selected: impl Fn(&String) -> bool) -> impl Iterator<Item = (&str, Vec<&Service>)> {
+    let uses = move |service: &&Service| coverage::volumes_of(view, service).keys().any(&is_selected);
+    members(view).into_iter().filter(move |(_, services)| services.iter().any(&uses))
+}
+
+fn affected_by_chosen(
+    view: &View,
+    services: &[&Service],
+    order: &RestoreOrder,
+    chosen: &Chosen,
+) -> Result<Affected, Refusal> {
+    let snapshots = chosen.iter().map(|(volume, (_, snapshot))| (volume.as_str(), Some(snapshot))).collect();
+    Ok(affected(view, services, order.scope, &whose(view, order)?, &snapshots))
 }
 
 /// The run that repeats the migrations which the volumes lack once their standby from the time `copied` is promoted.
@@ -92,13 +116,12 @@ pub(crate) fn reruns_since(view: &View, names: &[String], copied: WallTime, now:
         view.tasks_of_service(service.id)
             .any(|task| task.status.state == TaskState::Complete && task.ended >= Some(*copied))
     };
-    let uses = |service: &&Service| coverage::volumes_of(view, service).keys().any(|name| names.contains(name));
     // The stack's other volumes may have been promoted a moment ago.
     let is_planned = |service: &String| {
         let mut stacks = view.restores().iter().flat_map(|run| &run.stacks);
         stacks.any(|stack| stack.step < RestoreStep::Starting && stack.reruns.contains(service))
     };
-    let stacks = members(view).into_iter().filter(|(_, services)| services.iter().any(uses)).map(|(name, services)| {
+    let stacks = stacks_using(view, |name| names.contains(name)).map(|(name, services)| {
         let found = affected_by(view, &services, scope, &volumes, is_later);
         StackRestore { name: name.to_owned(), held: found.held, reruns: found.reruns, ..StackRestore::default() }
     });
@@ -133,9 +156,8 @@ fn stack(
     node: Option<NodeId>,
     warnings: &mut Vec<String>,
 ) -> Result<StackRestore, Refusal> {
-    let snapshots = chosen.iter().map(|(volume, (_, snapshot))| (volume.as_str(), Some(snapshot))).collect();
-    let found = affected(view, services, order.scope, &whose(view, order)?, &snapshots);
-    warnings.extend(found.warnings);
+    let found = affected_by_chosen(view, services, order, chosen)?;
+    warnings.extend(found.warnings(str::to_owned));
     let volumes = volumes(view, chosen, |group| node.or_else(|| recovery::destination(view, group)))?;
     Ok(StackRestore {
         name: name.to_owned(),

@@ -19,7 +19,22 @@ pub struct Affected {
     pub reruns: Vec<String>,
     /// The services that have completed and do not run again.
     pub completed: Vec<String>,
-    pub warnings: Vec<String>,
+    /// Those of them whose changes the new data may lack, with the reason why they do not run.
+    missed: Vec<(String, &'static str)>,
+}
+
+impl Affected {
+    /// `rename` gives the name that a service has in the stack which gets the data.
+    pub fn warnings(&self, rename: impl Fn(&str) -> String) -> Vec<String> {
+        let warning = |(name, reason): &(String, &str)| {
+            let name = rename(name);
+            format!(
+                "service {name} {reason} and does not run again; if the restored data lacks its changes, \
+                 \"swarm service update --force {name}\" runs it"
+            )
+        };
+        self.missed.iter().map(warning).collect()
+    }
 }
 
 /// The services of each stack, or of each service that has none.
@@ -71,18 +86,13 @@ pub(super) fn affected_by<Content>(
         } else if service.one_shot.skipped == Some(service.spec_version) {
             // The data may have the schema of the release that was rolled back, which this version could damage.
             found.completed.push(name.clone());
-            found.warnings.push(format!(
-                "service {name} was rolled back and does not run again; if the restored data lacks its changes, \
-                 \"swarm service update --force {name}\" runs it"
-            ));
+            found.missed.push((name.clone(), "was rolled back"));
         } else if is_migration(view, service) {
             found.reruns.push(name.clone());
             held.insert(service.id);
         } else {
             found.completed.push(name.clone());
-            found.warnings.push(format!(
-                "service {name} completed after the backup and does not run again; \"swarm service update --force {name}\" runs it"
-            ));
+            found.missed.push((name.clone(), "completed after the backup"));
         }
     }
     let may_stop = |it: &Service| !found.completed.contains(&it.spec.name) && !is_updating(view, it);

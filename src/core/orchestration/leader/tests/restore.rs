@@ -50,7 +50,7 @@ impl Shop {
         self.world.pass(60 * SECOND);
     }
 
-    fn back_up(&mut self) {
+    fn back_up(&mut self) -> Snapshot {
         let view = self.world.view();
         let tags = Ancestry::of(view.cluster().unwrap()).all_tags(view.index());
         let snapshot = Snapshot { id: view.index().to_string(), time: self.world.now, size_bytes: 1, tags };
@@ -60,6 +60,7 @@ impl Shop {
                 Ok(vec![snapshot.clone()]),
             );
         }
+        snapshot
     }
 
     /// Runs a restore to its end.
@@ -135,14 +136,27 @@ fn only_a_migration_that_is_newer_than_the_data_runs_again_and_the_application_w
 #[test]
 fn a_restore_warns_of_a_migration_that_was_rolled_back_after_the_backup() {
     let mut shop = Shop::new();
+    let mut snapshot = shop.back_up();
     shop.release(2);
     shop.release(3);
     assert_eq!(roll_back(&mut shop.world), 1);
-    for is_warned in [true, false] {
+    for (copy, is_warned) in [("before", true), ("after", false)] {
+        let view = shop.world.view();
+        let chosen = [(VOLUMES[0].to_owned(), ("s3".to_owned(), snapshot))].into();
+        let mut of_copy =
+            restore::new_run(&view, RestoreOrder { copy: copy.into(), ..of_shop() }, shop.world.now).unwrap();
+        let mut ids = 900..;
+        copy::plan(&view, &mut of_copy, &shop.catalog, &mut || ids.next().unwrap()).unwrap();
         assert!(shop.restore(of_shop()).reruns.is_empty());
-        let warnings = shop.world.view().restores().last().unwrap().warnings.join("\n");
-        assert_eq!(warnings.contains("swarm service update --force migrate"), is_warned, "{warnings}");
-        shop.back_up();
+        for (warnings, name) in [
+            (shop.world.view().restores().last().unwrap().warnings.clone(), "migrate".to_owned()),
+            (plan::warnings_for(&view, &chosen).unwrap(), "migrate".to_owned()),
+            (of_copy.warnings, format!("{copy}_migrate")),
+        ] {
+            let command = format!("swarm service update --force {name}");
+            assert_eq!(warnings.iter().any(|it| it.contains(&command)), is_warned, "{warnings:?}");
+        }
+        snapshot = shop.back_up();
     }
 }
 
