@@ -132,18 +132,11 @@ pub fn anchor(view: &View, task: &Task) -> Option<Claim> {
 /// constraints rule the node out. Without `keep_data`, also if the node is lost or drained.
 pub fn host_node(view: &View, task: &Task) -> Option<NodeId> {
     let service = view.service(task.service).filter(|_| !task.spec.container.mounts.is_empty())?;
-    let recorded = |service: &Service| service.host_node.filter(|_| is_singleton(&service.spec));
-    let own = recorded(service).filter(|_| spec::writes_host_directory(&task.spec.container));
+    let own = recorded_host(service).filter(|_| spec::writes_host_directory(&task.spec.container));
     // Its own data goes first. The status then reports that the two are apart.
     let has_own_volumes =
         |node: &NodeId| claims(view, task).iter().filter_map(|it| view.volume(it.id)).all(|it| it.node == *node);
-    let shared = || {
-        group::writers(view, service)
-            .filter(|(it, _)| it.spec.task.container.keep_data)
-            .find_map(|(it, _)| recorded(it))
-            .or(if let [only] = group::path_nodes(service) { Some(*only) } else { None })
-            .filter(has_own_volumes)
-    };
+    let shared = || shared_host(view, service).filter(has_own_volumes);
     // A migration belongs where its database is now, wherever it ran last.
     let (id, is_bound) = match task.spec.container.keep_data {
         true => (own.or_else(shared)?, true),
@@ -157,6 +150,18 @@ pub fn host_node(view: &View, task: &Task) -> Option<NodeId> {
     };
     let is_available = node.status.state != NodeState::Down && node.spec.availability != Availability::Drain;
     ((is_available || is_bound) && meets_constraints(task, node)).then_some(id)
+}
+
+fn recorded_host(service: &Service) -> Option<NodeId> {
+    service.host_node.filter(|_| is_singleton(&service.spec))
+}
+
+/// The node of a host directory that the service mounts, if another of its project writes to it or only that node has it.
+pub(crate) fn shared_host(view: &View, service: &Service) -> Option<NodeId> {
+    group::writers(view, service)
+        .filter(|(it, _)| it.spec.task.container.keep_data)
+        .find_map(|(it, _)| recorded_host(it))
+        .or(if let [only] = group::path_nodes(service) { Some(*only) } else { None })
 }
 
 /// The node that the task may not leave, because `swarm deploy` keeps its service's data in a host directory there. A

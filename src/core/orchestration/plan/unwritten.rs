@@ -42,7 +42,7 @@ fn due<'a>(view: &'a View, service: &Service) -> Vec<&'a Volume> {
         };
         let is_damaged = |record: &Volume| is_waiting && !must_leave(record) && copies::problem(view, record).is_some();
         let nodes: BTreeSet<NodeId> = records(view, task).map(|record| record.node).collect();
-        let is_split = is_waiting && nodes.len() > 1;
+        let is_split = is_waiting && nodes.len() > 1 || misses_host_directory(view, service, task);
         if !is_split && !records(view, task).any(|record| must_leave(record) || is_damaged(record)) {
             continue;
         }
@@ -63,6 +63,21 @@ fn due<'a>(view: &'a View, service: &Service) -> Vec<&'a Volume> {
         }
     }
     Vec::new()
+}
+
+/// Whether only project files would keep the task, or its replacement in an update, from a host directory that it mounts.
+/// A task that is up to date and has a node stays, because its hosts may share that path.
+fn misses_host_directory(view: &View, service: &Service, task: &Task) -> bool {
+    let is_elsewhere = |host: &NodeId| {
+        volume::claims(view, task).iter().filter_map(|claim| view.volume(claim.id)).any(|record| record.node != *host)
+    };
+    let can_go = |host: NodeId| {
+        volume::obstacle(view, host).is_none()
+            && view.node(host).is_some_and(|node| scheduler::fits(&service.spec.task.placement, node))
+            && Group::of(view, task).data_nodes.iter().all(|node| *node == host)
+    };
+    (task.node.is_none() || !super::is_current(view, service, task))
+        && volume::shared_host(view, service).filter(is_elsewhere).is_some_and(can_go)
 }
 
 fn records<'a>(view: &'a View, task: &'a Task) -> impl Iterator<Item = &'a Volume> {

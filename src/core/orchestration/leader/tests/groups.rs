@@ -1,6 +1,7 @@
 //! The services of a project that belong on one node.
 
 use super::compose::{deploy, service};
+use super::project::{report, with_files};
 use super::release::problems;
 use super::volumes::mount;
 use super::world::*;
@@ -52,6 +53,31 @@ fn the_users_of_a_host_directory_stay_with_its_writer_and_a_split_is_reported() 
     world.update(web, |spec| spec.task.placement.constraints = vec![format!("node.hostname==host{other}")]);
     world.pass(MINUTE);
     assert_eq!(problems(&world), [format!("it runs on host{}, and web writes to /srv/media on host{other}", home[0])]);
+}
+
+#[test]
+fn a_service_follows_a_host_directory_that_it_begins_to_mount_unless_it_has_written_to_its_project_files() {
+    for content in [CopyContent::Empty, CopyContent::Data] {
+        let mut world = World::upgraded(2);
+        let reading = |name: &str, paths: &[&str]| {
+            let (mut spec, files) = (mounting(name, 1, paths), with_files(name).task.container);
+            spec.task.container.mounts.extend(files.mounts);
+            spec.task.container.files = files.files;
+            spec
+        };
+        let [db] = deploy(&mut world, [mounting("db", 1, &["/srv"])]);
+        let home = nodes(&mut world, &[db])[0];
+        world.edit_node(home, |node| node.spec.availability = Availability::Pause);
+        let [web, worker] = deploy(&mut world, [reading("web", &[]), reading("worker", &[])]);
+        assert_eq!(nodes(&mut world, &[web, worker]), [3 - home]);
+        report(&mut world, 3 - home, "files", content);
+        world.edit_node(home, |node| node.spec.availability = Availability::Active);
+        world.pass(MINUTE);
+
+        deploy(&mut world, [reading("web", &["/srv:ro"])]);
+        let expected = if content == CopyContent::Empty { (vec![home], 0) } else { (vec![3 - home], 1) };
+        assert_eq!((nodes(&mut world, &[web, worker]), problems(&world).len()), expected, "{content:?}");
+    }
 }
 
 #[test]

@@ -181,7 +181,7 @@ fn a_task_with_a_host_directory_runs_on_through_a_drain_and_an_update_meanwhile(
 }
 
 /// It mounts project files in the volume `files`.
-fn with_files(name: &str) -> ServiceSpec {
+pub(super) fn with_files(name: &str) -> ServiceSpec {
     let (mut spec, mut shared) = (keeping(name), mount("files"));
     if let MountSource::Volume { no_copy, .. } = &mut shared.source {
         *no_copy = true;
@@ -192,7 +192,7 @@ fn with_files(name: &str) -> ServiceSpec {
     spec
 }
 
-fn report(world: &mut World, node: u128, name: &str, content: CopyContent) {
+pub(super) fn report(world: &mut World, node: u128, name: &str, content: CopyContent) {
     let copy = HeldCopy { stamp: CopyStamp::new(node as u64, CopyOrigin::Local), content, disowned: false };
     let changed = [(name.to_owned(), copy)].into();
     world.change(vec![Change::NodeVolumes { node: NodeId(node), changed, gone: Vec::new() }]);
