@@ -139,7 +139,10 @@ fn port_problems(peer: &Peer, result: &Result<Reachability, CheckError>) -> Vec<
         Ok(found) => found,
         Err(CheckError::NoResponse) if *alive => {
             let rest = PORTS.skipped(format!("the other ports of {name}, which are tested through its control port"));
-            return vec![blocked(PORT_NAMES[0], "this host", name, *control), rest];
+            // Unlike the probes, this rests on a timeout alone.
+            let mut silent = blocked(PORT_NAMES[0], "this host", name, *control);
+            silent.message.push_str(", or that host is too busy to respond");
+            return vec![silent, rest];
         }
         Err(CheckError::NoResponse) => {
             return vec![PORTS.failed(
