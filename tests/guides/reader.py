@@ -11,6 +11,8 @@ import yaml  # type: ignore[import-untyped]
 from pages import Command, read, steps
 
 COMMAND_SECONDS = 900
+QUIET_SECONDS_MAX = 180
+QUIET_CPU_SHARE = 0.5
 STATUS_HAS_PROBLEMS = 2
 # The one change to the pages' commands. The default image is pinned by a digest, which the local registry cannot have.
 NEEDS_RESTIC = re.compile(r"swarm (backup target create|init --restore-from) ")
@@ -25,6 +27,27 @@ def merged(old: object, new: object) -> object:
     if isinstance(old, dict) and isinstance(new, dict):
         return old | {key: merged(old.get(key), value) for key, value in new.items()}
     return new
+
+
+def cpu_seconds() -> dict[str, float]:
+    """The CPU time that each server has used."""
+    used = {}
+    for file in Path(os.environ["WORLD"]).glob("host?.pid"):
+        fields = Path("/proc", file.read_text().strip(), "stat").read_text().rpartition(")")[2].split()
+        used[file.stem] = (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+    return used
+
+
+def wait_until_quiet() -> None:
+    """Emulation stretches a backup or a copy of an image from seconds to minutes, but no timeout grows with it."""
+    began = time.monotonic()
+    while (waited := time.monotonic() - began) < QUIET_SECONDS_MAX:
+        before = cpu_seconds()
+        time.sleep(1)
+        if all(used - before[host] < QUIET_CPU_SHARE for host, used in cpu_seconds().items()):
+            break
+    if waited > 5:
+        print(f"[the servers were busy for {waited:.0f} s]", flush=True)
 
 
 class Reader:
@@ -74,6 +97,7 @@ class Reader:
     def type(self, command: Command) -> str:
         shows_problems = any(line.startswith("SEVERITY") for line in command.shown)
         line = command.line + (RESTIC if NEEDS_RESTIC.match(command.line) else "")
+        wait_until_quiet()
         return self.run(line, STATUS_HAS_PROBLEMS if shows_problems else 0)
 
     def edit_compose_file(self, text: str) -> None:
