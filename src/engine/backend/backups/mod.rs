@@ -137,29 +137,28 @@ impl BoundBackups {
     }
 }
 
+/// For work that the user's `timeout` key limits.
 async fn within<T>(timeout: Duration, work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
-    let late = |_| {
-        Failure::Internal(format!(
-            "it did not finish within its timeout of {}",
-            swarm_core::units::format_duration(timeout)
-        ))
-    };
-    tokio::time::timeout(timeout, work).await.map_err(late)?
+    timed(timeout, work, |timeout| format!("it did not finish within its timeout of {timeout}")).await
 }
 
-/// As [`within`], for a step whose limit is fixed. The error must not send the user to the `timeout` key.
+/// For a step whose limit is fixed. The error must not send the user to the `timeout` key.
 async fn within_limit<T>(
     step: &str,
     limit: Duration,
     work: impl Future<Output = Result<T, Failure>>,
 ) -> Result<T, Failure> {
-    let late = |_| {
-        let limit = swarm_core::units::format_duration(limit);
-        Failure::Internal(format!(
-            "{step} exceeded its fixed limit of {limit}; the host or the target may be overloaded"
-        ))
-    };
-    tokio::time::timeout(limit, work).await.map_err(late)?
+    let late = |limit| format!("{step} exceeded its fixed limit of {limit}; the host or the target may be overloaded");
+    timed(limit, work, late).await
+}
+
+async fn timed<T>(
+    limit: Duration,
+    work: impl Future<Output = Result<T, Failure>>,
+    late: impl FnOnce(String) -> String,
+) -> Result<T, Failure> {
+    let result = tokio::time::timeout(limit, work).await;
+    result.map_err(|_| Failure::Internal(late(swarm_core::units::format_duration(limit))))?
 }
 
 impl Backups for BoundBackups {
