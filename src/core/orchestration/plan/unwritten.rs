@@ -42,11 +42,17 @@ fn due<'a>(view: &'a View, service: &Service) -> Vec<&'a Volume> {
         };
         let is_damaged = |record: &Volume| is_waiting && !must_leave(record) && copies::problem(view, record).is_some();
         let nodes: BTreeSet<NodeId> = records(view, task).map(|record| record.node).collect();
-        let is_split = is_waiting && nodes.len() > 1 || misses_host_directory(view, service, task);
-        if !is_split && !records(view, task).any(|record| must_leave(record) || is_damaged(record)) {
+        let is_stuck =
+            is_waiting && nodes.len() > 1 || records(view, task).any(|record| must_leave(record) || is_damaged(record));
+        let missed_host = missed_host_directory(view, service, task);
+        if !is_stuck && missed_host.is_none() {
             continue;
         }
         let Group { unwritten, data_nodes } = Group::of(view, task);
+        // Data on another node would keep the task from the host directory all the same.
+        if !is_stuck && data_nodes.iter().any(|node| Some(*node) != missed_host) {
+            continue;
+        }
         let is_in_the_way = |record: &&Volume| match data_nodes.len() {
             _ if is_damaged(record) => true,
             // Some tasks have to stay there, and the others would no longer share a directory with them.
@@ -65,19 +71,20 @@ fn due<'a>(view: &'a View, service: &Service) -> Vec<&'a Volume> {
     Vec::new()
 }
 
-/// Whether only project files would keep the task, or its replacement in an update, from a host directory that it mounts.
+/// The node of a host directory that the task, or its replacement in an update, mounts while its volumes are elsewhere.
 /// A task that is up to date and has a node stays, because its hosts may share that path.
-fn misses_host_directory(view: &View, service: &Service, task: &Task) -> bool {
+fn missed_host_directory(view: &View, service: &Service, task: &Task) -> Option<NodeId> {
+    if task.node.is_some() && super::is_current(view, service, task) {
+        return None;
+    }
     let is_elsewhere = |host: &NodeId| {
         volume::claims(view, task).iter().filter_map(|claim| view.volume(claim.id)).any(|record| record.node != *host)
     };
-    let can_go = |host: NodeId| {
-        volume::obstacle(view, host).is_none()
-            && view.node(host).is_some_and(|node| scheduler::fits(&service.spec.task.placement, node))
-            && Group::of(view, task).data_nodes.iter().all(|node| *node == host)
+    let can_go = |host: &NodeId| {
+        volume::obstacle(view, *host).is_none()
+            && view.node(*host).is_some_and(|node| scheduler::fits(&service.spec.task.placement, node))
     };
-    (task.node.is_none() || !super::is_current(view, service, task))
-        && volume::shared_host(view, service).filter(is_elsewhere).is_some_and(can_go)
+    volume::shared_host(view, service).filter(is_elsewhere).filter(can_go)
 }
 
 fn records<'a>(view: &'a View, task: &'a Task) -> impl Iterator<Item = &'a Volume> {
