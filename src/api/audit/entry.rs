@@ -54,8 +54,6 @@ const NOT_AWAITED: [&str; 6] =
 
 /// The action of a record about a weakened guard.
 const WEAKEN: &str = "service.weaken";
-/// Clients and proxies limit the headers of a response.
-const WARNINGS_MAX: usize = 10;
 
 /// The record of a request that is being served. Dropping it before [`Entry::finish`] records an unknown outcome.
 pub(crate) struct Entry {
@@ -333,7 +331,7 @@ impl Entry {
         }
         // A successful response with a body has its warnings there. A failed request may have committed a part.
         if response.body().is_end_stream() || !status.is_success() {
-            self.warn(response.headers_mut());
+            add_warnings(response.headers_mut(), std::mem::take(&mut self.draft().weakened));
         }
         let Some(record) = self.conclude(Some(status)) else { return };
         let waits = record.outcome == Outcome::Success && !NOT_AWAITED.contains(&&*record.action);
@@ -341,15 +339,6 @@ impl Entry {
         if waits {
             self.recorder.committed(key).await;
         }
-    }
-
-    fn warn(&self, headers: &mut HeaderMap) {
-        let mut warnings = std::mem::take(&mut self.draft().weakened);
-        if warnings.len() > WARNINGS_MAX {
-            warnings.truncate(WARNINGS_MAX);
-            warnings.push(format!("more guards were weakened; see {WEAKEN} in \"swarm audit\""));
-        }
-        add_warnings(headers, warnings);
     }
 
     /// Waits briefly for the commit of this node's earlier records, so that a client reads those of its own requests.

@@ -275,12 +275,39 @@ pub fn no_content(warnings: impl IntoIterator<Item = String>) -> Outcome {
     Ok(response)
 }
 
-/// For a response that has no body to carry them.
+/// Clients and proxies limit the headers of a response.
+const WARNING_HEADERS_MAX: usize = 10;
+
+/// For a response that has no body to carry them. Those beyond the limit go to the log, and a last header says so.
 pub fn add_warnings(headers: &mut HeaderMap, warnings: impl IntoIterator<Item = String>) {
-    for warning in warnings {
+    let sent = headers.get_all(api_types::WARNING_HEADER).iter().count();
+    for (index, mut warning) in (sent..).zip(warnings) {
+        if index >= WARNING_HEADERS_MAX {
+            tracing::warn!(warning, "a response has no room for this warning");
+            if index > WARNING_HEADERS_MAX {
+                continue;
+            }
+            warning = "more warnings are in the log of the node that served the request".to_owned();
+        }
         let encoded = utf8_percent_encode(&warning, const { &CONTROLS.add(b'%') }).to_string();
         if let Ok(value) = HeaderValue::try_from(encoded) {
             headers.append(api_types::WARNING_HEADER, value);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_response_has_ten_warnings_and_says_that_there_are_more() {
+        for (count, expected) in [(10, 10), (11, 11), (500, 11)] {
+            let mut response = no_content((0..6).map(|it| it.to_string())).unwrap();
+            add_warnings(response.headers_mut(), (6..count).map(|it| it.to_string()));
+            let sent: Vec<_> = response.headers().get_all(api_types::WARNING_HEADER).iter().collect();
+            assert_eq!((sent.len(), sent[9].to_str().unwrap()), (expected, "9"));
+            assert!(sent[10..].iter().all(|it| it.to_str().unwrap().starts_with("more warnings")));
         }
     }
 }
