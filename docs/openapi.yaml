@@ -1878,6 +1878,7 @@ definitions:
       Misfit: {type: string, description: "Why the tasks would not start on the standby's node, or empty"}
       Error: {type: string, description: Why the last round failed}
       Problem: {type: string, description: What the status reports}
+      Warnings: {type: array, items: {type: string}, description: "For a promotion: completed services whose changes the copy may lack"}
   AuditRecord:
     type: object
     required: [ID, Time, User, Address, Dashboard, Node, Action, Object, Stack, Fields, Detail, Result, Status, Count]

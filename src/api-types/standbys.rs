@@ -24,6 +24,9 @@ pub struct StandbyGroup {
     pub error: String,
     /// What `swarm status` reports about it, or empty.
     pub problem: String,
+    /// Only in the response to a promotion: about completed services whose changes the copy may lack.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -65,6 +68,7 @@ impl StandbyGroup {
             misfit: group.misfit(view).unwrap_or_default(),
             error: failed.map(|standby| standby.error.clone()).unwrap_or_default(),
             problem: status::problem(view, group, now).map(|problem| problem.message).unwrap_or_default(),
+            warnings: Vec::new(),
         }
     }
 }

@@ -15,7 +15,7 @@ use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse as _;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, PoisonError};
 use swarm_core::backup::choice::{Choice, Wanted};
 use swarm_core::backup::manifest::Manifest;
 use swarm_core::backup::restore::plan::{self, dump_remedy};
@@ -222,18 +222,17 @@ async fn start(
     let volumes: Vec<_> = chosen.iter().map(|one| (one.name.clone(), one.source.clone())).collect();
     let in_place = chosen.iter().filter(|one| one.name == one.source.volume);
     let in_place = in_place.map(|one| (one.name.clone(), (one.source.target.clone(), one.snapshot.clone()))).collect();
-    warnings.extend(plan::warnings_for(&view, &in_place)?);
-    let run_id = AtomicU64::new(0);
+    let outcome = Mutex::new((None, Vec::new()));
     decide_and_submit(call, |view, _| {
-        let Some(mut run) = plan::with_reruns(view, &in_place, to, started)? else {
-            run_id.store(0, Ordering::Relaxed);
-            return Ok(start_restore(view, &volumes, to, started)?);
-        };
-        run_id.store(run.id, Ordering::Relaxed);
+        let plan::Reruns { run, warnings } = plan::with_reruns(view, &in_place, to, started)?;
+        *outcome.lock().unwrap_or_else(PoisonError::into_inner) = (run.as_ref().map(|run| run.id), warnings);
+        let Some(mut run) = run else { return Ok(start_restore(view, &volumes, to, started)?) };
         let start = advance::begin(view, &mut run, started)?;
         Ok(restore::store(view, run, start))
     })
     .await?;
+    let (run_id, missed) = outcome.into_inner().unwrap_or_else(PoisonError::into_inner);
+    warnings.extend(missed);
     let write = |one: &Chosen| {
         let has_copy = view
             .copies(&one.name)
@@ -241,7 +240,7 @@ async fn start(
         let holder = view.volume_by_name(&one.name).map(|record| record.node).filter(|node| *node != to);
         json!({
             "Name": one.name,
-            "Restore": Some(run_id.load(Ordering::Relaxed)).filter(|id| *id > 0),
+            "Restore": run_id,
             "NodeID": to.to_string(),
             "Node": view.node_name(to),
             "Snapshot": write_snapshot(&one.snapshot),

@@ -31,7 +31,9 @@ pub async fn promote(call: Call, name: &str) -> Outcome {
         let group = group_of(view, find(view, name)?);
         let conflict = |message: String| ApiError::new(StatusCode::CONFLICT, message);
         let txn = promotion::manual(view, &group, now).map_err(|refusal| conflict(refusal.to_string()))?;
-        let (shown, expected) = (StandbyGroup::of(view, &group, now), call.query.text("node"));
+        let warnings = promotion::warnings(view, &group, now);
+        let shown = StandbyGroup { warnings, ..StandbyGroup::of(view, &group, now) };
+        let expected = call.query.text("node");
         match shown.copy.as_ref().filter(|copy| !expected.is_empty() && copy.node_id != expected) {
             Some(copy) => Err(conflict(format!("volume {name} was not promoted: its standby is now on {}", copy.node))),
             None => Ok((txn, shown)),

@@ -97,6 +97,9 @@ pub async fn promote(client: &Client, args: PromoteArgs) -> Result<()> {
             escape::line(&group.misfit)
         );
     }
+    for warning in &group.warnings {
+        eprintln!("warning: {}", escape::line(warning));
+    }
     if !args.force && !confirm("Promote the standby?")? {
         return Err(CliError::hinted(format!("volume {} was not promoted", args.name), "answer y, or pass --force"));
     }

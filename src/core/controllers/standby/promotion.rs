@@ -148,6 +148,12 @@ pub fn manual(view: &View, group: &Group, now: WallTime) -> Result<Txn, Refusal>
     }
 }
 
+/// About the completed services whose changes the standby may lack, and that its promotion does not run again.
+pub fn warnings(view: &View, group: &Group, now: WallTime) -> Vec<String> {
+    let of_copy = |copy: StandbyCopy| restore::plan::reruns_since(view, &group.names, copy.time, now).warnings;
+    group.copy(view).map(of_copy).unwrap_or_default()
+}
+
 pub(crate) fn start(view: &View, group: &Group, copy: StandbyCopy, is_automatic: bool, now: WallTime) -> Txn {
     let mut txn =
         Txn { wall: now, preconditions: vec![Precondition::Present(ObjectRef::Node(copy.node))], ..Txn::default() };
@@ -162,7 +168,7 @@ pub(crate) fn start(view: &View, group: &Group, copy: StandbyCopy, is_automatic:
         note_replaced(view, &mut new);
         txn.changes.push(Change::Replace(new.into()));
     }
-    match restore::plan::reruns_since(view, &group.names, copy.time, now) {
+    match restore::plan::reruns_since(view, &group.names, copy.time, now).run {
         Some(run) => restore::store(view, run, txn),
         None => txn,
     }

@@ -204,6 +204,9 @@ impl Job {
                     ?age,
                     "promoting a standby; later writes are given up"
                 );
+                for warning in promotion::warnings(view, &self.group, now.leader) {
+                    tracing::warn!(volumes = self.group.names.join(", "), "{warning}");
+                }
                 self.promoted = Some(now.mono);
                 self.commit(txn, None, effects);
             }

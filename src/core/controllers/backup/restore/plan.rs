@@ -1,6 +1,6 @@
 //! Plans a restore: which snapshots and images it takes, where they go, and what it cannot bring back.
 
-use super::services::{Affected, affected, affected_by, is_updating, members};
+use super::services::{affected, affected_by, is_updating, members};
 use crate::backup::choice::{Catalog, Choice, Wanted};
 use crate::backup::snapshot::Snapshot;
 use crate::backup::writer::Whose;
@@ -70,26 +70,27 @@ pub fn plan(view: &View, run: &mut RestoreRun, catalog: &Catalog) -> Result<(), 
     Ok(())
 }
 
-/// A run for volumes that a user has named, if a migration of their stack is newer than their snapshots. Otherwise a
-/// move is enough, and it stops only the volumes' own tasks.
-pub fn with_reruns(view: &View, chosen: &Chosen, node: NodeId, now: WallTime) -> Result<Option<RestoreRun>, Refusal> {
-    let order = RestoreOrder { scope: RestoreScope::Volumes, ..RestoreOrder::default() };
-    for (name, services) in stacks_using(view, |name| chosen.contains_key(name)) {
-        let part = stack(view, (name, &services), &order, chosen, Some(node), &mut Vec::new())?;
-        if !part.reruns.is_empty() && feature::require_of_managers(view, 4, "").is_ok() {
-            return Ok(Some(RestoreRun { stacks: vec![part], is_planned: true, ..super::new_run(view, order, now)? }));
-        }
-    }
-    Ok(None)
+/// What older data in some volumes means for the completed services of their stacks.
+#[derive(Debug, Default)]
+pub struct Reruns {
+    /// Repeats the migrations that are newer than the data.
+    pub run: Option<RestoreRun>,
+    /// About the services that are newer than the data and do not run again.
+    pub warnings: Vec<String>,
 }
 
-/// The warnings about completed services that a restore of these volumes does not run again.
-pub fn warnings_for(view: &View, chosen: &Chosen) -> Result<Vec<String>, Refusal> {
-    let (order, mut warnings) = (RestoreOrder { scope: RestoreScope::Volumes, ..RestoreOrder::default() }, Vec::new());
-    for (_, services) in stacks_using(view, |name| chosen.contains_key(name)) {
-        warnings.extend(affected_by_chosen(view, &services, &order, chosen)?.warnings(str::to_owned));
+/// For volumes that a user has named. Without a run, a move is enough, and it stops only the volumes' own tasks.
+pub fn with_reruns(view: &View, chosen: &Chosen, node: NodeId, now: WallTime) -> Result<Reruns, Refusal> {
+    let order = RestoreOrder { scope: RestoreScope::Volumes, ..RestoreOrder::default() };
+    let mut found = Reruns::default();
+    for (name, services) in stacks_using(view, |name| chosen.contains_key(name)) {
+        let part = stack(view, (name, &services), &order, chosen, Some(node), &mut found.warnings)?;
+        if found.run.is_none() && !part.reruns.is_empty() && feature::require_of_managers(view, 4, "").is_ok() {
+            let run = super::new_run(view, order.clone(), now)?;
+            found.run = Some(RestoreRun { stacks: vec![part], is_planned: true, ..run });
+        }
     }
-    Ok(warnings)
+    Ok(found)
 }
 
 /// The stacks that mount one of the selected volumes, with their services.
@@ -98,19 +99,9 @@ fn stacks_using(view: &View, is_selected: impl Fn(&String) -> bool) -> impl Iter
     members(view).into_iter().filter(move |(_, services)| services.iter().any(&uses))
 }
 
-fn affected_by_chosen(
-    view: &View,
-    services: &[&Service],
-    order: &RestoreOrder,
-    chosen: &Chosen,
-) -> Result<Affected, Refusal> {
-    let snapshots = chosen.iter().map(|(volume, (_, snapshot))| (volume.as_str(), Some(snapshot))).collect();
-    Ok(affected(view, services, order.scope, &whose(view, order)?, &snapshots))
-}
-
-/// The run that repeats the migrations which the volumes lack once their standby from the time `copied` is promoted.
-/// It has no volumes of its own: the services that it starts again wait for the promotion.
-pub(crate) fn reruns_since(view: &View, names: &[String], copied: WallTime, now: WallTime) -> Option<RestoreRun> {
+/// For volumes whose standby from the time `copied` is promoted. The run has no volumes of its own: the services that it
+/// starts again wait for the promotion.
+pub(crate) fn reruns_since(view: &View, names: &[String], copied: WallTime, now: WallTime) -> Reruns {
     let (scope, volumes) = (RestoreScope::Volumes, names.iter().map(|name| (name.as_str(), copied)).collect());
     let is_later = |service: &Service, copied: &WallTime| {
         view.tasks_of_service(service.id)
@@ -121,16 +112,19 @@ pub(crate) fn reruns_since(view: &View, names: &[String], copied: WallTime, now:
         let mut stacks = view.restores().iter().flat_map(|run| &run.stacks);
         stacks.any(|stack| stack.step < RestoreStep::Starting && stack.reruns.contains(service))
     };
+    let mut warnings = Vec::new();
     let stacks = stacks_using(view, |name| names.contains(name)).map(|(name, services)| {
         let found = affected_by(view, &services, scope, &volumes, is_later);
+        warnings.extend(found.warnings(str::to_owned));
         StackRestore { name: name.to_owned(), held: found.held, reruns: found.reruns, ..StackRestore::default() }
     });
     let stacks: Vec<_> = stacks.filter(|stack| !stack.reruns.iter().all(is_planned)).collect();
-    (!stacks.is_empty()).then(|| RestoreRun {
+    let run = (!stacks.is_empty()).then(|| RestoreRun {
         stacks,
         is_planned: true,
         ..super::next_run(view, RestoreOrder { scope, ..RestoreOrder::default() }, now)
-    })
+    });
+    Reruns { run, warnings }
 }
 
 /// The services of the order's stack, and the snapshots of all its volumes.
@@ -156,7 +150,8 @@ fn stack(
     node: Option<NodeId>,
     warnings: &mut Vec<String>,
 ) -> Result<StackRestore, Refusal> {
-    let found = affected_by_chosen(view, services, order, chosen)?;
+    let snapshots = chosen.iter().map(|(volume, (_, snapshot))| (volume.as_str(), Some(snapshot))).collect();
+    let found = affected(view, services, order.scope, &whose(view, order)?, &snapshots);
     warnings.extend(found.warnings(str::to_owned));
     let volumes = volumes(view, chosen, |group| node.or_else(|| recovery::destination(view, group)))?;
     Ok(StackRestore {

@@ -79,7 +79,7 @@ pub(super) fn affected_by<Content>(
         let name = &service.spec.name;
         let is_behind = |(volume, content): (&&str, &Content)| {
             let users = services.iter().filter(|it| mounted[&it.id].contains_key(*volume)).map(|it| it.id).collect();
-            may_write_to(view, services, service, users) && is_later(service, content)
+            may_write_to(services, service, !mounted[&service.id].is_empty(), users) && is_later(service, content)
         };
         if !volumes.iter().any(is_behind) {
             found.completed.push(name.clone());
@@ -92,7 +92,7 @@ pub(super) fn affected_by<Content>(
             held.insert(service.id);
         } else {
             found.completed.push(name.clone());
-            found.missed.push((name.clone(), "completed after the backup"));
+            found.missed.push((name.clone(), "completed after the data was copied"));
         }
     }
     let may_stop = |it: &Service| !found.completed.contains(&it.spec.name) && !is_updating(view, it);
@@ -124,7 +124,9 @@ pub fn lost_migrations(view: &View, loses_data: impl Fn(&Service) -> bool) -> Ve
             continue;
         }
         let migrations = services.iter().filter(|it| has_completed(view, it) && is_migration(view, it));
-        for name in migrations.filter(|it| may_write_to(view, services, it, users.clone())).map(|it| &it.spec.name) {
+        let has_volumes = |it: &Service| !coverage::volumes_of(view, it).is_empty();
+        let writers = migrations.filter(|it| may_write_to(services, it, has_volumes(it), users.clone()));
+        for name in writers.map(|it| &it.spec.name) {
             warnings.push(format!(
                 "service {name} has completed and does not run again; if it has to set up the new data, run \
                  \"swarm service update --force {name}\" once the services that it needs are up"
@@ -143,9 +145,9 @@ fn is_migration(view: &View, service: &Service) -> bool {
 }
 
 /// Whether `service` may write to the data of `users`. All are among the `services` of one stack.
-fn may_write_to(view: &View, services: &[&Service], service: &Service, users: BTreeSet<ServiceId>) -> bool {
+fn may_write_to(services: &[&Service], service: &Service, has_volumes: bool, users: BTreeSet<ServiceId>) -> bool {
     // One that names nothing may write to any of the stack's databases.
-    let is_unknown = service.spec.depends_on.is_empty() && coverage::volumes_of(view, service).is_empty();
+    let is_unknown = service.spec.depends_on.is_empty() && !has_volumes;
     is_unknown || with_dependents(services, users).contains(&service.id)
 }
 

@@ -134,7 +134,7 @@ fn only_a_migration_that_is_newer_than_the_data_runs_again_and_the_application_w
 }
 
 #[test]
-fn a_restore_warns_of_a_migration_that_was_rolled_back_after_the_backup() {
+fn a_restore_or_promotion_warns_of_a_migration_that_was_rolled_back_after_the_copy() {
     let mut shop = Shop::new();
     let mut snapshot = shop.back_up();
     shop.release(2);
@@ -142,6 +142,7 @@ fn a_restore_warns_of_a_migration_that_was_rolled_back_after_the_backup() {
     assert_eq!(roll_back(&mut shop.world), 1);
     for (copy, is_warned) in [("before", true), ("after", false)] {
         let view = shop.world.view();
+        let (node, copied, now) = (view.nodes().next().unwrap().id, snapshot.time, shop.world.now);
         let chosen = [(VOLUMES[0].to_owned(), ("s3".to_owned(), snapshot))].into();
         let mut of_copy =
             restore::new_run(&view, RestoreOrder { copy: copy.into(), ..of_shop() }, shop.world.now).unwrap();
@@ -150,7 +151,8 @@ fn a_restore_warns_of_a_migration_that_was_rolled_back_after_the_backup() {
         assert!(shop.restore(of_shop()).reruns.is_empty());
         for (warnings, name) in [
             (shop.world.view().restores().last().unwrap().warnings.clone(), "migrate".to_owned()),
-            (plan::warnings_for(&view, &chosen).unwrap(), "migrate".to_owned()),
+            (plan::with_reruns(&view, &chosen, node, now).unwrap().warnings, "migrate".to_owned()),
+            (plan::reruns_since(&view, &[VOLUMES[0].to_owned()], copied, now).warnings, "migrate".to_owned()),
             (of_copy.warnings, format!("{copy}_migrate")),
         ] {
             let command = format!("swarm service update --force {name}");
