@@ -54,7 +54,7 @@ fn a_standby_takes_over_only_after_the_cut_off_writer_has_stopped() {
 }
 
 #[test]
-fn a_migration_that_the_standby_lacks_runs_again() {
+fn a_migration_that_the_standby_lacks_runs_again_and_another_job_gets_a_warning() {
     let stack = |version: &str| {
         format!(
             "
@@ -62,6 +62,11 @@ services:
   migrate:
     image: app:1
     entrypoint: [sh, -c, 'echo {version} >> /data/rows']
+    volumes: ['data:/data']
+    deploy: {{mode: replicated-job}}
+  seed:
+    image: app:1
+    entrypoint: [sh, -c, 'echo {version} > /data/seed']
     volumes: ['data:/data']
     deploy: {{mode: replicated-job}}
   db:
@@ -85,11 +90,18 @@ volumes: {{data: {{x-standby: {{every: 1h}}}}}}
     let target = wait_for("a round ends", LIMIT, || (1..=3).find(has_copy));
     cluster.deploy(1, "shop", &stack("v2"));
     wait_until("the update ends", LIMIT, || rows(&cluster, source, "data").ends_with("\nv2\nstart v2\n"));
+    wait_until("the other job completes", LIMIT, || {
+        let tasks = cluster.api(other, "/tasks");
+        let mut completed = tasks.as_array().unwrap().iter().filter(|task| task["Status"]["State"] == "complete");
+        completed.any(|task| task["Spec"].to_string().contains("v2 > /data/seed"))
+    });
 
     cluster.dev(&["partition", &source.to_string()]);
-    wait_until("the host counts as lost", LIMIT, || {
-        cluster.try_swarm(other, &["volume", "promote", "--force", "shop_data"]).status.success()
+    let promoted = wait_for("the host counts as lost", LIMIT, || {
+        Some(cluster.try_swarm(other, &["volume", "promote", "--force", "shop_data"])).filter(|it| it.status.success())
     });
+    let said = String::from_utf8_lossy(&promoted.stderr);
+    assert!(said.contains("service update --force shop_seed") && !said.contains("shop_migrate"), "{said}");
     wait_until("the migration runs, and then the service", LIMIT, || {
         rows(&cluster, target, "data").lines().rev().take(2).eq(["start v2", "v2"])
     });
