@@ -151,6 +151,7 @@ fn remove_and_deploy(site: &Site, project: &mut Project, _: u64) {
     if text.is_some_and(|text| !text.contains("is no longer backed up")) && project.has("backups") {
         site.journal.fail(&project.name, Check::Guards, "stack rm does not say that backups end".into());
     }
+    project.is_backup_forgotten = true;
     deploy_as_administrator(site, project);
 }
 
@@ -173,7 +174,7 @@ pub fn back_up(site: &Site, projects: &mut [Project]) {
         rows.retain(|path, _| {
             project.checkout.stores.iter().any(|store| store.path == *path && project.is_backed_up(store))
         });
-        project.saved = rows;
+        (project.saved, project.is_backup_forgotten) = (rows, false);
         let Some(first) = project.backed_up_volumes().into_iter().next() else { continue };
         match text
             .lines()

@@ -60,18 +60,20 @@ impl Forecast {
     pub fn check_data(&self, site: &Site, project: &Project, has_standby: bool) {
         for store in project.checkout.stores.iter().filter(|_| !self.node.is_empty()) {
             let Some(volume) = project.volume(store) else { continue };
-            let expected = match (has_standby, project.is_backed_up(store)) {
-                (true, _) => "what was written since its standby",
-                (false, true) if project.saved.contains_key(&store.path) => "what was written since the backup",
+            let since_backup = "what was written since the backup";
+            let is_recorded = project.saved.contains_key(&store.path) && !project.is_backup_forgotten;
+            let expected: &[&str] = match (has_standby, project.is_backed_up(store)) {
+                (true, _) => &["what was written since its standby"],
+                (false, true) if is_recorded => &[since_backup],
                 // Its first scheduled backup may or may not have run.
-                (false, true) => continue,
-                (false, false) => "everything",
+                (false, true) => &[since_backup, "everything that is not in an earlier snapshot"],
+                (false, false) => &["everything, because"],
             };
-            if !self.messages.contains(&format!("{volume}/{expected}")) {
+            if !expected.iter().any(|it| self.messages.contains(&format!("{volume}/{it}"))) {
                 site.journal.fail(
                     &project.name,
                     Check::Truth,
-                    format!("plan-loss does not say that {volume} loses {expected}"),
+                    format!("plan-loss does not say that {volume} loses {}", expected.join(" or ")),
                 );
             }
         }

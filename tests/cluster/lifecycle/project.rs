@@ -24,6 +24,8 @@ pub struct Project {
     pub client: Arc<Mutex<Client>>,
     /// The rows that were acknowledged before its last backup.
     pub saved: Rows,
+    /// It has been removed since, so the cluster has no record of that backup.
+    pub is_backup_forgotten: bool,
     /// The snapshots of its first backed-up volume that were made by hand.
     pub snapshots: Vec<String>,
     /// Where `db` last answered from.
@@ -54,6 +56,7 @@ impl Project {
             checkout: Checkout::default(),
             client,
             saved: Rows::new(),
+            is_backup_forgotten: false,
             snapshots: Vec::new(),
             data_host: site.manager(),
             is_broken: false,

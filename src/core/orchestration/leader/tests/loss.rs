@@ -3,6 +3,7 @@
 use super::world::*;
 use crate::model::*;
 use crate::rehearsal::loss::{Effect, Kind, Outcome, forecast};
+use crate::store::Change;
 use crate::{NodeId, location};
 use std::time::Duration;
 
@@ -62,6 +63,31 @@ fn each_service_fares_as_forecast() {
             effect.outcome != Outcome::Down,
             "{effect:?}"
         );
+    }
+}
+
+#[test]
+fn a_volume_whose_backup_is_still_due_may_have_earlier_snapshots() {
+    let mut world = World::upgraded(1);
+    world.change(vec![Change::Create(BackupTarget::new("s3", TargetAccess::default()).into())]);
+    for name in ["absent", "pending", "saved"] {
+        let mut spec = replicated(&format!("{name}-db"), "app:1", 1);
+        spec.task.container.mounts = vec![super::volumes::mount(name)];
+        spec.backups.extend((name != "absent").then(|| BackupPolicy::new(name, "s3")));
+        world.create(spec);
+    }
+    world.settle();
+    let mut saved = Repository::new("s3", "saved");
+    saved.backup.succeeded = Some(world.now);
+    world.change(vec![Change::Create(saved.into())]);
+    let forecast = effects(&world, 1);
+    for (name, message, remedy) in [
+        ("absent", "it is not backed up", "add x-backup"),
+        ("pending", "not in an earlier snapshot", "swarm backup run s3"),
+        ("saved", "since the backup", "add x-standby"),
+    ] {
+        let effect = forecast.iter().find(|it| it.name == name).unwrap();
+        assert!(effect.message.contains(message) && effect.remedy.contains(remedy), "{effect:?}");
     }
 }
 

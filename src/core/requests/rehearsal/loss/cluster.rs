@@ -31,7 +31,8 @@ pub(super) fn effects(view: &View, node: &Node, now: WallTime) -> Vec<Effect> {
         effects.push(Kind::Cluster.effect("quorum", Outcome::NoQuorum, message, remedy));
     }
     if votes(node) && voters == 1 {
-        let message = format!("stacks and secrets: {}", data::since_backup(data::last_backup(view, ""), now));
+        let backups = data::Backups::of(view, &crate::backup::subjects(view), "");
+        let message = format!("stacks and secrets: {}", backups.loss(now));
         effects.push(Kind::Cluster.effect(
             "state",
             Outcome::DataLost,

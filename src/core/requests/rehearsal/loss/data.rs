@@ -2,22 +2,39 @@
 
 use super::{Effect, Kind, Outcome};
 use crate::backup::coverage::writes;
+use crate::backup::{Subject, subjects};
 use crate::model::Node;
 use crate::standby::{self, Group, promotion};
 use crate::store::View;
 use crate::units::rough_duration;
-use crate::{WallTime, copies, spec};
-use std::collections::BTreeSet;
+use crate::{RepositoryId, WallTime, copies, spec};
+use std::collections::{BTreeMap, BTreeSet};
 
-/// Of a volume, or of the cluster's state for the empty name.
-pub(super) fn last_backup(view: &View, volume: &str) -> Option<WallTime> {
-    view.repositories().filter(|it| it.volume == volume).filter_map(|it| it.backup.succeeded).max()
+/// What the cluster knows about the backups of a volume or of its own state.
+pub(super) enum Backups {
+    Absent,
+    /// They go to this target, but none has succeeded yet. The cluster forgets a volume's backups when they end, as with
+    /// `stack rm`, so the target may still have earlier snapshots.
+    Pending(String),
+    Latest(WallTime),
 }
 
-pub(super) fn since_backup(backup: Option<WallTime>, now: WallTime) -> String {
-    match backup {
-        Some(time) => format!("what was written since the backup {} ago", rough_duration(now.since(time))),
-        None => "everything, because there is no backup".to_owned(),
+impl Backups {
+    /// The empty name stands for the cluster's state.
+    pub fn of(view: &View, subjects: &BTreeMap<RepositoryId, Subject<'_>>, volume: &str) -> Self {
+        let latest = view.repositories().filter(|it| it.volume == volume).filter_map(|it| it.backup.succeeded).max();
+        let target = || subjects.values().find(|it| it.volume == volume).map(|it| it.target.name.clone());
+        latest.map(Self::Latest).or_else(|| target().map(Self::Pending)).unwrap_or(Self::Absent)
+    }
+
+    pub fn loss(&self, now: WallTime) -> String {
+        match self {
+            Self::Absent => "everything, because it is not backed up".to_owned(),
+            Self::Pending(target) => {
+                format!("everything that is not in an earlier snapshot; its next backup to {target} is still due")
+            }
+            Self::Latest(time) => format!("what was written since the backup {} ago", rough_duration(now.since(*time))),
+        }
     }
 }
 
@@ -35,8 +52,9 @@ fn since_standby(view: &View, group: &Group, name: &str, now: WallTime) -> Optio
 /// `end` is the state after the dry run.
 pub(super) fn effects(view: &View, end: &View, node: &Node, now: WallTime) -> Vec<Effect> {
     let (mut effects, mut seen, groups) = (Vec::new(), BTreeSet::new(), standby::groups(view));
+    let subjects = subjects(view);
     for record in view.volumes().filter(|it| it.node == node.id && it.released.is_empty()) {
-        let (name, backup) = (&record.name, last_backup(view, &record.name));
+        let (name, backups) = (&record.name, Backups::of(view, &subjects, &record.name));
         seen.insert(name);
         if copies::is_unwritten(view, record) || copies::is_removed(view, record) {
             continue;
@@ -47,13 +65,14 @@ pub(super) fn effects(view: &View, end: &View, node: &Node, now: WallTime) -> Ve
             effects.push(effect);
             continue;
         }
-        let remedy = match (&record.standby, backup) {
-            (Some(_), _) => "its standby is not usable; see \"swarm volume standbys\"",
-            (None, Some(_)) => "add x-standby, or replicate it in the application",
-            (None, None) => "add x-backup and x-standby",
+        let remedy = match (&record.standby, &backups) {
+            (Some(_), _) => "its standby is not usable; see \"swarm volume standbys\"".to_owned(),
+            (None, Backups::Latest(_)) => "add x-standby, or replicate it in the application".to_owned(),
+            (None, Backups::Pending(target)) => format!("run \"swarm backup run {target}\""),
+            (None, Backups::Absent) => "add x-backup and x-standby".to_owned(),
         };
         effects.push(match end.volume(record.id).is_some_and(|it| it.node == node.id && it.released.is_empty()) {
-            true => Kind::Volume.effect(name, Outcome::DataLost, since_backup(backup, now), remedy),
+            true => Kind::Volume.effect(name, Outcome::DataLost, backups.loss(now), remedy),
             false => Kind::Volume.effect(
                 name,
                 Outcome::Restarts,
