@@ -18,7 +18,11 @@ const EVENT_BYTES_MAX: usize = 16 << 20;
 
 pub(super) struct Control {
     writer: OwnedWriteHalf,
-    responses: mpsc::Receiver<Event>,
+    /// `None` marks the end of the connection.
+    responses: mpsc::Receiver<Option<Event>>,
+    /// Keeps that channel open when the daemon exits and its runtime cancels the reader. The supervisor may still be
+    /// running then, and would kill a proxy that seems to have closed the connection.
+    _respond: mpsc::Sender<Option<Event>>,
     reader: JoinHandle<()>,
     sequence: u64,
 }
@@ -27,6 +31,7 @@ impl Control {
     pub fn new(stream: UnixStream, wakes: broadcast::Sender<ServiceId>) -> Self {
         let (reader, writer) = stream.into_split();
         let (respond, responses) = mpsc::channel(1);
+        let _respond = respond.clone();
         let reader = tokio::spawn(async move {
             let mut lines = FramedRead::new(reader, LinesCodec::new_with_max_length(EVENT_BYTES_MAX));
             while let Some(Ok(line)) = lines.next().await {
@@ -35,13 +40,14 @@ impl Control {
                     Ok(Event::Error { message }) => {
                         tracing::warn!(error = ?message, "the HTTP proxy rejected an update")
                     }
-                    Ok(response) => drop(respond.send(response).await),
+                    Ok(response) => drop(respond.send(Some(response)).await),
                     // From another release.
                     Err(_) => {}
                 }
             }
+            let _ = respond.send(None).await;
         });
-        Self { writer, responses, reader, sequence: 0 }
+        Self { writer, responses, _respond, reader, sequence: 0 }
     }
 
     /// Sends the command that `command` builds for a sequence number, and waits until it is in effect.
@@ -81,13 +87,22 @@ impl Control {
 
     /// Resolves when the proxy has closed the connection. Cancel safe.
     pub async fn closed(&mut self) {
-        while self.responses.recv().await.is_some() {}
+        while self.receive().await.is_some() {}
+    }
+
+    /// `None` once the proxy has closed the connection. Cancel safe.
+    async fn receive(&mut self) -> Option<Event> {
+        let response = self.responses.recv().await.flatten();
+        if response.is_none() {
+            self.responses.close();
+        }
+        response
     }
 
     async fn call(&mut self, command: &Command) -> io::Result<Event> {
         let exchange = async {
             self.send(command).await?;
-            self.responses.recv().await.ok_or_else(|| io::ErrorKind::UnexpectedEof.into())
+            self.receive().await.ok_or_else(|| io::ErrorKind::UnexpectedEof.into())
         };
         tokio::time::timeout(RESPONSE_TIMEOUT, exchange).await?
     }
@@ -107,4 +122,32 @@ impl Drop for Control {
 
 fn unexpected() -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, "unexpected response")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures_util::FutureExt as _;
+
+    fn connect() -> (Control, UnixStream) {
+        let (ours, theirs) = UnixStream::pair().unwrap();
+        (Control::new(ours, broadcast::Sender::new(1)), theirs)
+    }
+
+    #[tokio::test]
+    async fn the_exit_of_the_proxy_is_noticed() {
+        let (mut control, _) = connect();
+        tokio::time::timeout(RESPONSE_TIMEOUT, control.closed()).await.unwrap();
+        assert!(control.closed().now_or_never().is_some());
+        assert!(control.counters().await.is_err());
+    }
+
+    #[tokio::test]
+    async fn the_exit_of_the_daemon_is_not_taken_for_that_of_the_proxy() {
+        let (mut control, _proxy) = connect();
+        control.reader.abort();
+        assert!((&mut control.reader).await.unwrap_err().is_cancelled());
+        assert!(control.closed().now_or_never().is_none());
+        assert!(tokio::time::timeout(Duration::from_millis(50), control.counters()).await.is_err());
+    }
 }

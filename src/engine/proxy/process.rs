@@ -131,7 +131,11 @@ pub(super) async fn adopt(dirs: &ProxyDirs) -> io::Result<Option<Adopted>> {
     let Ok(handover) = socket::connect(&dirs.run, HANDOVER) else { return Ok(None) };
     handover.set_read_timeout(Some(HANDOVER_TIMEOUT))?;
     let receive = move || descriptors::receive_bare(handover.as_raw_fd(), DESCRIPTORS_MAX);
-    let listeners = tokio::task::spawn_blocking(receive).await??;
+    let listeners = match tokio::task::spawn_blocking(receive).await {
+        // The daemon is exiting. An error would make it kill the proxy.
+        Err(error) if error.is_cancelled() => std::future::pending().await,
+        received => received??,
+    };
     Ok(Some(Adopted {
         control: connect(dirs)?,
         listeners: listeners.into_iter().map(TcpListener::from).collect(),
