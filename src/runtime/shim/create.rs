@@ -7,7 +7,7 @@
 
 use std::io;
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use libcontainer::container::ContainerStatus;
 use libcontainer::container::builder::ContainerBuilder;
@@ -35,7 +35,7 @@ pub(crate) enum Job {
     /// The container of the bundle in the run directory, once what it mounts is in its place.
     Container { held: Vec<Held>, staging: Option<userns::Staging> },
     /// A process in it, described by this file, and in this group below the container's.
-    Exec { process: std::path::PathBuf, number: u64, below: Option<String> },
+    Exec { process: PathBuf, number: u64, below: Option<String> },
     /// The start of the container, by another runtime.
     Start,
 }
@@ -45,6 +45,36 @@ pub(crate) struct Helper {
     pub pid: i32,
     /// The shim's end of the report.
     pub report: OwnedFd,
+    pub offspring: Offspring,
+}
+
+/// The processes that a helper has forked and that do not run their program yet. The shim learns no PID before the
+/// helper is done, but only they have the helper's end of the report.
+pub(crate) struct Offspring {
+    descriptor: RawFd,
+    /// As a link in `/proc/PID/fd` names it.
+    socket: PathBuf,
+}
+
+impl Offspring {
+    fn with(report: &OwnedFd) -> io::Result<Self> {
+        let descriptor = report.as_raw_fd();
+        Ok(Self { descriptor, socket: format!("socket:[{}]", nix::sys::stat::fstat(descriptor)?.st_ino).into() })
+    }
+
+    /// Without its helper, such a process would wait forever for the signal to start. A frozen one dies when it thaws.
+    pub fn kill(&self, cgroup: &Cgroup) {
+        let is_ours = |pid: &i32| {
+            std::fs::read_link(format!("/proc/{pid}/fd/{}", self.descriptor)).is_ok_and(|link| link == self.socket)
+        };
+        // The second pass finds a process that was forked during the first.
+        for _ in 0..2 {
+            for pid in cgroup.processes().into_iter().filter(is_ours) {
+                // SAFETY: kill(2) takes plain numbers; the process was identified just now.
+                unsafe { libc::kill(pid, libc::SIGKILL) };
+            }
+        }
+    }
 }
 
 /// Forks a helper that does the job. The caller reads the report until its end.
@@ -58,6 +88,7 @@ pub(crate) fn spawn(
 ) -> io::Result<Helper> {
     let (ours, theirs) = socket_pair()?;
     plan.report = theirs.as_raw_fd();
+    let offspring = Offspring::with(&theirs)?;
     // SAFETY: the shim has one thread, so the child may do anything.
     match unsafe { libc::fork() } {
         -1 => Err(io::Error::last_os_error()),
@@ -81,7 +112,7 @@ pub(crate) fn spawn(
             // SAFETY: ends the helper without the exit handlers of the shim it was forked from.
             unsafe { libc::_exit(0) }
         }
-        pid => Ok(Helper { pid, report: ours }),
+        pid => Ok(Helper { pid, report: ours, offspring }),
     }
 }
 
@@ -202,7 +233,7 @@ fn chain(error: &dyn std::error::Error) -> String {
 /// The socket over which the library hands out the terminal it made inside the container.
 struct Console {
     listener: std::os::unix::net::UnixListener,
-    path: std::path::PathBuf,
+    path: PathBuf,
 }
 
 impl Console {

@@ -61,6 +61,7 @@ struct Starting {
     bound: bool,
     /// Until it has been reaped.
     helper: Option<i32>,
+    offspring: super::create::Offspring,
     since: Instant,
     reports: Reports,
     file: String,
@@ -448,6 +449,7 @@ impl Shim {
             // SAFETY: plain numbers; the helper is an unreaped child, so its id is its own.
             unsafe { libc::kill(helper, libc::SIGKILL) };
         }
+        starting.offspring.kill(&self.cgroup);
         if let Some(pid) = starting.reports.pid.filter(|pid| !self.orphans.contains_key(pid)) {
             kill_group(pid);
         }

@@ -229,6 +229,7 @@ impl Shim {
             client: 0,
             bound: process.ends_with_caller,
             helper: Some(helper.pid),
+            offspring: helper.offspring,
             since: Instant::now(),
             reports: Reports::new(helper.report),
             file,

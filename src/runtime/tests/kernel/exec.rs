@@ -163,6 +163,30 @@ async fn a_check_ends_with_its_caller_and_another_process_does_not() {
     left.await.expect("the bound ones end");
 }
 
+#[tokio::test]
+async fn an_exec_that_a_long_pause_interrupts_leaves_no_process() {
+    let host = sleeping().await;
+    // The shim writes this file after it has found the container running. As a FIFO, it holds up the helper that reads it.
+    let file = host.dir.path().join("run/a/exec-1.json");
+    nix::unistd::mkfifo(&file, nix::sys::stat::Mode::S_IRWXU).expect("mkfifo");
+    let pause = async {
+        let config = tokio::fs::read(&file).await.expect("read");
+        host.containers.pause("a").await.expect("pause");
+        tokio::fs::write(&file, config).await.expect("write");
+    };
+    let spec = process(&["true"]);
+    let (exec, ()) = tokio::join!(host.containers.exec("a", &spec), pause);
+    let error = exec.map(drop).expect_err("the container is paused");
+    assert!(error.to_string().contains("did not start within"), "{error}");
+    host.containers.resume("a").await.expect("resume");
+    let left = tokio::time::timeout(LONG, async {
+        while host.containers.top("a").await.expect("processes").len() != 1 {
+            tokio::time::sleep(std::time::Duration::from_millis(5)).await;
+        }
+    });
+    left.await.expect("only the first process is left");
+}
+
 async fn read_until(tty: &mut FdStream, text: &str) -> String {
     let mut seen = Vec::new();
     let found = tokio::time::timeout(LONG, async {
