@@ -18,6 +18,8 @@ from proxy import print_row, run
 BATCHES = 10
 HEALTH_CHECKS, RESTARTS, DEPLOYS, STREAMS = 50_000, 2_000, 500, 5_000
 CHECKED = 4
+# How many records the audit log keeps of changes to the cluster, and of access to data.
+AUDIT_CLUSTER, AUDIT_ACCESS = 10_000, 5_000
 # The allocator keeps some of what was freed, and stored numbers get more digits.
 TOLERANCE = {"Memory, kB": 0.05, "Store, bytes": 0.02}
 
@@ -55,6 +57,13 @@ class Ageing:
     def deploy(self, stack: str, text: str) -> None:
         (self.work / f"{stack}.yml").write_text(text)
         self.node.swarm("stack", "deploy", "--resolve-image=never", "-c", self.work / f"{stack}.yml", stack)
+
+    def fill_audit_log(self) -> None:
+        """The log is in memory. The batches alone would not fill it, and its growth would look like a leak."""
+        paths = ["/swarm/unlockkey"] * AUDIT_CLUSTER
+        paths += [f"/containers/{self.checked[0]}/archive?path=/etc/hostname"] * AUDIT_ACCESS
+        with ThreadPoolExecutor(16) as pool:
+            list(pool.map(self.node.get, paths))
 
     def redeploy(self, stack: str, port: int, count: int) -> None:
         for index in range(count):
@@ -130,7 +139,8 @@ class Ageing:
                 descriptors += len(list((process / "fd").iterdir()))
                 memory += int((process / "smaps_rollup").read_text().split("\nPss_Anon:")[1].split()[0])
         # The daemon's cgroup in each hierarchy, which has those of all containers.
-        cgroups = Path("/sys/fs/cgroup").glob(f"**/{self.checked[0]}*")
+        # Unlike a glob, the walk survives the removal of other programs' cgroups.
+        cgroups = [Path(it) for it, _, _ in os.walk("/sys/fs/cgroup") if Path(it).name.startswith(self.checked[0])]
         enter = ("nsenter", f"--net={daemon}/ns/net")
         return {
             "Data files": count_files(self.node.binary.parent / "data"),
@@ -171,6 +181,7 @@ def main() -> None:
         # With the default, the Raft log would not be compacted within the first half.
         node.swarm("update", "--snapshot-interval", "200")
         ageing = Ageing(node, work)
+        ageing.fill_audit_log()
         readings: list[dict[str, int]] = []
         for number in range(1, BATCHES + 1):
             ageing.batch(number)
