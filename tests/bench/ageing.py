@@ -18,6 +18,7 @@ from proxy import print_row, run
 BATCHES = 10
 HEALTH_CHECKS, RESTARTS, DEPLOYS, STREAMS = 50_000, 2_000, 500, 5_000
 CHECKED = 4
+PAUSE_ATTEMPTS = 500
 # How many records the audit log keeps of changes to the cluster, and of access to data.
 AUDIT_CLUSTER, AUDIT_ACCESS = 10_000, 5_000
 # The allocator keeps some of what was freed, and stored numbers get more digits.
@@ -115,14 +116,21 @@ class Ageing:
         while self.health_checks() < HEALTH_CHECKS * number // BATCHES:
             time.sleep(2)
 
+    def pause_between_checks(self, container: str) -> None:
+        """A check that is frozen with the container would be counted, and so would one that the shim is starting."""
+        containers = Path(self.node.socket).parent / "containers"
+        for _ in range(PAUSE_ATTEMPTS):
+            self.node.swarm("pause", container)
+            processes = json.loads(self.node.get(f"/containers/{container}/top"))["Processes"]
+            if len(processes) == 1 and not any(containers.glob(f"{container}*/exec-*.json")):
+                return
+            self.node.swarm("unpause", container)
+        sys.exit(f"container {container} had a health check in progress at each of {PAUSE_ATTEMPTS} pauses")
+
     def at_rest(self) -> dict[str, int]:
         """The least of several readings while no health check runs."""
         for container in self.checked:
-            self.node.swarm("pause", container)
-            # A check that is frozen with it would be counted.
-            while len(json.loads(self.node.get(f"/containers/{container}/top"))["Processes"]) > 1:
-                self.node.swarm("unpause", container)
-                self.node.swarm("pause", container)
+            self.pause_between_checks(container)
         readings = []
         for _ in range(4):
             time.sleep(4)
