@@ -155,12 +155,7 @@ async fn a_check_ends_with_its_caller_and_another_process_does_not() {
         read_until(stdout, "up").await;
     }
     // The first process, and the shell and its child that are free.
-    let left = tokio::time::timeout(LONG, async {
-        while host.containers.top("a").await.expect("processes").len() != 3 {
-            tokio::time::sleep(std::time::Duration::from_millis(5)).await;
-        }
-    });
-    left.await.expect("the bound ones end");
+    until_processes(&host, 3).await.expect("the bound ones end");
 }
 
 #[tokio::test]
@@ -179,12 +174,16 @@ async fn an_exec_that_a_long_pause_interrupts_leaves_no_process() {
     let error = exec.map(drop).expect_err("the container is paused");
     assert!(error.to_string().contains("did not start within"), "{error}");
     host.containers.resume("a").await.expect("resume");
-    let left = tokio::time::timeout(LONG, async {
-        while host.containers.top("a").await.expect("processes").len() != 1 {
+    until_processes(&host, 1).await.expect("only the first process is left");
+}
+
+async fn until_processes(host: &Host, count: usize) -> Result<(), tokio::time::error::Elapsed> {
+    let reached = async {
+        while host.containers.top("a").await.expect("processes").len() != count {
             tokio::time::sleep(std::time::Duration::from_millis(5)).await;
         }
-    });
-    left.await.expect("only the first process is left");
+    };
+    tokio::time::timeout(LONG, reached).await
 }
 
 async fn read_until(tty: &mut FdStream, text: &str) -> String {
