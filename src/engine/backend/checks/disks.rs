@@ -57,7 +57,8 @@ impl Disks {
         let data_dir = resolve(PathBuf::from(&local.info.data_dir));
         let volumes = resolve(data_dir.join("volumes"));
         loop {
-            match MountTable::read() {
+            // The read waits for every mount and unmount on the host, which can take seconds while many containers start.
+            match crate::spawn_blocking(Box::new(MountTable::read)).await.unwrap_or_else(|error| Err(error.into())) {
                 Ok(table) => self.start(&table, &data_dir, &volumes, local.sampler.written_paths()),
                 Err(error) => tracing::warn!(%error, "cannot read the mount table, so no disk is checked"),
             }
