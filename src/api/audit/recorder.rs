@@ -12,6 +12,7 @@ use std::time::Duration;
 use swarm_core::Mono;
 use swarm_core::audit_log::{Class, FOLD_INTERVAL, Limiter, Outcome, Record, User, UserKind};
 use swarm_core::backoff::Backoff;
+use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -37,13 +38,13 @@ struct Shared {
     ports: Ports,
     started: Instant,
     state: Mutex<State>,
+    spool: Mutex<Spool>,
     pushed: Notify,
     /// Whether the last delivery succeeded within [`COMMIT_WAIT`]. Sent after each one.
     is_fast: watch::Sender<bool>,
 }
 
 struct State {
-    spool: Spool,
     limiter: Limiter,
     /// The ID of each exec, with the record of its creation.
     execs: VecDeque<(String, Record)>,
@@ -52,10 +53,10 @@ struct State {
 impl Recorder {
     /// Starts the delivery, which ends with `shutdown`. Undelivered records are saved in the file `spool`.
     pub fn start(ports: Ports, spool: Option<PathBuf>, shutdown: CancellationToken) -> Self {
-        let state =
-            Mutex::new(State { spool: Spool::open(spool), limiter: Limiter::default(), execs: VecDeque::new() });
+        let state = Mutex::new(State { limiter: Limiter::default(), execs: VecDeque::new() });
+        let spool = Mutex::new(Spool::open(spool));
         let (started, is_fast) = (Instant::now(), watch::Sender::new(true));
-        let shared = Arc::new(Shared { ports, started, state, pushed: Notify::new(), is_fast });
+        let shared = Arc::new(Shared { ports, started, state, spool, pushed: Notify::new(), is_fast });
         let recorder = Self { shared, peer: Arc::default() };
         let (tasks, delivering) = (recorder.ports().cluster.background_tasks(), recorder.clone());
         tasks.spawn("audit-delivery", &shutdown, move || delivering.clone().deliver());
@@ -82,6 +83,16 @@ impl Recorder {
 
     fn state(&self) -> MutexGuard<'_, State> {
         self.shared.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The spool writes to the disk under its lock. A stalled disk must delay only the caller, so the worker's other tasks,
+    /// which include the heartbeats, move to another thread.
+    fn with_spool<T>(&self, act: impl FnOnce(&mut Spool) -> T) -> T {
+        let locked = || act(&mut self.shared.spool.lock().unwrap_or_else(PoisonError::into_inner));
+        match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
+            Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(locked),
+            _ => locked(),
+        }
     }
 
     fn now(&self) -> Mono {
@@ -131,9 +142,10 @@ impl Recorder {
     fn keep(&self, record: Record) {
         log(&record);
         let Some(cluster) = self.ports().cluster.status().cluster else { return };
-        let mut state = self.state();
-        state.spool.enter(cluster);
-        state.spool.push(record);
+        self.with_spool(|spool| {
+            spool.enter(cluster);
+            spool.push(record);
+        });
         self.shared.pushed.notify_one();
     }
 
@@ -143,7 +155,7 @@ impl Recorder {
             return;
         }
         let mut is_fast = self.shared.is_fast.subscribe();
-        let is_waiting = || self.state().spool.backlog.records().any(|record| record.key == key);
+        let is_waiting = || self.with_spool(|spool| spool.backlog.records().any(|record| record.key == key));
         let delivered =
             async { while *is_fast.borrow_and_update() && is_waiting() && is_fast.changed().await.is_ok() {} };
         if timeout(COMMIT_WAIT, delivered).await.is_err() {
@@ -153,7 +165,7 @@ impl Recorder {
 
     /// As [`Self::committed`], for all records so far.
     pub(super) async fn flushed(&self) {
-        let newest = self.state().spool.backlog.records().last().map(|record| record.key);
+        let newest = self.with_spool(|spool| spool.backlog.records().last().map(|record| record.key));
         if let Some(key) = newest {
             self.committed(key).await;
         }
@@ -189,9 +201,10 @@ impl Recorder {
         loop {
             let status = cluster.status();
             let batch = status.cluster.map(|cluster| {
-                let spool = &mut self.state().spool;
-                spool.enter(cluster);
-                spool.backlog.batch()
+                self.with_spool(|spool| {
+                    spool.enter(cluster);
+                    spool.backlog.batch()
+                })
             });
             let Some(batch) = batch.filter(|batch| !batch.is_empty()) else {
                 self.shared.pushed.notified().await;
@@ -203,16 +216,18 @@ impl Recorder {
                 if !backoff.has_failed() {
                     tracing::info!(%error, "audit records stay on this node until the leader takes them");
                 }
-                let file = self.state().spool.file();
+                let file = self.with_spool(|spool| spool.file());
                 // A failure leaves them in the page cache, which is no worse than before.
                 let _ = tokio::task::spawn_blocking(move || file.map(|file| file.sync_data())).await;
                 sleep(backoff.next_delay()).await;
                 continue;
             }
             backoff.reset();
-            self.state().spool.delivered(&batch);
+            let count = self.with_spool(|spool| {
+                spool.delivered(&batch);
+                spool.backlog.take_dropped()
+            });
             self.shared.is_fast.send_replace(began.elapsed() < COMMIT_WAIT);
-            let count = self.state().spool.backlog.take_dropped();
             if count > 0 {
                 let detail = "this node's backlog was full; the records are in its daemon's log".to_owned();
                 let user = User { kind: UserKind::Node, ..User::default() };

@@ -30,11 +30,20 @@ fn a_worker_with_one_core_keeps_its_tasks_while_its_disk_stalls() {
     // No assertion comes before the thaw, because a frozen file system could not be removed.
     fsfreeze("--freeze");
     let scaled = cluster.try_swarm(1, &["service", "scale", "--detach", "web=2"]);
-    std::thread::sleep(STALL);
-    let nodes = cluster.try_swarm(1, &["node", "ls", "--format", "{{.Status}}"]);
-    fsfreeze("--unfreeze");
+    let nodes = std::thread::scope(|scope| {
+        // The worker saves an audit record of this request, and responds only after the thaw.
+        scope.spawn(|| cluster.try_swarm(2, &["rm", "absent"]));
+        std::thread::sleep(STALL);
+        let nodes = cluster.try_swarm(1, &["node", "ls", "--format", "{{.Status}}"]);
+        fsfreeze("--unfreeze");
+        nodes
+    });
 
     assert_success("service scale", &scaled);
     assert_eq!(String::from_utf8_lossy(&nodes.stdout), "Ready\nReady\n");
     assert!(cluster.wait_running(1, "web", 2, SOON).iter().any(|task| task.id == first.id));
+    // Gossip alone would keep the node ready for this long.
+    let log = std::fs::read_to_string(cluster.host(2).socket.with_file_name("daemon.log")).unwrap();
+    assert_eq!(log.matches("connected to the leader").count(), 1, "the session was lost");
+    assert!(log.contains("action=container.remove"), "the request was not audited");
 }
