@@ -1,7 +1,8 @@
-//! Threads reserved for Raft, so that load on the daemon's runtime does not cause an election.
+//! Threads reserved for Raft and gossip, so that load on the daemon's runtime neither causes an election nor makes the node
+//! look dead.
 //!
 //! That runtime has no priorities: a heartbeat would queue behind API requests and the connections of every node. Each
-//! thread here has its own runtime and starts on first use, so a worker has neither.
+//! thread here has its own runtime and starts on first use, so a worker has none for Raft.
 
 use std::io;
 use std::sync::{Mutex, PoisonError};
@@ -13,6 +14,8 @@ pub(crate) static RAFT: Reserved = Reserved::new("raft", -10);
 /// Reads a manager's QUIC socket and drives the Raft connections. It is apart from [`RAFT`] because restoring a snapshot
 /// can take seconds, and has normal priority because anyone can send it packets.
 pub(crate) static RAFT_IO: Reserved = Reserved::new("raft-io", 0);
+/// Runs gossip. One system call that blocks a worker can stop all of the daemon's sockets from being polled.
+pub(crate) static GOSSIP: Reserved = Reserved::new("gossip", 0);
 
 pub(crate) struct Reserved {
     name: &'static str,

@@ -18,6 +18,7 @@ use tracing::{debug, info, warn};
 use super::handle::{Command, GossipHandle, Meters, Snapshot};
 use super::keyring::{KeyRing, KeyRingError, SEAL_BYTES};
 use crate::clock::Clock;
+use crate::reserved;
 use crate::transport::GossipTunnel;
 
 /// UDP port of gossip unless another is given.
@@ -68,16 +69,20 @@ pub enum GossipError {
     /// The keys are unusable.
     #[error(transparent)]
     Keys(#[from] KeyRingError),
+    /// The task's thread could not be started.
+    #[error("cannot start the thread for gossip: {0}; check the daemon's limits on processes and open files")]
+    Thread(io::Error),
 }
 
-/// Opens the socket and starts the task. Needs a tokio runtime.
+/// Opens the socket and starts the task on a reserved thread. The task ends with the caller's tokio runtime.
 pub fn start(config: GossipConfig, clock: Clock) -> Result<GossipHandle, GossipError> {
     let GossipConfig { bind, node, generation, mut info, keys } = config;
     let keys = KeyRing::new(&keys)?;
     let failed = |source| GossipError::Bind { address: bind, source };
     let socket = std::net::UdpSocket::bind(bind).map_err(failed)?;
     socket.set_nonblocking(true).map_err(failed)?;
-    let socket = UdpSocket::from_std(socket).map_err(failed)?;
+    let thread = reserved::GOSSIP.thread().map_err(GossipError::Thread)?;
+    let socket = thread.register(|| UdpSocket::from_std(socket)).map_err(failed)?;
     let local = socket.local_addr().map_err(failed)?;
     if info.gossip.port() == 0 {
         info.gossip.set_port(local.port());
@@ -98,7 +103,7 @@ pub fn start(config: GossipConfig, clock: Clock) -> Result<GossipHandle, GossipE
     let told_revision = membership.revision();
     let task =
         Task { membership, socket, tunnel: None, keys, clock, commands, snapshot, told_revision, notices, meters };
-    tokio::spawn(task.run());
+    tokio::spawn(thread.spawn(task.run()));
     Ok(handle)
 }
 

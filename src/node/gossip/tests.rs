@@ -174,3 +174,19 @@ async fn a_port_in_use_and_bad_information_are_named() {
     let error = start(config(2, vec![]), Clock::new()).unwrap_err();
     assert!(matches!(error, GossipError::Keys(KeyRingError::Empty)));
 }
+
+#[tokio::test]
+async fn a_node_responds_while_the_runtime_that_started_it_is_blocked() {
+    // Nothing drives this runtime.
+    let blocked = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let stalled = {
+        let _context = blocked.enter();
+        node(2)
+    };
+    let observer = node(1);
+    observer.join(vec![stalled.local_address()]).await;
+    sees_alive(&observer, 2).await;
+    // As when a daemon's runtime ends, although a handle is left.
+    blocked.shutdown_background();
+    sees_down(&observer, 2).await;
+}

@@ -56,12 +56,13 @@ fn send(socket: &UnixDatagram, to: NodeId, protocol: u8, packet: &[u8]) -> io::R
     socket.send(&TunnelMessage::Datagram(to, &[&[protocol], packet].concat()).encode())
 }
 
-/// Reads the non-blocking `socket` until `stop`.
+/// Reads the non-blocking `socket` until `stop`, on the thread of gossip.
 pub(super) fn open(socket: UnixDatagram, stop: CancellationToken) -> io::Result<(GossipTunnel, QuicTunnel)> {
-    let reader = tokio::net::UnixDatagram::from_std(socket.try_clone()?)?;
+    let thread = crate::reserved::GOSSIP.thread()?;
+    let reader = thread.register(|| tokio::net::UnixDatagram::from_std(socket.try_clone()?))?;
     let ((gossip, received), (quic, for_quic)) = (mpsc::channel(BACKLOG), mpsc::channel(BACKLOG));
     let (named, peers) = watch::channel(BTreeSet::new());
-    tokio::spawn(stop.run_until_cancelled_owned(read(reader, [gossip, quic], named)));
+    tokio::spawn(thread.spawn(stop.run_until_cancelled_owned(read(reader, [gossip, quic], named))));
     let socket = Arc::new(socket);
     Ok((
         GossipTunnel { socket: socket.clone(), received, peers },
