@@ -90,8 +90,7 @@ fn records_name_the_caller_hold_no_secrets_and_outlive_the_leader() {
 
     let all = audit(&cluster, leader, &[]);
     assert_eq!(all, audit(&cluster, second, &[]), "the managers agree");
-    let logs = cluster.hosts.iter().map(|host| std::fs::read_to_string(host.socket.with_file_name("daemon.log")));
-    let logs: String = logs.map(|log| log.expect("the daemon's log")).collect();
+    let logs: String = cluster.hosts.iter().map(|host| host.log()).collect();
     assert_eq!(logs.matches("container.exec").count(), 1, "only the node that took it logs it");
     for text in [logs, format!("{all:?}")] {
         assert!(!text.contains(SECRET) && !text.contains("SWMAPI-") && !text.contains("SWMTKN-"), "{text}");

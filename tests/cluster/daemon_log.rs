@@ -24,13 +24,9 @@ services:
     deploy: {update_config: {failure_action: rollback}, rollback_config: {monitor: 1s}, restart_policy: {delay: 0s}}
 ";
 
-fn log(cluster: &Cluster, host: u8) -> String {
-    std::fs::read_to_string(cluster.host(host).socket.with_file_name("daemon.log")).expect("the log")
-}
-
 fn wait_for_line(cluster: &Cluster, host: u8, parts: &[&str]) {
     wait_until(&format!("host {host} logs {parts:?}"), SOON, || {
-        log(cluster, host).lines().any(|line| parts.iter().all(|part| line.contains(part)))
+        cluster.host(host).log().lines().any(|line| parts.iter().all(|part| line.contains(part)))
     });
 }
 
@@ -60,5 +56,5 @@ fn the_log_names_what_failed_and_why() {
     wait_for_line(&cluster, other, &["node is down", &name]);
     let next = wait_for("another leader", SOON, || cluster.leader(other).filter(|next| *next != leader));
     wait_for_line(&cluster, other, &["a leader was elected", &node(next)]);
-    assert!((1..=3).all(|host| !log(&cluster, host).contains("hunter2")));
+    assert!((1..=3).all(|host| !cluster.host(host).log().contains("hunter2")));
 }

@@ -54,7 +54,7 @@ fn a_flush_is_repaired_and_rules_that_cannot_be_applied_are_reported() {
     wait_answers(&cluster, 8080);
     wait_answers(&cluster, 8081);
     wait_until("both repairs are logged", SOON, || {
-        let log = std::fs::read_to_string(cluster.host(1).socket.with_file_name("daemon.log")).expect("the log");
+        let log = cluster.host(1).log();
         log.contains("restoring it") && log.contains("turned it on again")
     });
 

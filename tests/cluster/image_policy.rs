@@ -284,7 +284,7 @@ fn only_signed_images_run() {
     world.rejected(1, "swarm service rollback --detach warned", "the admission hook failed");
     world.policy("hook set --fail-open --token-file token http://127.0.0.1:5001/scan");
     assert!(world.ok(1, "swarm service rollback --detach warned").contains("although the admission hook failed"));
-    let log = std::fs::read_to_string(world.cluster.host(1).socket.with_file_name("daemon.log")).unwrap();
+    let log = world.cluster.host(1).log();
     let shown = log + &world.ok(1, "swarm audit") + &world.ok(1, "swarm image-policy inspect");
     assert!(shown.contains("image-policy.set-hook") && !shown.contains("hunter2"));
 }

@@ -26,7 +26,7 @@ fn state(cluster: &Cluster, host: u8) -> String {
 
 /// Whatever the daemon of a host has written of the key.
 fn tells(cluster: &Cluster, host: u8, key: &str) -> bool {
-    let log = std::fs::read_to_string(cluster.host(host).socket.with_file_name("daemon.log")).expect("a log");
+    let log = cluster.host(host).log();
     log.contains(key.trim_start_matches("SWMKEY-1-"))
 }
 

@@ -128,7 +128,7 @@ impl Scene {
 
     /// How many trials the host has started.
     fn trials(&self, host: u8) -> usize {
-        let log = std::fs::read_to_string(self.cluster.host(host).socket.with_file_name("daemon.log")).expect("a log");
+        let log = self.cluster.host(host).log();
         log.matches("starting the new binary on trial").count()
     }
 

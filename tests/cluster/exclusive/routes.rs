@@ -188,7 +188,7 @@ fn every_node_serves_a_route_and_no_request_fails_during_an_update() {
     std::os::unix::fs::chown(&log, Some(0), None).unwrap();
     get(&cluster, 3, "/").unwrap();
     wait_until("the daemon logs the proxy's warning", SOON, || {
-        let log = std::fs::read_to_string(cluster.host(3).socket.with_file_name("daemon.log")).unwrap();
+        let log = cluster.host(3).log();
         log.contains("cannot write the access log")
     });
     std::fs::remove_file(log).unwrap();

@@ -43,7 +43,7 @@ fn a_worker_with_one_core_keeps_its_tasks_while_its_disk_stalls() {
     assert_eq!(String::from_utf8_lossy(&nodes.stdout), "Ready\nReady\n");
     assert!(cluster.wait_running(1, "web", 2, SOON).iter().any(|task| task.id == first.id));
     // Gossip alone would keep the node ready for this long.
-    let log = std::fs::read_to_string(cluster.host(2).socket.with_file_name("daemon.log")).unwrap();
+    let log = cluster.host(2).log();
     assert_eq!(log.matches("connected to the leader").count(), 1, "the session was lost");
     assert!(log.contains("action=container.remove"), "the request was not audited");
 }

@@ -61,6 +61,13 @@ pub struct Host {
     _held: Option<Arc<File>>,
 }
 
+impl Host {
+    /// What its daemons have logged so far.
+    pub fn log(&self) -> String {
+        std::fs::read_to_string(self.socket.with_file_name("daemon.log")).expect("the daemon's log")
+    }
+}
+
 /// A cluster that lives as long as this value.
 pub struct Cluster {
     pub name: String,

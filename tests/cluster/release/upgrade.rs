@@ -181,8 +181,7 @@ impl Scene {
             assert!(failed.is_empty() && succeeded > 0, "requests to host {}: {failed:?}", host.index);
         }
         wait_until("the feature level rises to 4", SOON, || {
-            let log = |host: &Host| std::fs::read_to_string(host.socket.with_file_name("daemon.log")).expect("its log");
-            cluster.hosts.iter().any(|host| log(host).contains("feature level rose to 4"))
+            cluster.hosts.iter().any(|host| host.log().contains("feature level rose to 4"))
         });
         objects::assert_contents(&cluster, release);
         the_existing_volume_is_adopted_and_moves(&cluster);
