@@ -17,7 +17,7 @@ use crate::spec::Refusal;
 use crate::store::{Change, View};
 
 /// The highest level this binary supports.
-pub const LEVEL: u32 = 4;
+pub const LEVEL: u32 = 5;
 
 /// The engine label in which a node advertises its level. A new field would not do: older managers would drop it, and
 /// their stores would then differ from the others'.
