@@ -81,7 +81,7 @@ impl World {
                 }),
                 Some(Err(exit)) if !ended => Some(exited(&exit)),
                 Some(Err(_)) => None,
-                None if ended => None,
+                None if ended => Some(Observation::FoundUnstarted),
                 None if has_run(&task.status) => Some(Observation::Exited {
                     code: LOST_EXIT_CODE,
                     oom_killed: false,

@@ -361,7 +361,7 @@ impl Shell {
                     None,
                 ),
                 Found::Exited(_) => (None, None),
-                Found::Nothing if ended => (None, None),
+                Found::Nothing if ended => (Some(Observation::FoundUnstarted), None),
                 // A task runs once: its container was lost, by a reboot for example, and its exit code with it.
                 Found::Nothing if has_run(&task.status) || task.spec.autonomous => {
                     let error = "the container was lost while the daemon was not running".to_owned();

@@ -79,6 +79,8 @@ pub enum Observation {
     Cleaned,
     /// A container of this task was found running after a restart of the daemon.
     FoundRunning { container_id: String, pid: u32, health_checked: bool },
+    /// After a restart of the daemon, an ended task has no container that runs or has exited.
+    FoundUnstarted,
     /// The answer to [`Command::Pull`].
     Pulled(PullResult),
     /// The answer to [`Command::Freeze`].
@@ -326,7 +328,8 @@ impl Worker {
     }
 
     /// A task that this node had before the daemon was restarted, as last recorded, with what was found of its
-    /// container: running (`FoundRunning`), ended meanwhile (`Exited`), or, for a task that had ended, nothing.
+    /// container: running (`FoundRunning`), ended meanwhile (`Exited`), or, for a task that had ended,
+    /// `FoundUnstarted` or nothing.
     pub fn adopt(&mut self, now: Mono, wall: WallTime, task: Arc<Task>, found: Option<Observation>, out: &mut Effects) {
         let id = task.id;
         let status = task.status.clone();
@@ -397,6 +400,14 @@ impl Worker {
                 let container = managed.status.container.get_or_insert_default();
                 container.container_id = container_id;
                 self.started(now, wall, id, pid, out);
+            }
+            // The end of a prepared task is recorded before its container is removed, and the daemon may have died in
+            // between. That container would keep its volumes from being moved or restored.
+            Observation::FoundUnstarted => {
+                if managed.status.container.as_ref().is_some_and(|container| container.exit_code.is_none()) {
+                    managed.phase = Phase::Cleaning;
+                    out.commands.push(Command::Clean(id));
+                }
             }
             Observation::NotStarted { reason, exit_code } => {
                 managed.status.container.get_or_insert_default().exit_code = exit_code;

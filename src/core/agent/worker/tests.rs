@@ -516,6 +516,21 @@ fn a_task_shut_down_before_it_started_goes_when_it_is_no_longer_assigned() {
 }
 
 #[test]
+fn the_next_daemon_removes_the_container_of_a_task_that_ended_before_its_start() {
+    let mut bench = Bench::new();
+    bench.assign(&task(1, TaskState::Ready));
+    bench.see(1, prepared());
+    let stopped = task(1, TaskState::Shutdown);
+    let (_, mut status) = bench.assign(&stopped).statuses.remove(0);
+    let (_, out) = restarted(&stopped, &status, Observation::FoundUnstarted);
+    assert!(matches!(out.commands[..], [Command::Clean(TaskId(1))]));
+
+    status.container.get_or_insert_default().exit_code = Some(0);
+    let (_, out) = restarted(&stopped, &status, Observation::FoundUnstarted);
+    assert!(out.commands.is_empty(), "a task that has run keeps its log");
+}
+
+#[test]
 fn a_task_that_ran_here_and_is_not_known_any_more_has_failed() {
     let mut bench = Bench::new();
     let mut lost = (*task(1, TaskState::Running)).clone();

@@ -24,6 +24,8 @@ use std::time::Duration;
 /// While tasks are stopping, when every wait adds to their downtime.
 const CUTOVER_POLL_INTERVAL: Duration = Duration::from_millis(20);
 const GATE_POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// For how long the source may go on using a volume whose tasks have all ended. The service is down meanwhile.
+const SOURCE_USE_MAX: Duration = Duration::from_secs(60);
 const REPORT_POLLS_MAX: u32 = 500;
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
@@ -158,6 +160,8 @@ struct Attempt {
     /// Of each round of live passes.
     costs: Vec<u64>,
     source_in_use: bool,
+    /// Since when the store shows that the tasks have ended.
+    idle_since: Option<Mono>,
     /// By volume.
     tickets: BTreeMap<String, String>,
     /// By volume, from the last inspection.
@@ -270,7 +274,7 @@ impl Job {
     }
 
     fn step(&mut self, now: Now, replica: &View, effects: &mut Effects<Request>) -> Result<State, Interruption> {
-        let Attempt { steps, view, costs, source_in_use, tickets, seals, .. } = &mut self.attempt;
+        let Attempt { steps, view, costs, source_in_use, idle_since, tickets, seals, .. } = &mut self.attempt;
         let (plan, view) = (&self.plan, &*view);
         let &Move { from, to, ref names, .. } = plan;
         // The source also knows the containers that the store does not.
@@ -365,12 +369,19 @@ impl Job {
                 check_nodes(plan, replica)?;
                 *source_in_use = plan.phase(replica).ok_or(Interruption::Over)? != MovePhase::Cutover
                     || !names.iter().all(|name| volume::is_ready_for_cutover(replica, name));
+                *idle_since = idle_since.or(Some(now.mono)).filter(|_| !*source_in_use);
                 if !*source_in_use {
                     steps.extend(inspections);
                 }
                 steps.push_back(Step::CopyLast);
             }
             Step::CopyLast if *source_in_use => {
+                if idle_since.is_some_and(|since| now.mono.since(since) >= SOURCE_USE_MAX) {
+                    let source = view.node_name(from);
+                    return Err(give_up(format!(
+                        "a container on {source} still mounts it although its tasks have ended; see \"swarm ps --all\" there"
+                    )));
+                }
                 steps.push_back(Step::AwaitStop);
                 return Ok(State::Ready(now.mono + CUTOVER_POLL_INTERVAL));
             }

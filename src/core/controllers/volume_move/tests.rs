@@ -71,6 +71,24 @@ fn a_cutover_that_keeps_failing_is_cancelled_after_30_seconds() {
 }
 
 #[test]
+fn a_cutover_is_cancelled_if_a_container_outlives_the_tasks() {
+    let in_use = |request| match request {
+        Request::Inspect { name, .. } => {
+            let copies = [(name.clone(), VolumeCopy { plain: true, in_use: true, ..VolumeCopy::default() })].into();
+            Ok(Response::Inspected { name, inventory: Inventory { copies, ..Inventory::default() } })
+        }
+        other => respond(other),
+    };
+    let mut harness = moving::<Mover>(MovePhase::Cutover);
+    harness.run(58, in_use);
+    assert!(record(&harness).moving.is_some());
+    harness.run(4, in_use);
+    let Volume { node, moving, error, .. } = record(&harness);
+    assert_eq!((node, moving), (SOURCE, None));
+    assert!(error.contains("still mounts it"), "{error}");
+}
+
+#[test]
 fn an_unrelated_volume_on_the_target_is_not_recorded_as_replaceable() {
     let mut harness = moving::<Mover>(MovePhase::Cutover);
     harness.run(0, failing_install(CallErrorKind::Conflict));
