@@ -4,6 +4,7 @@
 //! processes, bytes per client, bytes of pending input.
 
 mod freeze;
+mod guard;
 mod requests;
 
 use std::collections::HashMap;
@@ -95,6 +96,8 @@ pub(super) struct Shim {
     orphans: HashMap<i32, i32>,
     exit: Option<Exit>,
     lease: Kept,
+    /// From the first lease on.
+    guard: Option<guard::Guard>,
     /// The client for which the container is frozen, and until when.
     frozen: Option<(u64, Instant)>,
 }
@@ -155,6 +158,7 @@ impl Shim {
             orphans: HashMap::new(),
             exit: None,
             lease: Kept::default(),
+            guard: None,
             frozen: None,
         };
         // SAFETY: gives free heap pages back; creation used more than serving does.
@@ -174,6 +178,9 @@ impl Shim {
         self.reap();
         while self.exit.is_none() {
             self.turn(-1);
+        }
+        if let Some(guard) = self.guard.take() {
+            guard.dismiss();
         }
         self.farewell();
     }
@@ -472,6 +479,9 @@ impl Shim {
             }
             if pid == self.pid {
                 self.ended(status);
+            } else if self.guard.take_if(|guard| guard.pid() == pid).is_some() {
+                // If this fails, the next renewal tries again.
+                let _ = self.ensure_guard();
             } else if let Some(number) = self.execs.remove(&pid) {
                 let exit = finished(Exit::from_status(status));
                 if let Some(client) = self.clients.iter_mut().find(|client| client.number == number) {

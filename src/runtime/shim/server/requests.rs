@@ -88,6 +88,9 @@ impl Shim {
                 client.role = Role::Attached { stdin, stdout, stderr, keep_input_open };
             }
             Request::Lease { lease } => {
+                if let Err(error) = self.ensure_guard() {
+                    return refuse(&mut self.clients[index], 0, &format!("cannot start the lease guard: {error}"));
+                }
                 let renewed = self.lease.renew(boot_ms(), lease);
                 match renewed {
                     true => finish(&mut self.clients[index], &Response::Done),

@@ -95,6 +95,35 @@ async fn a_container_whose_shim_was_killed_is_cleaned_up_and_reported_lost() {
 }
 
 #[tokio::test]
+async fn a_container_with_a_lease_ends_with_its_shim() {
+    let host = Host::new().await;
+    host.run("a", &host.shell("echo up; trap '' TERM; while :; do sleep 1; done")).await;
+    host.until_logged("a", "up").await;
+    let Ok(Status::Running { pid, .. }) = host.containers.status("a").await else { panic!("not running") };
+    host.containers.lease("a", u64::MAX, libc::SIGTERM, Duration::ZERO).await.expect("lease");
+    let text = std::fs::read_to_string(host.dir.path().join("run/a/shim.pid")).expect("shim.pid");
+    let shim: i32 = text.split_whitespace().next().and_then(|text| text.parse().ok()).expect("a number");
+    let kill = |pid| nix::sys::signal::kill(nix::unistd::Pid::from_raw(pid), nix::sys::signal::SIGKILL).expect("kill");
+    let guard = || {
+        let read = |pid: i32, file: &str| std::fs::read_to_string(format!("/proc/{pid}/{file}")).unwrap_or_default();
+        let is_guard = |pid: &i32| read(*pid, "cmdline").trim_end_matches('\0') == "lease-guard";
+        let all = std::fs::read_dir("/proc").expect("/proc").flatten();
+        let pids = all.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+        pids.filter(|pid| read(*pid, "status").contains(&format!("PPid:\t{shim}\n"))).find(is_guard)
+    };
+    until("it has a guard that a kill by name misses", || guard().is_some()).await;
+    let first = guard().expect("a guard");
+    kill(first);
+    until("a guard that dies is replaced", || guard().is_some_and(|guard| guard != first)).await;
+    let second = guard().expect("a guard");
+    assert!(runs(pid));
+    kill(shim);
+    until("the container ends without a daemon", || !runs(pid) && !runs(second)).await;
+    host.containers.recover(host.containers.list().expect("list")).await.expect("recover");
+    host.containers.delete("a").await.expect("delete");
+}
+
+#[tokio::test]
 async fn a_container_that_is_put_down_runs_no_more_whatever_its_shim_does() {
     let host = Host::new().await;
     for (id, signal) in [("killed", libc::SIGKILL), ("silent", libc::SIGSTOP), ("well", libc::SIGCONT)] {
