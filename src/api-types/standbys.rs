@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use swarm_core::WallTime;
-use swarm_core::standby::{Group, status};
+use swarm_core::standby::{Group, promotion, status};
 use swarm_core::store::View;
 
 /// Volumes that are copied and promoted as one: an entry of `GET /standbys`, and the response to a promotion.
@@ -18,6 +18,9 @@ pub struct StandbyGroup {
     pub is_moving: bool,
     /// A task on that node may still be writing to them.
     pub may_have_writers: bool,
+    /// A promotion waits for their leases until this long after the loss of the node. Zero if it need not wait.
+    #[serde(default)]
+    pub lease_wait_ms: u64,
     /// Why the tasks would not start on the standby's node, or empty.
     pub misfit: String,
     /// Why the last round failed, or empty.
@@ -65,6 +68,7 @@ impl StandbyGroup {
                 .names
                 .iter()
                 .any(|name| swarm_core::volume::live_writers(view, name).next().is_some()),
+            lease_wait_ms: promotion::lease_wait(view, group).map_or(0, |wait| wait.as_millis() as u64),
             misfit: group.misfit(view).unwrap_or_default(),
             error: failed.map(|standby| standby.error.clone()).unwrap_or_default(),
             problem: status::problem(view, group, now).map(|problem| problem.message).unwrap_or_default(),

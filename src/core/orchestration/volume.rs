@@ -277,11 +277,12 @@ pub fn live_writers<'a>(view: &'a View, name: &'a str) -> impl Iterator<Item = &
 }
 
 /// Whether the volume's move may put its copy in place. A restore that a user has asked for does not wait for the tasks of
-/// a lost node.
+/// a lost node, and a promotion that a user has asked for waits only for those with a lease.
 pub fn is_ready_for_cutover(view: &View, name: &str) -> bool {
     let is_given_up = |record: &Arc<Volume>| {
-        let must_wait =
-            record.promotion().is_some_and(|it| it.is_automatic) && live_writers(view, name).next().is_some();
+        let must_wait = record.promotion().is_some_and(|promotion| {
+            live_writers(view, name).any(|task| promotion.is_automatic || task.spec.lease().is_some())
+        });
         record.restore().is_some() && view.is_node_lost(record.node) && !must_wait
     };
     is_idle(view, name) || view.volume_by_name(name).is_some_and(is_given_up)

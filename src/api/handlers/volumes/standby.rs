@@ -26,11 +26,13 @@ pub async fn list(call: Call) -> Outcome {
 }
 
 /// Starts the promotion. With `check=1` it changes nothing, and with `node=ID` the standby must still be on that node.
+/// With `hostIsOff=1` it waits for no lease.
 pub async fn promote(call: Call, name: &str) -> Outcome {
     let decide = |view: &View, now| {
         let group = group_of(view, find(view, name)?);
         let conflict = |message: String| ApiError::new(StatusCode::CONFLICT, message);
-        let txn = promotion::manual(view, &group, now).map_err(|refusal| conflict(refusal.to_string()))?;
+        let start = if call.query.flag("hostIsOff") { promotion::with_host_off } else { promotion::manual };
+        let txn = start(view, &group, now).map_err(|refusal| conflict(refusal.to_string()))?;
         let warnings = promotion::warnings(view, &group, now);
         let shown = StandbyGroup { warnings, ..StandbyGroup::of(view, &group, now) };
         let expected = call.query.text("node");

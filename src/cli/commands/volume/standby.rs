@@ -41,6 +41,9 @@ pub struct PromoteArgs {
     /// Skip the confirmation prompt
     #[arg(short, long)]
     force: bool,
+    /// Confirm that the volume's host is switched off, so that the promotion need not wait for its tasks' leases
+    #[arg(long)]
+    host_is_off: bool,
     #[arg(value_name = "VOLUME")]
     name: String,
 }
@@ -81,12 +84,23 @@ fn row(group: &StandbyGroup) -> Value {
 
 pub async fn promote(client: &Client, args: PromoteArgs) -> Result<()> {
     let route = format!("{}/promote", path(&args.name));
-    let group: StandbyGroup = decode(client.post(&route, &[("check", Some("1"))], None).await.map_err(hint_upgrade)?)?;
+    let host_is_off = ("hostIsOff", args.host_is_off.then_some("1"));
+    let group: StandbyGroup =
+        decode(client.post(&route, &[("check", Some("1")), host_is_off], None).await.map_err(hint_upgrade)?)?;
     let copy = group.copy.as_ref().ok_or_else(|| CliError::usage(format!("volume {} has no standby", args.name)))?;
     let (names, source, target) = (group.volumes.join(", "), escape::line(&group.node), escape::line(&copy.node));
     eprintln!("The standby of {names} on {target} is {} old. The writes since then are given up.", age(copy));
     eprintln!("The data on {source} is kept as a separate copy.");
-    if group.may_have_writers {
+    let awaits_lease = group.lease_wait_ms > 0 && !args.host_is_off;
+    if awaits_lease {
+        eprintln!(
+            "The promotion waits until the lease of the tasks on {source} has passed, {} after its loss. If that host is \
+             switched off, --host-is-off ends the wait.",
+            rough_duration(Duration::from_millis(group.lease_wait_ms))
+        );
+    }
+    // With automatic promotion, every writer has a lease.
+    if group.may_have_writers && !(awaits_lease && group.is_automatic) {
         eprintln!(
             "If {source} is only cut off, its tasks may still be running there. Make sure that it is switched off."
         );
@@ -104,7 +118,7 @@ pub async fn promote(client: &Client, args: PromoteArgs) -> Result<()> {
         return Err(CliError::hinted(format!("volume {} was not promoted", args.name), "answer y, or pass --force"));
     }
     // Names the copy that the user agreed to, in case the cluster has promoted it meanwhile.
-    client.post(&route, &[("node", Some(copy.node_id.as_str()))], None).await?;
+    client.post(&route, &[("node", Some(copy.node_id.as_str())), host_is_off], None).await?;
     let state = settled(client, &args.name).await?;
     if text(&state, "/NodeID") != copy.node_id {
         return Err(CliError::usage(format!("volume {} was not promoted: {}", args.name, text(&state, "/Error"))));

@@ -15,6 +15,7 @@ use crate::store::{Change, ObjectRef, Precondition, Txn, View};
 use crate::units::{format_duration, rough_duration};
 use crate::volume_move::plan::{check_target, note_replaced};
 use crate::{WallTime, lease, maintenance, volume};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Why the cluster does not promote a standby by itself.
@@ -107,7 +108,40 @@ pub fn automatic(view: &View, group: &Group, now: WallTime) -> Result<Option<Txn
     Ok(Some(txn))
 }
 
-/// The promotion that a user asks for. It waits for no lease: the user vouches that the old task has ended.
+/// For how long after the loss of their node the group's writers may still run under their leases. `None` if the node is
+/// not lost, or no writer has a lease.
+pub fn lease_wait(view: &View, group: &Group) -> Option<Duration> {
+    writers(view, group).filter_map(lease::task_over_after).max().filter(|_| view.is_node_lost(group.node))
+}
+
+/// As [`manual`], when the user vouches that the volumes' host is off. That ends the leases of its writers at once, also for
+/// a promotion that already waits for them.
+pub fn with_host_off(view: &View, group: &Group, now: WallTime) -> Result<Txn, Refusal> {
+    let is_waiting = group.records(view).all(|record| record.promotion().is_some());
+    let mut txn = if is_waiting { Txn { wall: now, ..Txn::default() } } else { manual(view, group, now)? };
+    if !view.is_node_lost(group.node) {
+        let source = view.node_name(group.node);
+        return Err(Refusal::NotNow(format!("{source} is not off, because it responds; leave out --host-is-off")));
+    }
+    let node = view.node(group.node);
+    txn.preconditions.extend(node.map(|node| Precondition::Version(ObjectRef::Node(node.id), node.meta.version)));
+    let leased = writers(view, group).filter(|task| task.spec.lease().is_some());
+    let leased: BTreeMap<_, _> = leased.map(|task| (task.id, task)).collect();
+    txn.changes.extend(leased.into_values().map(|task| {
+        let status = TaskStatus {
+            state: TaskState::Orphaned,
+            timestamp: now,
+            message: "orphaned".to_owned(),
+            err: "a user has confirmed that its node is off".to_owned(),
+            ..task.status.clone()
+        };
+        Change::TaskStatus { task: task.id, status }
+    }));
+    Ok(txn)
+}
+
+/// The promotion that a user asks for. Its cutover [waits](volume::is_ready_for_cutover) for the writers that have a lease.
+/// For the others, the user vouches that they have ended.
 pub fn manual(view: &View, group: &Group, now: WallTime) -> Result<Txn, Refusal> {
     let (names, source) = (group.names.join(", "), view.node_name(group.node));
     let cannot = |why: String| Err(Refusal::NotNow(format!("cannot promote the standby of {names}: {why}")));

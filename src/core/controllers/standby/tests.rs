@@ -168,6 +168,34 @@ fn a_copy_that_has_fallen_behind_is_reported_and_left_to_a_user() {
 }
 
 #[test]
+fn a_manual_promotion_waits_for_a_lease_unless_the_host_is_said_to_be_off() {
+    let is_ready = |scene: &Scene| crate::volume::is_ready_for_cutover(&scene.view(), "data");
+    let host_off = |scene: &Scene| promotion::with_host_off(&scene.view(), &scene.group(), scene.now());
+    let mut without_lease = Scene::new(None);
+    without_lease.promote();
+    assert!(is_ready(&without_lease));
+
+    let mut waiting = Scene::new(Some(120 * SECOND));
+    waiting.promote();
+    assert!(!is_ready(&waiting) && promotion::lease_wait(&waiting.view(), &waiting.group()).is_some());
+    waiting.end_lease();
+    assert!(is_ready(&waiting));
+
+    for is_under_way in [false, true] {
+        let mut scene = Scene::new(Some(120 * SECOND));
+        assert!(host_off(&scene).is_err());
+        if is_under_way {
+            scene.promote()
+        } else {
+            scene.lose_source()
+        }
+        let txn = host_off(&scene).unwrap();
+        scene.harness.commit(&txn);
+        assert!(is_ready(&scene) && scene.promoted() == 2);
+    }
+}
+
+#[test]
 fn a_healthy_volume_is_moved_and_not_promoted() {
     let scene = Scene::new(None);
     let refusal = promotion::manual(&scene.view(), &scene.group(), scene.now()).unwrap_err();
