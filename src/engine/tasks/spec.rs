@@ -200,6 +200,12 @@ async fn one(place: &Place<'_>, mount: &TaskMount) -> Result<Mount, EngineError>
                 return Ok(Mount { target, kind, read_only: mount.read_only });
             }
             runtime::absent::check(&source).map_err(EngineError)?;
+            // Docker's services and containers keep Docker's behaviour.
+            let task = place.task;
+            let service = (task.compose.is_some() && task.spec.one_off.is_none()).then(|| task.service.to_string());
+            if let Some(service) = &service {
+                place.volumes.check_host_path(&source, service).await.map_err(|error| line(&error))?;
+            }
             if *create && !source.exists() {
                 std::fs::create_dir_all(&source).map_err(|error| line(&error))?;
             }
@@ -208,6 +214,12 @@ async fn one(place: &Place<'_>, mount: &TaskMount) -> Result<Mount, EngineError>
                     "invalid mount: bind source path does not exist: {}",
                     source.display()
                 )));
+            }
+            // A full disk must not keep a service from starting.
+            if let Some(service) = service.filter(|_| source.is_dir())
+                && let Err(error) = place.volumes.note_host_path(&source, &service).await
+            {
+                tracing::warn!(path = %source.display(), error = %line(&error), "failed to note the use of a host path");
             }
             let propagation = match propagation.as_str() {
                 "" => default_propagation(&source, place.rootfs),

@@ -8,8 +8,12 @@ mod device;
 pub mod files;
 mod fill;
 mod hold;
+mod host_paths;
 mod owned;
 mod plugin;
+mod removal;
+#[cfg(test)]
+mod removal_tests;
 mod scan;
 mod shipped;
 mod stamps;
@@ -60,6 +64,18 @@ pub enum VolumeError {
     /// Nothing was changed.
     #[error("a task has used volume {0} since it was copied")]
     UsedMeanwhile(String),
+    /// Nothing was changed.
+    #[error(
+        "the host path {0} had this service's data and no longer exists: mount its disk, or create the directory to \
+         start empty"
+    )]
+    HostPathMissing(PathBuf),
+    /// Nothing was changed.
+    #[error(
+        "the host path {path} is empty, and the file system at {mount_point} that had this service's data is not \
+         mounted: mount it, or put any file in that directory to start without it"
+    )]
+    HostPathUnmounted { path: PathBuf, mount_point: PathBuf },
     /// It is not mounted.
     #[error("cannot mount {device} as volume {name}: {why}")]
     Mount { name: String, device: String, why: String },
@@ -161,7 +177,7 @@ impl Volumes {
         origin: CopyOrigin,
     ) -> Result<Volume> {
         check(name)?;
-        let _guard = self.changing.lock().await;
+        let guard = self.changing.clone().lock_owned().await;
         match self.read(name) {
             Err(VolumeError::NotFound(_)) => {}
             // Not if it may have been a mount: its user would get an empty directory in place of the data.
@@ -184,7 +200,12 @@ impl Volumes {
             mountpoint: self.dir.join(name).join(DATA),
         };
         let (this, dir) = (self.clone(), self.dir.join(name));
-        blocking(&dir, move |_| this.write_new(volume, origin)).await.map_err(failed("create", &dir))
+        let written = blocking(&dir, move |_| {
+            // The work goes on if the caller gives up, so the lock must stay with it.
+            let _guard = guard;
+            this.write_new(volume, origin)
+        });
+        written.await.map_err(failed("create", &dir))
     }
 
     /// Durably creates what is missing of the volume, and writes its record.
@@ -233,33 +254,6 @@ impl Volumes {
         Ok(names.iter().filter_map(one).collect())
     }
 
-    /// Removes a volume and everything in it. The caller has made sure that no container uses it.
-    pub async fn remove(&self, name: &str) -> Result<()> {
-        check(name)?;
-        // Before the lock, which all volumes share.
-        if let Some(volume) = self.read(name).ok().filter(|volume| volume.plugin().is_some()) {
-            self.remove_from_plugin(&volume).await?;
-        }
-        let _guard = self.changing.lock().await;
-        self.read_or_placeholder(name)?;
-        let dir = self.dir.join(name);
-        blocking(&dir, |dir| hold::unmount_all(&dir.join(DATA))).await.map_err(failed("unmount", &dir))?;
-        let (this, name) = (self.clone(), name.to_owned());
-        let removed = blocking(&dir, move |dir| {
-            let copy = this.held(&name).map_err(io::Error::other).transpose();
-            // First, so that what an interrupted removal leaves cannot pass for the recorded copy.
-            let _ = std::fs::remove_file(dir.join(stamps::STAMP));
-            std::fs::remove_file(dir.join(META))?;
-            std::fs::remove_dir_all(dir)?;
-            if let Some(Err(error)) = copy.map(|copy| this.note_removal(&name, copy?.stamp)) {
-                tracing::warn!(volume = name, %error, "failed to note a volume's removal; it counts as lost");
-            }
-            this.changed.send_replace(());
-            std::fs::File::open(&this.dir)?.sync_all()
-        });
-        removed.await.map_err(failed("remove", &dir))
-    }
-
     /// Copies what the image has at `target` into an empty volume, with owners, modes and attributes. `rootfs` is
     /// the container's root directory. Nothing happens if the volume has content, if the image lacks the directory, or if
     /// the volume has a file system of its own that is `in_use`.
@@ -285,14 +279,17 @@ impl Volumes {
         check(name)?;
         // A plugin's file system may hang, which must hold up only its own volume.
         let lock = if self.read(name)?.plugin().is_some() { self.turn(name) } else { Arc::clone(&self.changing) };
-        let _guard = lock.lock().await;
+        let guard = lock.lock_owned().await;
         let volume = self.read(name)?;
         let data = volume.mountpoint;
         let (rootfs, target) = (rootfs.to_owned(), target.to_owned());
         let dir = self.dir.join(name);
-        let filled = blocking(&dir, move |dir| match volume.options.is_empty() {
-            true => fill::fill(dir, &rootfs, &target, ids, in_use),
-            false => fill::fill_mounted(&dir.join(DATA), &rootfs, &target, ids, in_use),
+        let filled = blocking(&dir, move |dir| {
+            let _guard = guard;
+            match volume.options.is_empty() {
+                true => fill::fill(dir, &rootfs, &target, ids, in_use),
+                false => fill::fill_mounted(&dir.join(DATA), &rootfs, &target, ids, in_use),
+            }
         });
         let filled = filled.await;
         filled.map_err(failed("copy the image's files into", &data))

@@ -2,6 +2,7 @@
 
 use super::hold::unmount_all;
 use super::{DATA, META, Result, Volume, VolumeError, Volumes, blocking, failed};
+use crate::image::tree::remove_path;
 use sha2::{Digest, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -40,23 +41,31 @@ impl Volumes {
     /// Removes the owner's volumes and what a crash left of one, but for those whose directory `in_use` says
     /// somebody else mounts: they stay, as a named one would. May be called again, and for an owner without any.
     pub async fn remove_owned(&self, owner: &str, in_use: impl Fn(&Path) -> bool) -> Result<()> {
-        let _guard = self.changing.lock().await;
         let prefix = prefix(owner);
         for entry in std::fs::read_dir(&self.dir).map_err(failed("read", &self.dir))?.flatten() {
             let Some(name) = entry.file_name().to_str().filter(|name| name.starts_with(&prefix)).map(str::to_owned)
             else {
                 continue;
             };
+            let guard = self.changing.clone().lock_owned().await;
             let removable = match self.read(&name) {
                 Ok(volume) => volume.owner.as_deref() == Some(owner) && !in_use(&volume.mountpoint),
-                Err(VolumeError::NotFound(_)) => true,
+                // Another call may have removed it since the listing.
+                Err(VolumeError::NotFound(_)) => fsutil::may_exist(&entry.path()),
                 // The name shows whose it is.
                 Err(error) if super::is_damaged(&error) => !in_use(&self.dir.join(&name).join(DATA)),
                 Err(error) => return Err(error),
             };
             if removable {
                 let dir = self.dir.join(name);
-                blocking(&dir, remove_record_last).await.map_err(failed("remove", &dir))?;
+                let this = self.clone();
+                let removed = blocking(&dir, move |dir| {
+                    unmount_all(&dir.join(DATA))?;
+                    let detached = this.detach(dir, remove_record_last)?;
+                    drop(guard);
+                    detached.as_deref().map_or(Ok(()), remove_path)
+                });
+                removed.await.map_err(failed("remove", &dir))?;
             }
         }
         Ok(())
@@ -71,7 +80,6 @@ impl Volumes {
 
 /// A removal that is cut short leaves the owner's name behind, and is found and finished by it.
 fn remove_record_last(dir: &Path) -> io::Result<()> {
-    unmount_all(&dir.join(DATA))?;
     for entry in std::fs::read_dir(dir)? {
         let entry = entry?;
         if entry.file_name() != META {
@@ -130,7 +138,8 @@ mod tests {
         let half_removed = volumes.create_owned("one", "/b", BTreeMap::new(), BTreeMap::new()).await.expect("create");
         std::fs::remove_dir(half_removed.mountpoint).expect("remove");
         volumes.remove_owned("one", |_| false).await.expect("remove");
-        assert_eq!(std::fs::read_dir(dir.path()).expect("read").count(), 0);
+        let count = |path: &str| std::fs::read_dir(dir.path().join(path)).expect("read").count();
+        assert_eq!([count(""), count(".transfer/scratch")], [1, 0]);
     }
 
     #[tokio::test]

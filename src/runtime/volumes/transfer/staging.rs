@@ -103,11 +103,16 @@ impl Volumes {
         Ok(File::open(&self.dir).and_then(|dir| dir.sync_all()).map_err(failed("sync", &self.dir))?)
     }
 
+    /// Frees the path, and returns where its content is now.
+    pub(in crate::volumes) fn move_to_scratch(&self, path: &Path) -> io::Result<PathBuf> {
+        let scratch = self.new_scratch_path();
+        fs::create_dir_all(self.scratch_dir()).and_then(|()| fs::rename(path, &scratch)).map(|()| scratch)
+    }
+
     /// Frees the path at once and deletes its content in the background.
     pub(super) fn discard(&self, path: &Path) {
-        let scratch = self.new_scratch_path();
-        match fs::create_dir_all(self.scratch_dir()).and_then(|()| fs::rename(path, &scratch)) {
-            Ok(()) => delete_in_background(vec![scratch]),
+        match self.move_to_scratch(path) {
+            Ok(scratch) => delete_in_background(vec![scratch]),
             // On a full disk even a rename can fail.
             Err(_) => delete(path),
         }

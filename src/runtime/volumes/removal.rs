@@ -1,0 +1,69 @@
+//! Removes volumes. Deleting millions of files takes long, so only a rename happens under the lock that all volumes share.
+//! A caller that gives up stops neither step, and what a crash leaves is deleted at the next start.
+
+use super::{DATA, META, Result, Volumes, blocking, check, failed, hold, stamps};
+use crate::image::tree::remove_path;
+use fsutil::may_exist;
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+
+impl Volumes {
+    /// Removes a volume and everything in it. The caller has made sure that no container uses it.
+    pub async fn remove(&self, name: &str) -> Result<()> {
+        check(name)?;
+        // Before the lock, which all volumes share.
+        if let Some(volume) = self.read(name).ok().filter(|volume| volume.plugin().is_some()) {
+            self.remove_from_plugin(&volume).await?;
+        }
+        let guard = self.changing.clone().lock_owned().await;
+        self.read_or_placeholder(name)?;
+        let dir = self.dir.join(name);
+        let this = self.clone();
+        let name = name.to_owned();
+        let removed = blocking(&dir, move |dir| {
+            hold::unmount_all(&dir.join(DATA))?;
+            let stamp = this.held(&name).map(|copy| copy.map(|copy| copy.stamp));
+            let detached = this.detach(dir, |dir| {
+                // First, so that what an interrupted removal leaves cannot pass for the recorded copy.
+                let _ = fs::remove_file(dir.join(stamps::STAMP));
+                fs::remove_file(dir.join(META))?;
+                fs::remove_dir_all(dir)
+            })?;
+            let note = || match &stamp {
+                Ok(stamp) => stamp.clone().map_or(Ok(()), |stamp| this.note_removal(&name, stamp)),
+                Err(error) => Err(io::Error::other(error.to_string())),
+            };
+            let mut noted = note();
+            this.changed.send_replace(());
+            drop(guard);
+            // Otherwise a power cut could bring the volume back with half of its files.
+            File::open(&this.dir)?.sync_all()?;
+            detached.as_deref().map_or(Ok(()), remove_path)?;
+            // The disk may have been full until now.
+            if noted.is_err() {
+                let _guard = this.changing.blocking_lock();
+                noted = if may_exist(dir) { noted } else { note() };
+                this.changed.send_replace(());
+            }
+            if let Err(error) = noted {
+                tracing::warn!(volume = name, %error, "failed to note a volume's removal; it counts as lost");
+            }
+            Ok(())
+        });
+        removed.await.map_err(failed("remove", &dir))
+    }
+
+    /// Frees the name of the volume in `dir`, and returns what is left to delete. Where no rename is possible, as on a full
+    /// disk, it calls `delete_in_place`.
+    pub(super) fn detach(
+        &self,
+        dir: &Path,
+        delete_in_place: impl FnOnce(&Path) -> io::Result<()>,
+    ) -> io::Result<Option<PathBuf>> {
+        match self.move_to_scratch(dir) {
+            Ok(scratch) => Ok(Some(scratch)),
+            Err(_) => delete_in_place(dir).map(|()| None),
+        }
+    }
+}
