@@ -97,6 +97,7 @@ paths:
         - {$ref: "#/parameters/id"}
         - {name: check, in: query, type: boolean, description: Change nothing}
         - {name: node, in: query, type: string, description: The ID of the node that must still have the standby}
+        - {name: hostIsOff, in: query, type: boolean, description: "The volumes' host is switched off, so wait for no lease"}
       responses:
         "200":
           description: The group before its promotion
@@ -1875,6 +1876,7 @@ definitions:
       IsAutomatic: {type: boolean}
       IsMoving: {type: boolean}
       MayHaveWriters: {type: boolean, description: A task on the volumes' node may still be writing}
+      LeaseWaitMs: {type: integer, format: int64, description: "How long after the node's loss a promotion waits for its tasks' leases, or 0"}
       Misfit: {type: string, description: "Why the tasks would not start on the standby's node, or empty"}
       Error: {type: string, description: Why the last round failed}
       Problem: {type: string, description: What the status reports}
@@ -2962,6 +2964,7 @@ definitions:
               Health: {type: string, enum: [starting, healthy, unhealthy], description: Absent without a health check}
               Endpoints: {type: array, items: {type: string}, description: The named endpoints whose probe it passes}
           Pause: {type: string, enum: [changing, paused], description: "How far its node has carried out the service's pause; absent while it is not frozen"}
+          Conflicts: {type: array, items: {type: string}, description: The project files that keep a container's changes in place of the project's version}
   Service:
     type: object
     additionalProperties: true

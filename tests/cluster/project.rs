@@ -173,11 +173,13 @@ fn a_project_keeps_its_files_and_data_through_releases_a_failed_migration_a_roll
     assert_eq!(laptop.exec("web", "ls /data; cat /data/row /app/upload"), "row\nrow\nup");
     assert_eq!(laptop.exec("db", "cat /var/store/row"), "row");
 
-    // What both sides have changed stays the container's, and that is reported.
+    // What both sides have changed stays the container's, and the deploy fails.
     laptop.exec("proxy", "echo edited > /etc/site.conf");
     laptop.write("site.conf", "listen 2");
     laptop.write("src/migrate.sh", "#!/bin/sh\n");
-    assert!(laptop.sh("swarm deploy 2>&1").contains("/etc/site.conf differs between the project and the container"));
+    let said = laptop.fails("swarm deploy", 1);
+    assert!(said.contains("shop_proxy: the project's version of /etc/site.conf was not applied"), "{said}");
+    assert!(said.contains("/etc/site.conf differs between the project and the container"), "{said}");
     assert_eq!(laptop.exec("proxy", "cat /etc/site.conf"), "edited");
     assert!(!laptop.try_sh("swarm status").status.success());
 }

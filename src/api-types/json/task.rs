@@ -80,7 +80,9 @@ pub fn write_task(task: &Task, view: &View, now: WallTime, shared: &mut Shared, 
         .nest("Status", |fields| {
             let warnings = swarm_core::control::image_volume_warnings(task).map(|(warning, _)| warning);
             let warnings = warnings.chain(swarm_core::control::conflict_warning(task));
-            status(task, &obstacle(task, view, now), fields).filled("Warnings", warnings.collect::<Vec<_>>())
+            status(task, &obstacle(task, view, now), fields)
+                .filled("Warnings", warnings.collect::<Vec<_>>())
+                .filled("Conflicts", task.status.conflicts.clone())
         })
         .set("DesiredState", desired_word(task))
         .nest_all("NetworksAttachments", attachments(task, view), |(network, place), fields| {

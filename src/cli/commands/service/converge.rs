@@ -8,6 +8,7 @@ use super::poll::{self, Polled};
 use super::report::{Report, Snapshot};
 use super::schedule;
 use super::stall::{Stall, TimeoutOption};
+use super::unapplied;
 use crate::client::filter;
 use crate::client::{Client, segment};
 use crate::commands::common::tell;
@@ -124,6 +125,8 @@ pub async fn wait_all(client: &Client, services: &[Waited], quiet: bool, timeout
                 suspects.push((services[*position].id.as_str(), watch.suspect.clone()));
                 is_hopeless |= watch.is_permanent || watch.is_awaited;
                 failures.insert(*position, CliError::usage(format!("{}: {error}", services[*position].name)));
+            } else if ended.contains(position) && !watch.asked && !watch.unapplied.is_empty() {
+                failures.insert(*position, unapplied::error(&services[*position].name, &watch.unapplied));
             }
         }
         watches.retain(|(position, _)| !ended.contains(position));
@@ -172,6 +175,8 @@ struct Watch<'a> {
     is_permanent: bool,
     /// Of its tasks; printed when the wait is over.
     warnings: BTreeSet<String>,
+    /// See [`unapplied::paths`].
+    unapplied: BTreeSet<String>,
     /// It is a one-shot, or another service waits for it to complete, so it is not done while it runs.
     is_awaited: bool,
     /// A job that it may wait for is being watched beside it.
@@ -215,6 +220,7 @@ impl<'a> Watch<'a> {
             suspect: Default::default(),
             is_permanent: false,
             warnings: BTreeSet::new(),
+            unapplied: BTreeSet::new(),
             is_awaited: false,
             awaits_watched: false,
             unchanged_at: None,
@@ -467,6 +473,7 @@ impl<'a> Watch<'a> {
         self.last_error_at = newest.and_then(|task| parse_time(text(task, "/Status/Timestamp")));
         self.warnings
             .extend(warnings.map(|warning| format!("warning: service {}: {warning}", text(service, "/Spec/Name"))));
+        self.unapplied = unapplied::paths(service, all);
         let progress = progress(service, all, nodes);
         match self.is_awaited && stays_stopped(service) && !mode(service).ends_with("job") {
             true => Progress { running: progress.completed, ..progress },

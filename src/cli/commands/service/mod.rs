@@ -28,6 +28,7 @@ pub mod routes;
 mod run;
 mod schedule;
 pub mod stall;
+mod unapplied;
 pub mod update;
 
 use crate::Context;
