@@ -1,6 +1,7 @@
 //! Basic types that know nothing of a cluster.
 
 pub mod backoff;
+pub mod database_files;
 pub mod error;
 pub mod ids;
 pub mod platform;

@@ -2,14 +2,21 @@
 //!
 //! A volume's manifest records what was last put there. An entry is replaced or removed only if it still has that content,
 //! is empty, or has the [`mark`] of a shipped file. Containers run meanwhile, so every path is resolved from an open directory and no link is followed.
+//! A database that a container has written is data, and the project's version was only its seed, so it is no conflict.
 //! Everything but the async methods blocks.
 
+mod databases;
+mod manifest;
+
+pub(super) use manifest::is_unwritten;
+
+use super::shipped::Versions;
 use super::{DATA, Result, Volumes, check, failed, shipped};
-use fsutil::Fsync;
+use manifest::{Content, Entry, Manifest, has_only, stat};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsString;
 use std::fs::{self, File, Metadata, Permissions};
 use std::io;
 use std::os::fd::AsRawFd;
@@ -18,11 +25,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 use swarm_core::model::{FILES_DEPTH_MAX, FILES_ENTRIES_MAX};
 
-const MANIFEST: &str = "files.json";
 const TEMPORARY: &str = ".swarm-new";
-/// Python writes it beside every module that it imports. It is no reason to bind a task to a node.
-const CACHE: &str = "__pycache__";
-
 /// One version of a project's files.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Source {
@@ -42,36 +45,6 @@ pub fn owner(rootfs: &Path, user: &str) -> (u32, u32) {
     crate::shim::user::resolve(rootfs, user, &[]).map_or((0, 0), |user| (user.uid, user.gid))
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-enum Content {
-    Directory,
-    /// With its SHA-256.
-    File(String),
-    Link(String),
-    /// A device, a socket or a pipe.
-    Other,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Entry {
-    content: Content,
-    mode: u32,
-    /// Size and modification time when it was put there.
-    stat: (u64, i64, i64),
-}
-
-#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-struct Manifest {
-    /// The container whose version the volume has.
-    holder: String,
-    /// Of the files: the first user other than root, which needs no ownership, that has mounted them.
-    owner: (u32, u32),
-    entries: BTreeMap<String, Entry>,
-    /// See [`shipped::names_in`]. Empty if an earlier release wrote it.
-    #[serde(default)]
-    names: String,
-}
-
 /// Which missing entries a container has deleted.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Deleted {
@@ -79,10 +52,6 @@ enum Deleted {
     InManifest,
     /// The volume has arrived without its manifest, and had exactly the source's names.
     All,
-}
-
-fn stat(meta: &Metadata) -> (u64, i64, i64) {
-    (meta.len(), meta.mtime(), meta.mtime_nsec())
 }
 
 /// The nanoseconds of a shipped file's modification time. Any write replaces them. Unlike the manifest, they stay with the
@@ -170,11 +139,19 @@ impl Pass<'_> {
         if !fs::symlink_metadata(source)?.is_dir() {
             return Err(io::ErrorKind::NotADirectory.into());
         }
-        self.entry(Some(source), target, "", 0)
+        self.entry(Some(source), target, "", 0, &Versions::default())
     }
 
-    /// Brings the entry at `to` to the state of `from`, which is `None` if the project no longer has it.
-    fn entry(&mut self, from: Option<&Path>, to: &Path, key: &str, depth: usize) -> io::Result<()> {
+    /// Brings the entry at `to` to the state of `from`, which is `None` if the project no longer has it. `versions`
+    /// are those of its directory.
+    fn entry(
+        &mut self,
+        from: Option<&Path>,
+        to: &Path,
+        key: &str,
+        depth: usize,
+        versions: &Versions,
+    ) -> io::Result<()> {
         if depth > FILES_DEPTH_MAX || self.new.len() > FILES_ENTRIES_MAX {
             return Err(io::Error::other("there are too many files, or they are nested too deep"));
         }
@@ -226,10 +203,18 @@ impl Pass<'_> {
                 is_present = Some(&present) == wanted.as_ref();
                 let is_shipped =
                     matches!(&present, Content::File(it) if found.meta.mtime_nsec() == i64::from(mark(key, it)));
-                if !is_present && !is_shipped && !found.is_empty_file() && old.is_none_or(|old| old.content != present)
-                {
+                let is_edited = !is_shipped && !found.is_empty_file() && old.is_none_or(|old| old.content != present);
+                let has_log = !is_present && databases::may_have_logged_writes(to, self.source.in_place)?;
+                if !is_present && is_edited || has_log {
+                    // The manifest has stayed behind in a move or a restore, and the project still has the same version.
+                    let is_recorded =
+                        |content: &Content| content.version().is_some_and(|version| versions.has(key, version));
+                    let recorded = wanted.clone().filter(is_recorded);
+                    let recorded = recorded.map(|content| Entry { content, mode, stat: Default::default() });
+                    let old = old.or(recorded.as_ref());
                     let is_changed = wanted.as_ref().is_some_and(|it| old.is_none_or(|old| old.content != *it));
-                    self.conflicts.extend(is_changed.then(|| key.to_owned()));
+                    let is_data = has_log || databases::is_database(to)?;
+                    self.conflicts.extend((is_changed && !is_data).then(|| key.to_owned()));
                     self.new.extend(old.filter(|_| wanted.is_some()).map(|old| (key.to_owned(), old.clone())));
                     return Ok(());
                 }
@@ -307,11 +292,28 @@ impl Pass<'_> {
         let prefix = format!("{key}/");
         let earlier = self.old.range(prefix.clone()..).map_while(|(key, _)| key.strip_prefix(&prefix));
         names.extend(earlier.filter(|name| !name.contains('/')).map(OsString::from));
-        for name in names {
-            let key = format!("{prefix}{}", name.to_string_lossy());
-            self.entry(from.map(|from| from.join(&name)).as_deref(), &to.path().join(&name), &key, depth + 1)?;
+        if databases::is_written_directory(&names, &to.path(), key, self.old)? {
+            let below = self.old.range(prefix.clone()..).take_while(|(key, _)| key.starts_with(&prefix));
+            self.new.extend(below.map(|(key, entry)| (key.clone(), entry.clone())));
+            return Ok(());
         }
-        if self.writes && self.is_durable { File::open(to.path())?.sync_all() } else { Ok(()) }
+        let journals = databases::journals(&names, from, &to.path())?;
+        let versions = if self.is_durable { Versions::read(&to.path())? } else { Versions::default() };
+        let keys: Vec<String> = names.iter().map(|name| format!("{prefix}{}", name.to_string_lossy())).collect();
+        for (name, key) in names.iter().zip(&keys) {
+            if journals.contains(name) {
+                self.new.extend(self.old.get(key).map(|entry| (key.clone(), entry.clone())));
+                continue;
+            }
+            let from = from.map(|from| from.join(name));
+            self.entry(from.as_deref(), &to.path().join(name), key, depth + 1, &versions)?;
+        }
+        if !self.writes || !self.is_durable {
+            return Ok(());
+        }
+        let version = |key: &String| self.new.get(key).and_then(|entry| entry.content.version());
+        versions.update(&to.path(), keys.iter().map(|key| (key.as_str(), version(key))));
+        File::open(to.path())?.sync_all()
     }
 
     /// Writes a file or a link. It keeps the owner of what it replaces, which an entrypoint may have set.
@@ -390,46 +392,6 @@ pub fn mount_point(copy: &Path, path: &Path, is_file: bool) -> io::Result<()> {
     Ok(())
 }
 
-/// Without one, as after a move or a restore, the files that equal the project's are adopted.
-fn manifest(volume: &Path) -> Result<Option<Manifest>> {
-    let path = volume.join(MANIFEST);
-    let read = fs::read(&path).and_then(|json| Ok(serde_json::from_slice(&json)?));
-    fsutil::if_present(read).map_err(failed("read the list of uploaded files (renaming it is safe)", &path))
-}
-
-/// Whether the volume in this directory has project files and no container has written or deleted anything.
-pub(super) fn is_unwritten(volume: &Path) -> bool {
-    let Ok(Some(Manifest { entries, .. })) = manifest(volume) else { return false };
-    let is_walked = |key: &&String| !key.is_empty() && !key.split('/').any(|name| name == CACHE);
-    let mut present = 0;
-    has_only(&volume.join(DATA), "", &entries, 0, &mut present).unwrap_or(false)
-        && present >= entries.keys().filter(is_walked).count()
-}
-
-/// Adds the number of `entries` that it finds to `present`.
-fn has_only(
-    directory: &Path,
-    key: &str,
-    entries: &BTreeMap<String, Entry>,
-    depth: usize,
-    present: &mut usize,
-) -> io::Result<bool> {
-    for entry in fs::read_dir(directory)? {
-        let entry = entry?;
-        let (meta, key) = (entry.metadata()?, format!("{key}/{}", entry.file_name().to_string_lossy()));
-        let is_unwritten = match meta.is_dir() {
-            true if entry.file_name() == OsStr::new(CACHE) => continue,
-            true => depth < FILES_DEPTH_MAX && has_only(&entry.path(), &key, entries, depth + 1, present)?,
-            false => meta.len() == 0 || entries.get(&key).is_some_and(|known| known.stat == stat(&meta)),
-        };
-        if !is_unwritten {
-            return Ok(false);
-        }
-        *present += usize::from(entries.contains_key(&key));
-    }
-    Ok(true)
-}
-
 /// When a volume takes a container's version of the files.
 #[derive(Clone, Debug)]
 pub enum Occasion {
@@ -447,7 +409,7 @@ impl Volumes {
         check(name)?;
         let (dir, holder) = (self.dir.join(name), holder.to_owned());
         self.locked(move |_| {
-            let (data, old) = (dir.join(DATA), manifest(&dir)?.unwrap_or_default());
+            let (data, old) = (dir.join(DATA), manifest::read(&dir)?.unwrap_or_default());
             let writes = match &when {
                 Occasion::Prepare => fs::read_dir(&data).is_ok_and(|mut entries| entries.next().is_none()),
                 Occasion::Start => true,
@@ -482,13 +444,8 @@ impl Volumes {
             };
             pass.run(&data).map_err(failed("copy the project's files into", &data))?;
             if writes {
-                let (path, new) =
-                    (dir.join(MANIFEST), Manifest { holder, owner: source.owner, entries: pass.new, names });
-                let write = |json: Vec<u8>| {
-                    let temporary = fsutil::temporary_for(&path);
-                    fsutil::replace(&path, &temporary, &json, fsutil::DEFAULT_MODE, Fsync::FileAndDirectory)
-                };
-                serde_json::to_vec(&new).map_err(io::Error::from).and_then(write).map_err(failed("write", &path))?;
+                let new = Manifest { holder, owner: source.owner, entries: pass.new, names };
+                manifest::write(&dir, &new)?;
                 shipped::record(&data, &new.names);
             }
             Ok(pass.conflicts)

@@ -1,3 +1,4 @@
+use super::manifest::{CACHE, MANIFEST};
 use super::*;
 use std::os::unix::fs::symlink;
 use swarm_core::model::CopyContent;
@@ -248,5 +249,90 @@ async fn modes_that_a_container_has_set_stay_when_the_volume_arrives_on_another_
         for (name, mode) in modes.into_iter().chain([("run", 0o755)]) {
             assert_eq!(it.data.join(name).metadata().unwrap().mode() & 0o7777, mode, "{name}");
         }
+    }
+}
+
+#[tokio::test]
+async fn a_volume_that_arrives_without_its_manifest_has_only_true_conflicts() {
+    let fixture = Fixture::new().await;
+    let names = ["both", "conf/edited", "replaced"];
+    let first = fixture.version(&names.map(|name| (name, "1")));
+    fixture.start(&first).await;
+    fs::remove_file(fixture.data.join("replaced")).unwrap();
+    for name in names {
+        fs::write(fixture.data.join(name), "container").unwrap();
+    }
+    let second = fixture.version(&[("both", "2"), ("conf/edited", "1"), ("replaced", "1"), ("new", "2")]);
+    for _ in 0..2 {
+        fs::remove_file(fixture.data.with_file_name(MANIFEST)).unwrap();
+        assert_eq!(fixture.start(&second).await, ["/both"]);
+    }
+    assert_eq!(fixture.start(&first).await, [""; 0]);
+    assert_eq!(names.map(|name| fixture.read(name).unwrap()), ["container"; 3]);
+}
+
+/// A SQLite database in the mode with a write-ahead log, or else with a rollback journal.
+fn sqlite(has_wal: bool, rows: &str) -> String {
+    format!("SQLite format 3\0\x10\0{}{rows}", if has_wal { "\x02\x02" } else { "\x01\x01" })
+}
+
+#[tokio::test]
+async fn a_journal_is_never_put_beside_a_database_and_never_removed() {
+    let fixture = Fixture::new().await;
+    let seed = sqlite(true, "seed");
+    fixture.start(&fixture.version(&[("seeded.db", &seed), ("seeded.db-wal", "more rows")])).await;
+    fs::write(fixture.data.join("orders"), sqlite(true, "500 orders")).unwrap();
+    let conflicts = fixture.start(&fixture.version(&[("orders-wal", "a test row"), ("orders-shm", "index")])).await;
+    assert_eq!(conflicts, [""; 0]);
+    assert_eq!(["orders-wal", "orders-shm"].map(|name| fixture.read(name)), [None, None]);
+    assert_eq!(["seeded.db", "seeded.db-wal"].map(|name| fixture.read(name).unwrap()), [&seed, "more rows"]);
+}
+
+#[tokio::test]
+async fn a_database_is_replaced_only_until_a_container_writes_to_it_or_to_its_log() {
+    for (written, content, is_replaced) in [
+        ("app.db", sqlite(true, "orders"), false),
+        ("app.db-wal", "orders".to_owned(), false),
+        ("app.db-journal", "orders".to_owned(), false),
+        ("app.db-wal", String::new(), true),
+    ] {
+        let fixture = Fixture::new().await;
+        fixture.start(&fixture.version(&[("app.db", &sqlite(true, "1"))])).await;
+        fs::write(fixture.data.join(written), &content).unwrap();
+        let before = fixture.read("app.db").unwrap();
+        let second = sqlite(true, "2");
+        assert_eq!(fixture.start(&fixture.version(&[("app.db", &second)])).await, [""; 0]);
+        assert_eq!(fixture.read("app.db").unwrap(), if is_replaced { second } else { before }, "{written}");
+        fixture.start(&fixture.version(&[])).await;
+        assert_eq!(fixture.read("app.db").is_none(), is_replaced, "{written}");
+    }
+}
+
+#[tokio::test]
+async fn a_database_that_is_mounted_alone_stays_if_its_log_is_out_of_sight() {
+    for (has_wal, expected) in [(true, "1"), (false, "2")] {
+        let fixture = Fixture::new().await;
+        for rows in ["1", "2"] {
+            fixture.start(&Source { in_place: true, ..fixture.version(&[("app.db", &sqlite(has_wal, rows))]) }).await;
+        }
+        assert_eq!(fixture.read("app.db").unwrap(), sqlite(has_wal, expected));
+    }
+}
+
+#[tokio::test]
+async fn a_database_of_many_files_is_replaced_as_a_whole_or_not_at_all() {
+    for is_written in [true, false] {
+        let fixture = Fixture::new().await;
+        fixture.start(&fixture.version(&[("db/MANIFEST-000002", "1"), ("db/000003.ldb", "1"), ("code", "1")])).await;
+        if is_written {
+            fs::write(fixture.data.join("db/000004.log"), "orders").unwrap();
+        }
+        let second = fixture.version(&[("db/MANIFEST-000007", "2"), ("db/000008.log", "2"), ("code", "2")]);
+        assert_eq!(fixture.start(&second).await, [""; 0]);
+        let has = |name: &str| fixture.read(name).is_some();
+        assert_eq!([has("db/000003.ldb"), has("db/000008.log")], [is_written, !is_written]);
+        assert_eq!(fixture.read("code").unwrap(), "2");
+        fixture.start(&fixture.version(&[])).await;
+        assert_eq!(has("db/000003.ldb"), is_written);
     }
 }

@@ -10,8 +10,9 @@ use crate::units::binary_size;
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
 use std::fs::{self, File};
-use std::io::{self, BufWriter, Seek as _};
+use std::io::{self, BufWriter, Read as _, Seek as _};
 use std::path::{Path, PathBuf};
+use swarm_core::database_files::{self, HEADER_BYTES, LOG_SUFFIXES};
 use swarm_core::model::{FILES_BYTES_MAX, FILES_DEPTH_MAX, FILES_DIRECTORY, FILES_ENTRIES_MAX, LABEL_FILES_IMAGE};
 
 /// They only make git keep a directory, or are left by a file manager.
@@ -37,7 +38,7 @@ pub enum Found {
     Directory,
 }
 
-/// Which entries of a directory are packed. A file that git tracks always is.
+/// Which entries of a directory are packed. A file that git tracks always is, unless it is a journal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Filter {
     All,
@@ -47,11 +48,13 @@ pub enum Filter {
 }
 
 /// Paths for which the filter does not count.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Exceptions<'a> {
     /// Left out, because each is a mount of its own.
     pub apart: &'a [&'a Path],
     pub included: Vec<PathBuf>,
+    /// Packs journals like other files, as releases up to 0.4.0 did. It only serves to recognise what they uploaded.
+    pub with_journals: bool,
 }
 
 /// The project's directory.
@@ -63,6 +66,8 @@ pub struct Checkout {
     pub accepted: Vec<String>,
     /// The project's data is being copied from Docker.
     pub is_moving_in: bool,
+    /// The daemon runs on this machine, so a database in the checkout may be the live one.
+    pub is_on_server: bool,
 }
 
 fn entries(directory: &Path) -> io::Result<Vec<(PathBuf, fs::Metadata)>> {
@@ -88,9 +93,55 @@ fn is_database(directory: &Path) -> bool {
     DATABASE_FILES.iter().any(|name| directory.join(name).exists())
 }
 
+/// Empty unless a regular file is at `path`. A file that a container has made unreadable is known only by its name.
+fn first_bytes(path: &Path) -> io::Result<Vec<u8>> {
+    let mut header = Vec::new();
+    match path.is_file().then(|| File::open(path)) {
+        Some(Err(error)) if error.kind() == io::ErrorKind::PermissionDenied => {}
+        Some(file) => _ = file?.take(HEADER_BYTES as u64).read_to_end(&mut header)?,
+        None => {}
+    }
+    Ok(header)
+}
+
+pub fn is_journal(path: &Path) -> io::Result<bool> {
+    Ok(database_files::is_journal(name_of(path), |name| first_bytes(&path.with_file_name(name)))? && !path.is_dir())
+}
+
+/// Whether the file is a database whose latest transactions may be only in its log.
+fn has_open_log(file: &Path) -> io::Result<bool> {
+    for log in LOG_SUFFIXES.map(|suffix| file.with_file_name(format!("{}{suffix}", name_of(file)))) {
+        if database_files::has_transactions(&first_bytes(&log)?) && is_journal(&log)? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Whether a database of any kind is in the directory or shortly below it.
+pub fn holds_database(directory: &Path, depth: usize) -> io::Result<bool> {
+    for (path, meta) in entries(directory)? {
+        let name = name_of(&path);
+        let is_found = match meta.is_dir() {
+            true => depth < DATABASE_DEPTH && holds_database(&path, depth + 1)?,
+            false => database_files::marks_directory(name) || database_files::is_database(name, &first_bytes(&path)?),
+        };
+        if is_found {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
 impl Checkout {
     pub fn new(project: &Path) -> Self {
-        Self { repository: Repository::of(project), work_tree: None, accepted: Vec::new(), is_moving_in: false }
+        Self {
+            repository: Repository::of(project),
+            work_tree: None,
+            accepted: Vec::new(),
+            is_moving_in: false,
+            is_on_server: false,
+        }
     }
 
     /// Whether a fresh clone has files to upload in this directory, although here it is ignored or holds a database.
@@ -137,6 +188,7 @@ impl Checkout {
                     Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Found::Database,
                     inner => inner?,
                 },
+                false if is_journal(path)? => Found::Ignored,
                 false => Found::Directory,
             };
             found = match inner {
@@ -192,6 +244,10 @@ pub struct Contents {
     pub ignored: Vec<String>,
     /// Some entry belongs to another user or group than the checkout.
     pub has_owners: bool,
+    /// Some journal is left out, or is packed as an empty file.
+    pub lacks_journals: bool,
+    /// Packed databases that may lack the transactions in their logs.
+    pub open_databases: Vec<PathBuf>,
     entries: usize,
 }
 
@@ -265,7 +321,10 @@ impl Packer<'_> {
             );
         }
         if meta.is_file() {
-            let content = fs::read(path).map_err(at)?;
+            // A journal gets here only if it is mounted by itself, and then the container needs a file.
+            let content =
+                if self.omits_journal(path).map_err(at)? { Vec::new() } else { fs::read(path).map_err(at)? };
+            self.contents.open_databases.extend(has_open_log(path).map_err(at)?.then(|| path.to_owned()));
             self.contents.files += 1;
             let mut header = header(tar::EntryType::Regular, attributes, content.len() as u64);
             return self.tar.append_data(&mut header, name, content.as_slice());
@@ -274,7 +333,9 @@ impl Packer<'_> {
         for (path, meta) in entries(path).map_err(at)? {
             let name = name.join(path.file_name().unwrap_or_default());
             let shown = name.strip_prefix(FILES_DIRECTORY).unwrap_or(&name).display().to_string().replace('\\', "/");
-            if let Some(filter) = self.admit(&path, &meta, filter)? {
+            if self.omits_journal(&path).map_err(at)? {
+                self.contents.left_out.push(shown);
+            } else if let Some(filter) = self.admit(&path, &meta, filter)? {
                 let repository = &self.checkout.repository;
                 let is_accepted = self.exceptions.included.contains(&path) && !is_env_file(&path, &meta);
                 let is_ignored = (is_accepted || is_env_file(&path, &meta) && repository.matches(&path, false)?)
@@ -292,6 +353,13 @@ impl Packer<'_> {
             }
         }
         Ok(())
+    }
+
+    /// No filter or choice lets a journal through: beside another copy of its database, it would overwrite that.
+    fn omits_journal(&mut self, path: &Path) -> io::Result<bool> {
+        let is_omitted = !self.exceptions.with_journals && is_journal(path)?;
+        self.contents.lacks_journals |= is_omitted;
+        Ok(is_omitted)
     }
 
     /// The filter for what is inside the entry, or `None` if the entry is left out.

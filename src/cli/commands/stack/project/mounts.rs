@@ -3,13 +3,14 @@
 //! `x-mounts` decides first. Otherwise a path stays what the cluster has for it, and only a new one is judged by what is
 //! in the checkout.
 
+mod upload;
+
 use super::attributes::{Attributes, Baseline, Style};
-use super::checkout::{Bundle, Checkout, Exceptions, Filter, Found};
+use super::checkout::{Bundle, Checkout, Exceptions, Found, holds_database};
 use super::deployed::Deployed;
 use super::warnings::{self, abridged};
 use crate::error::{CliError, Result};
 use crate::json::{flag, text};
-use crate::units::human_size;
 use compose::{LocalMount, MountChoice, Stack};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
@@ -151,7 +152,34 @@ impl Source<'_> {
             .then(|| format!("{}: {} {problem}; {remedy}", self.first.place, self.first.name)))
     }
 
-    fn warning(&self, choice: MountChoice) -> Option<String> {
+    fn import_command(&self) -> String {
+        let path = &self.first.name;
+        let is_plain = path.chars().all(|c| c.is_ascii_alphanumeric() || "._-/~".contains(c));
+        let path = if is_plain { path.clone() } else { format!("'{}'", path.replace('\'', "'\\''")) };
+        format!("tar -C {path} -c . | swarm volume import {}", self.data_volume)
+    }
+
+    /// Fails if a database on the server itself would be passed over for a new, empty volume.
+    fn check_local_database(&self, choice: MountChoice, checkout: &Checkout, deployed: &Deployed) -> Result<()> {
+        let is_new = choice == MountChoice::Volume && self.first.choice.is_none() && self.earlier(deployed).is_none();
+        let has_database = || match self.found {
+            Found::Database => true,
+            // What cannot be read may be one.
+            Found::Ignored => holds_database(&self.path, 0).unwrap_or(true),
+            Found::Absent | Found::File | Found::Empty | Found::Directory => false,
+        };
+        if !is_new || !checkout.is_on_server || checkout.is_moving_in || !has_database() {
+            return Ok(());
+        }
+        let remedy = format!(
+            "to keep the data, stop what uses it and run \"{}\", or move a Docker project in with --from; to start \
+             empty, add \"x-mounts: {{PATH: volume}}\"",
+            self.import_command()
+        );
+        Err(self.error("holds a database on this server, and the service would start with an empty volume", &remedy))
+    }
+
+    fn warning(&self, choice: MountChoice, deployed: &Deployed) -> Option<String> {
         let LocalMount { place, name, target, .. } = self.first;
         let looks_like_a_file =
             || [name, target].iter().all(|it| Path::new(it).extension().is_some_and(|it| it != "d"));
@@ -161,6 +189,10 @@ impl Source<'_> {
             }
             _ if choice != MountChoice::Volume || self.first.choice.is_some() => return None,
             Found::Absent if looks_like_a_file() => "does not exist, so the container gets an empty directory",
+            Found::Directory | Found::Ignored | Found::Database if !deployed.has_data(&self.data_volume) => {
+                let command = self.import_command();
+                &format!("is a volume, so its content here is not uploaded; \"{command}\" fills it while it is unused")
+            }
             Found::Directory | Found::Ignored | Found::Database => "is a volume, so its content here is not uploaded",
             Found::Absent | Found::Empty | Found::File => return None,
         };
@@ -350,8 +382,8 @@ pub fn plan(stack: &mut Stack, checkout: &Checkout, deployed: &Deployed) -> Resu
         }
         let (choice, reason) = source.choose(deployed, checkout)?;
         plan.warnings.extend(source.check_tracked_files(choice, checkout, deployed)?);
-        plan.warnings
-            .extend(source.warning(choice).filter(|_| !checkout.is_moving_in || source.found == Found::Directory));
+        source.check_local_database(choice, checkout, deployed)?;
+        plan.warnings.extend(source.warning(choice, deployed).filter(|_| !checkout.is_moving_in));
         decided.push(Decision { source, choice, reason, mounts, enclosing });
     }
     let apart = decided.iter().filter(|decision| decision.choice != MountChoice::Files);
@@ -376,18 +408,15 @@ pub fn plan(stack: &mut Stack, checkout: &Checkout, deployed: &Deployed) -> Resu
                 let accepted = deployed.ignored_files().chain(checkout.accepted.clone());
                 let included =
                     accepted.filter_map(|name| Some(source.path.join(name.strip_prefix(&prefix)?))).collect();
-                let exceptions = Exceptions { apart: &apart, included };
-                let pack = |style: Style| pack(checkout, source, &stack.name, &exceptions, style);
-                let mut bundle = pack(Style::Current)?;
-                let image = files
-                    .map(|files| text(files, "/Image"))
-                    .filter(|it| source.record.is_none() && *it != bundle.reference());
-                if let Some(same) = image.map(|image| as_uploaded_before(image, pack)).transpose()?.flatten() {
-                    plan.warnings.extend(bundle.contents.has_owners.then(|| {
-                        let LocalMount { place, name, .. } = source.first;
-                        format!("{place}: {name} was uploaded without its owners; to apply them, change a file in it")
-                    }));
-                    (bundle, is_recorded) = (same, false);
+                let exceptions = Exceptions { apart: &apart, included, with_journals: false };
+                let packing = upload::Packing { checkout, source, stack: &stack.name, exceptions };
+                let (mut bundle, style) =
+                    packing.bundle(files.map(|files| text(files, "/Image")), &mut plan.warnings)?;
+                is_recorded = style == Style::Current;
+                // What containers have written stays, and moving in brings the data from the old host.
+                let is_replaced = volume.is_some_and(|name| checkout.is_moving_in || deployed.has_data(name));
+                if !is_replaced && files.is_none_or(|files| text(files, "/Image") != bundle.reference()) {
+                    upload::check_databases(source, &bundle)?;
                 }
                 // They come from the old host.
                 if checkout.is_moving_in && source.is_mounted_writable {
@@ -403,9 +432,9 @@ pub fn plan(stack: &mut Stack, checkout: &Checkout, deployed: &Deployed) -> Resu
                 incomplete.extend(
                     (source.first.choice.is_none() && !missed.is_empty()).then(|| (source.first, missed.clone())),
                 );
-                let own = ignored_files(source, &bundle, deployed)?;
+                let own = upload::ignored_files(source, &bundle, deployed)?;
                 mounts.iter().for_each(|local| ignored.entry(&local.service).or_default().extend(own.clone()));
-                let described = (describe(&bundle, volume), Some([bundle.reference(), bundle.file.clone()]));
+                let described = (upload::describe(&bundle, volume), Some([bundle.reference(), bundle.file.clone()]));
                 plan.bundles.push(bundle);
                 described
             }
@@ -438,55 +467,6 @@ pub fn plan(stack: &mut Stack, checkout: &Checkout, deployed: &Deployed) -> Resu
         )
     }));
     Ok(plan)
-}
-
-/// The bundle's files that git ignores. Fails if the deployed version has one that this checkout lacks, as a fresh
-/// clone does.
-fn ignored_files(source: &Source<'_>, bundle: &Bundle, deployed: &Deployed) -> Result<Vec<String>> {
-    let prefix = format!("{}/", source.first.name);
-    let is_lacking = |name: &String| name.strip_prefix(&prefix).is_some_and(|rest| !source.path.join(rest).exists());
-    if let Some(name) = deployed.ignored_files().find(is_lacking) {
-        let problem = format!("lacks {name}, which git ignores and the deployed version has");
-        return Err(source.error(&problem, "copy that file here; to deploy without its content, create it empty"));
-    }
-    Ok(bundle.contents.ignored.iter().map(|name| format!("{prefix}{name}")).collect())
-}
-
-/// The bundle that equals `image`, if that has the same content. A new digest would restart the services.
-fn as_uploaded_before(image: &str, pack: impl Fn(Style) -> Result<Bundle>) -> Result<Option<Bundle>> {
-    let mut bundles = [Style::OnDisk, Style::GroupWritable].into_iter().map(pack);
-    bundles.find(|bundle| !bundle.as_ref().is_ok_and(|it| it.reference() != image)).transpose()
-}
-
-fn pack(
-    checkout: &Checkout,
-    source: &Source<'_>,
-    stack: &str,
-    exceptions: &Exceptions<'_>,
-    style: Style,
-) -> Result<Bundle> {
-    let repository = stack.to_ascii_lowercase().replace(|c: char| !c.is_ascii_alphanumeric(), " ");
-    let repository: Vec<&str> = repository.split_whitespace().chain(["files"]).collect();
-    // Two stacks may have one repository, so the tag tells both the stack and the path.
-    let tag = hex::encode(&Sha256::digest(&source.files_volume)[..6]);
-    let filter = match source.first.choice {
-        None if source.is_partly_tracked => Filter::Tracked,
-        None if source.found != Found::Ignored => Filter::NotIgnored,
-        None | Some(_) => Filter::All,
-    };
-    let packed = checkout.pack(&source.path, format!("{}:{tag}", repository.join("-")), filter, exceptions, style);
-    let remedy =
-        "copy large files into the image, have git ignore what is not needed, or add \"x-mounts: {PATH: volume}\"";
-    packed.map_err(|error| source.error(&format!("cannot be uploaded: {error}"), remedy))
-}
-
-fn describe(bundle: &Bundle, volume: Option<&String>) -> String {
-    let (contents, left_out) = (&bundle.contents, &bundle.contents.left_out);
-    let (size, plural) = (human_size(contents.bytes.cast_signed(), 3), if contents.files == 1 { "" } else { "s" });
-    let mut text = format!("{} uploaded file{plural} ({size})", contents.files);
-    text.extend(volume.map(|volume| format!(", with writes kept in volume {volume}")));
-    text.extend((!left_out.is_empty()).then(|| format!("; left out: {}", abridged(left_out))));
-    text
 }
 
 /// `files` are the image and the file of a [`FilesMount`].

@@ -1,5 +1,6 @@
 use super::super::super::deploy::loaded;
 use super::super::super::files::FileArgs;
+use super::super::checkout::Filter;
 use super::*;
 use crate::json::list;
 use compose::Dialect;
@@ -25,12 +26,16 @@ impl Project {
     }
 
     fn plan(&self, yaml: &str, deployed: &Deployed) -> Result<(Stack, Plan)> {
+        self.plan_in(&Checkout::new(self.0.path()), yaml, deployed)
+    }
+
+    fn plan_in(&self, checkout: &Checkout, yaml: &str, deployed: &Deployed) -> Result<(Stack, Plan)> {
         let file = tempfile::Builder::new().prefix(".wh.").tempfile_in(self.0.path()).unwrap();
         fs::write(&file, yaml).unwrap();
         let mut stack =
             loaded(&FileArgs::of(&[file.path().to_owned()]).read_as(Dialect::Compose)?, Some("shop"))?.stack;
         drop(file);
-        let plan = plan(&mut stack, &Checkout::new(self.0.path()), deployed)?;
+        let plan = plan(&mut stack, checkout, deployed)?;
         defaults::apply(&mut stack);
         defaults::attach_backups(&mut stack).map_err(CliError::usage)?;
         Ok((stack, plan))
@@ -480,3 +485,6 @@ fn a_fixed_address_beside_the_host_s_network_draws_a_warning() {
     let (stack, _) = Project::with(&[]).plan(yaml, &Deployed::default()).unwrap();
     assert!(warnings::unreachable_addresses(&stack).unwrap().contains("such as 10.9.0.9"));
 }
+
+#[path = "mounts/database_tests.rs"]
+mod databases;
