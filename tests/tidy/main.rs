@@ -274,6 +274,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
     ),
     ("controller", &["store"]),
     ("copies", &["feature", "location", "spec", "store", "volume"]),
+    ("database_files", &[]),
     ("dependency", &["plan", "store"]),
     ("dispatch", &["fabric", "feature", "lease", "store"]),
     ("distribution", &["access", "dispatch", "feature", "image", "store"]),
