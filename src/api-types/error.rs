@@ -1,5 +1,6 @@
 //! Errors as clients see them: a status and `{"message": "..."}`.
 
+use crate::hazards::RefusedHazard;
 #[cfg(feature = "server")]
 use axum::{
     Json,
@@ -15,11 +16,20 @@ use swarm_core::trust::AccessRefusal;
 pub struct ApiError {
     pub status: StatusCode,
     pub message: String,
+    /// The field `Hazards`, if those are the reason.
+    pub hazards: Vec<RefusedHazard>,
 }
 
 impl ApiError {
     pub fn new(status: StatusCode, message: impl Into<String>) -> Self {
-        Self { status, message: message.into() }
+        Self { status, message: message.into(), hazards: Vec::new() }
+    }
+
+    /// 409. The message has all that a client needs which does not know the field `Hazards`.
+    pub fn hazards(hazards: Vec<RefusedHazard>) -> Self {
+        let lines: Vec<String> =
+            hazards.iter().map(|hazard| format!("{}: {}", hazard.summary(), hazard.hint())).collect();
+        Self { status: StatusCode::CONFLICT, message: lines.join("\n"), hazards }
     }
 
     /// 400.
@@ -58,7 +68,11 @@ impl ApiError {
 #[cfg(feature = "server")]
 impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
-        (self.status, Json(serde_json::json!({ "message": self.message }))).into_response()
+        let mut body = serde_json::json!({ "message": self.message });
+        if !self.hazards.is_empty() {
+            body["Hazards"] = serde_json::json!(self.hazards);
+        }
+        (self.status, Json(body)).into_response()
     }
 }
 

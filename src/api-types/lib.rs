@@ -6,6 +6,7 @@ pub mod browser;
 pub mod detach;
 pub mod encoding;
 mod error;
+pub mod hazards;
 pub mod images;
 pub mod json;
 pub mod lookup;

@@ -16,12 +16,13 @@ pub struct Context {
     pub program: &'static Program,
     /// Empty unless this command may go to another manager.
     pub(crate) fallback: crate::client::fallback::Fallback,
+    pub(crate) accepted: crate::client::hazards::Accepted,
     pub(crate) chosen: tokio::sync::OnceCell<Endpoint>,
 }
 
 impl Context {
     pub async fn client(&self) -> Result<Client> {
-        Client::connect(self.manager().await?.clone()).await
+        Ok(Client::connect(self.manager().await?.clone()).await?.accepting(self.accepted.clone()))
     }
 
     /// [`Self::endpoint`], or another manager of the context if that one does not respond.

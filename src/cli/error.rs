@@ -14,6 +14,9 @@ pub enum CliError {
     /// The daemon refused; nothing was changed by this request.
     #[error("Error response from daemon: {message}")]
     Daemon { status: u16, message: String },
+    /// The daemon refused because of these hazards; nothing was changed by this request.
+    #[error("{}", crate::client::hazards::describe(.0))]
+    Hazards(Vec<api_types::hazards::RefusedHazard>),
     /// Nobody answers at the socket; nothing was changed.
     #[error("Cannot connect to the swarm daemon at {host}. Is the swarm daemon running?")]
     Connect {
@@ -72,6 +75,7 @@ impl CliError {
         match self {
             Self::Exit(code) | Self::Coded { code, .. } => *code,
             Self::Daemon { .. }
+            | Self::Hazards(_)
             | Self::Connect { .. }
             | Self::Denied { .. }
             | Self::Broken { .. }
@@ -116,7 +120,7 @@ impl CliError {
                 let hint = "the daemon requires a client certificate: use --tlscert and --tlskey, or DOCKER_CERT_PATH";
                 Some(hint.to_owned())
             }
-            Self::Broken { .. } | Self::Usage(_) | Self::Coded { .. } | Self::Exit(_) => None,
+            Self::Hazards(_) | Self::Broken { .. } | Self::Usage(_) | Self::Coded { .. } | Self::Exit(_) => None,
         }
     }
 }

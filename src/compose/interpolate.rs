@@ -7,7 +7,7 @@ use super::Dialect;
 use super::parse::brief;
 use super::report::Report;
 use super::value::{Node, Value};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Deepest nesting of `${A:-${B:-…}}`.
 const NESTING_MAX: usize = 32;
@@ -35,6 +35,7 @@ pub(crate) fn expand_tree(node: &mut Node, path: &str, env: &Environment, report
                 dialect: report.dialect,
                 keeps_others: report.is_compose(),
                 inserted: 0,
+                used: BTreeSet::new(),
             };
             let mut result = expander.text(text, 0);
             if !report.is_compose()
@@ -51,6 +52,7 @@ pub(crate) fn expand_tree(node: &mut Node, path: &str, env: &Environment, report
             if report.spend(expander.inserted, node.pos, path).is_none() {
                 return;
             }
+            expander.used.iter().for_each(|name| report.inputs.variable(name, env));
             match result {
                 Ok(new) => {
                     *expanded = *expanded || new != *text;
@@ -86,7 +88,8 @@ pub(crate) fn join(path: &str, key: &str) -> String {
 
 /// Expands one text. Names without a value and without a default go to `unset`.
 pub(crate) fn expand(text: &str, env: &Environment, unset: &mut Vec<String>) -> Result<String, String> {
-    Expander { env: &[env], unset, dialect: Dialect::Stack, keeps_others: false, inserted: 0 }.text(text, 0)
+    Expander { env: &[env], unset, dialect: Dialect::Stack, keeps_others: false, inserted: 0, used: BTreeSet::new() }
+        .text(text, 0)
 }
 
 /// The same for a file of variables, where a `$` that begins none is a character like others, as in a password.
@@ -97,7 +100,7 @@ pub(crate) fn expand_value(
     dialect: Dialect,
     unset: &mut Vec<String>,
 ) -> Result<String, String> {
-    let result = Expander { env, unset, dialect, keeps_others: true, inserted: 0 }.text(text, 0);
+    let result = Expander { env, unset, dialect, keeps_others: true, inserted: 0, used: BTreeSet::new() }.text(text, 0);
     result.map_err(|why| if why.ends_with(STRAY_DOLLAR) { format!("the value {STRAY_DOLLAR}") } else { why })
 }
 
@@ -109,6 +112,8 @@ struct Expander<'a> {
     keeps_others: bool,
     /// Bytes of the values of variables that were copied.
     inserted: usize,
+    /// The names that were looked up.
+    used: BTreeSet<String>,
 }
 
 /// Length in bytes of the variable name that `text` begins with.
@@ -160,7 +165,8 @@ fn closing_like_compose(text: &str) -> Option<usize> {
 }
 
 impl<'a> Expander<'a> {
-    fn get(&self, name: &str) -> Option<&'a String> {
+    fn get(&mut self, name: &str) -> Option<&'a String> {
+        self.used.insert(name.to_owned());
         self.env.iter().find_map(|env| env.get(name))
     }
 

@@ -119,7 +119,15 @@ pub(crate) fn check_choices(context: &mut Context<'_>) {
     for entry in choices.node.entries() {
         if entry.node.is_zero() {
             context.report.error(entry.pos, KEY, "the value is missing; use files, volume or host");
-        } else if choice(context, Some(&entry.node)).is_some() && !mounted.contains(&entry.key) {
+            continue;
+        }
+        let chosen = choice(context, Some(&entry.node));
+        if chosen == Some(MountChoice::Host) {
+            // For an absolute path, which is the node's anyway, this says that other projects may write to it.
+            context.report.inputs.shared_paths.insert(entry.key.clone());
+        }
+        let is_on_node = chosen == Some(MountChoice::Host) && name(context, &entry.key, None).is_none();
+        if chosen.is_some() && !is_on_node && !mounted.contains(&entry.key) {
             let name = name(context, &entry.key, None).unwrap_or_else(|| entry.key.clone());
             context.report.warn(entry.pos, KEY, format!("ignored; no service mounts {} from the client", brief(&name)));
         }

@@ -81,6 +81,7 @@ pub(crate) struct Report {
     pub lookalikes: BTreeMap<Pos, Lookalike>,
     /// Variables that were used and have no value.
     pub unset: BTreeSet<String>,
+    pub inputs: super::Inputs,
     errors: Vec<(Pos, Note)>,
     warnings: Vec<(Pos, Note)>,
     seen: BTreeSet<(Pos, String)>,

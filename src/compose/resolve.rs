@@ -226,9 +226,12 @@ impl Resolver<'_> {
     /// A name without a value takes the caller's.
     fn fill(&mut self, variables: &mut Map) {
         for entry in &mut variables.0 {
-            if entry.node.is_null()
-                && entry.node.mark == Mark::Plain
-                && let Some(value) = self.origins.of(entry.node.pos).env.get(&entry.key)
+            if !entry.node.is_null() || entry.node.mark != Mark::Plain {
+                continue;
+            }
+            let env = &self.origins.of(entry.node.pos).env;
+            self.report.inputs.variable(&entry.key, env);
+            if let Some(value) = env.get(&entry.key)
                 && self.report.spend(value.len(), entry.pos, "").is_some()
             {
                 entry.node = Node::text(entry.node.pos, value.clone());
@@ -303,8 +306,8 @@ impl Resolver<'_> {
     /// the caller's and these before those of the files.
     fn dotenv_files(&mut self, mut files: Option<Node>, own: Option<&Environment>, path: &str) -> Vec<Entry> {
         let (mut all, mut earlier) = (Vec::new(), Environment::new());
+        let name = |file: &Node| file.get("path").unwrap_or(file).as_text().unwrap_or_default().to_owned();
         if let Some(files) = &mut files {
-            let name = |file: &Node| file.get("path").unwrap_or(file).as_text().unwrap_or_default().to_owned();
             compose_rules::unique(files, |file| self.origins.of(file.pos).path(&name(file)));
         }
         for file in files.iter().flat_map(Node::items) {
@@ -325,6 +328,10 @@ impl Resolver<'_> {
                 }
                 let entry = |(key, value)| Entry { key, pos: file.pos, node: Node::text(file.pos, value) };
                 all.extend(read.environment.into_iter().map(entry));
+            }
+            if own.is_some() {
+                let names = all[first..].iter().map(|entry| &entry.key);
+                self.report.inputs.env_file(self.origins.of(file.pos).path(&name(file)), names);
             }
             earlier.extend(
                 all[first..].iter().filter_map(|entry| Some((entry.key.clone(), entry.node.as_text()?.to_owned()))),

@@ -46,6 +46,8 @@ pub struct Stack {
     pub project_backup: Option<super::ProjectBackup>,
     /// Likewise.
     pub standbys: super::Standbys,
+    /// See [`Self::source_report`]. Empty in [`super::Dialect::Stack`].
+    pub inputs: super::Inputs,
 }
 
 /// A service whose networks, secrets and configs are known by name.
@@ -237,6 +239,7 @@ pub(crate) fn build(
         unattached_backups,
         project_backup,
         standbys,
+        inputs: if context.report.is_compose() { context.report.inputs.clone() } else { super::Inputs::default() },
     };
     declared_networks(&mut context, &mut stack);
     unused::warn(&mut context);

@@ -28,8 +28,10 @@ pub use network::{dns, fabric, location, path, readiness, route, route_auth};
 pub use orchestration::{
     allocator, copies, dependency, dispatch, group, leader, plan, pod, schedule, scheduler, volume,
 };
-pub use requests::{access, control, health, image_policy, rehearsal, restore};
-pub use state::{audit_log, constraint, feature, guard, lease, logging, model, seccomp, spec, store, template};
+pub use requests::{access, control, hazard, health, image_policy, rehearsal, restore};
+pub use state::{
+    audit_log, constraint, database, feature, guard, lease, logging, model, seccomp, spec, store, template,
+};
 
 pub use ids::{
     AccessId, CertificateId, ClusterId, ConfigId, DiskId, ImageNameId, NetworkId, NodeId, RepositoryId, SecretId,

@@ -284,12 +284,25 @@ impl World {
             }
             Action::Rollback => {
                 let service = services().filter(|service| service.previous_spec.is_some()).choose(rng)?;
-                Some(control::rollback_service(view, service.id, service.meta.version, now))
+                Some(control::rollback_service(
+                    view,
+                    service.id,
+                    service.meta.version,
+                    control::RollbackGuards::Keep,
+                    now,
+                ))
             }
             Action::RollbackTo => {
                 let service = services().filter(|service| !service.history.is_empty()).choose(rng)?;
                 let revision = service.history.iter().choose(rng)?.revision;
-                Some(control::rollback_service_to(view, service.id, service.meta.version, revision, now))
+                Some(control::rollback_service_to(
+                    view,
+                    service.id,
+                    service.meta.version,
+                    revision,
+                    control::RollbackGuards::Keep,
+                    now,
+                ))
             }
             Action::PromoteCanary => {
                 let service = services().filter(|service| service.canaries().is_some()).choose(rng)?;

@@ -295,7 +295,13 @@ message!(StackContent => pb::StackContent { name, labels; content });
 message!(StackRevision => pb::StackRevision {
     number, written, author, found, restores, services, networks, contents, free_replicas, caller, commit
 });
-message!(Stack => pb::Stack { id, name, revisions, expires, pasted; meta });
+message!(Stack => pb::Stack { id, name, revisions, expires, pasted, source, kept_guards; meta });
+message!(ProjectSource => pb::ProjectSource { origin, files, variables, env_files, shared_paths, internal_networks });
+message!(GitOrigin => pb::GitOrigin { root_commit, remote, directory });
+message!(ComposeFile => pb::ComposeFile { path, is_named, is_local });
+message!(EnvFile => pb::EnvFile { path, is_local, variables });
+enumeration!(GuardKind => pb::GuardKind { Password, AllowList, ForwardAuth, RateLimit, Backup, Standby });
+message!(Guard => pb::Guard { service, kind, object });
 message!(PastedFile => pb::PastedFile { text, variables, revision });
 
 enumeration!(TaskState => pb::TaskState {

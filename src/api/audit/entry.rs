@@ -17,6 +17,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use swarm_core::access::Scope;
 use swarm_core::audit_log::{BATCH_MAX, Class, Outcome, Record};
 use swarm_core::audit_log::{User, UserKind};
+use swarm_core::hazard::Hazard;
 use swarm_core::model::{LABEL_NAMESPACE, Labels, stack_of};
 use swarm_core::store::{Change, Txn, View};
 use swarm_core::trust::{Credential, admit_client};
@@ -54,6 +55,8 @@ const NOT_AWAITED: [&str; 6] =
 
 /// The action of a record about a weakened guard.
 const WEAKEN: &str = "service.weaken";
+/// The action of a record about a hazard that a request has accepted.
+const ACCEPT: &str = "hazard.accept";
 
 /// The record of a request that is being served. Dropping it before [`Entry::finish`] records an unknown outcome.
 pub(crate) struct Entry {
@@ -77,6 +80,8 @@ struct Draft {
     is_finished: bool,
     /// A warning message for each guard that the request's committed transactions have weakened.
     weakened: Vec<String>,
+    /// Recorded with its first transaction.
+    accepted: Vec<Hazard>,
 }
 
 impl Entry {
@@ -247,6 +252,11 @@ impl Entry {
         }
     }
 
+    /// The request's change has these hazards, and the request accepts them.
+    pub fn accepted(&self, hazards: Vec<Hazard>) {
+        self.draft().accepted = hazards;
+    }
+
     /// Commits `txn` together with its records.
     pub async fn submit(&self, cluster: &dyn Cluster, mut txn: Txn) -> Result<(), SubmitError> {
         let view = self.recorder.ports().cluster.known().unwrap_or_default();
@@ -278,8 +288,8 @@ impl Entry {
         result
     }
 
-    /// The request's own record, unless it is committed already, one for each guard that `txn` weakens, and one for each
-    /// other object that it changes.
+    /// The request's own record, unless it is committed already, one for each hazard that it accepts and each guard that
+    /// `txn` weakens, and one for each other object that it changes.
     fn records_of(&self, view: &View, txn: &Txn) -> Vec<Record> {
         let mut changed: Vec<Changed> = txn.changes.iter().filter_map(|one| changes::describe(view, one)).collect();
         let mut draft = self.draft();
@@ -307,7 +317,15 @@ impl Entry {
             detail: found.loss.to_string(),
             ..own.clone()
         });
-        let mut records: Vec<Record> = weakened.chain(changed.into_iter().map(part)).collect();
+        let accepted = draft.accepted.iter().filter(|_| !draft.is_committed).map(|hazard| Record {
+            action: ACCEPT.to_owned(),
+            object: hazard.object().to_owned(),
+            stack: hazard.stack.clone(),
+            fields: Vec::new(),
+            detail: format!("{}: {}", hazard.code().name(), hazard.harm),
+            ..own.clone()
+        });
+        let mut records: Vec<Record> = accepted.chain(weakened).chain(changed.into_iter().map(part)).collect();
         let omitted = records.len().saturating_sub(BATCH_MAX);
         records.truncate(BATCH_MAX);
         if omitted > 0 {

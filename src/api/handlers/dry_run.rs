@@ -79,6 +79,7 @@ pub async fn several(mut call: Call) -> Outcome {
     secrets.into_iter().try_for_each(|secret| change.secret(secret))?;
     configs.into_iter().try_for_each(|config| change.config(config))?;
     let txns = services.into_iter().map(|service| change.service(service)).collect::<Result<Vec<_>, _>>()?;
+    super::gate::pass(&call, &view, &txns, Default::default()).await?;
     let mut warnings = super::image_policy::admit(&call, &view, &txns).await?.warnings;
     warnings.extend(data_warnings(&call, &view, &txns));
     with_warnings(change.play().await?, warnings)

@@ -11,6 +11,7 @@ pub mod doctor;
 pub mod dry_run;
 pub mod events;
 pub mod exec;
+pub mod gate;
 pub mod image_policy;
 pub mod images;
 pub mod maintenance;

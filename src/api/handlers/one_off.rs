@@ -2,7 +2,7 @@
 //!
 //! The client attaches to the job's container, starts it with `POST /services/{job}/run`, and removes the job afterwards.
 
-use crate::handlers::image_policy;
+use crate::handlers::{gate, image_policy};
 use crate::json::{Fields, Object, read_service_spec};
 use crate::server::error::ApiError;
 use crate::server::lookup;
@@ -54,6 +54,8 @@ pub async fn create(mut call: Call, name: &str) -> Outcome {
     let decide = |spec| control::create_one_off(&view, spec, id, now);
     let warnings = image_policy::admit_spec(&call, &view, &mut spec, decide).await?;
     let response = Fields::new().set("ID", id.to_string()).set("Name", spec.name.clone());
-    call.submit(decide(spec)?).await?;
+    let txn = decide(spec)?;
+    gate::pass(&call, &view, std::slice::from_ref(&txn), Default::default()).await?;
+    call.submit(txn).await?;
     created(response.filled("Warnings", warnings))
 }

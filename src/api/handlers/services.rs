@@ -1,6 +1,7 @@
 //! `/services`.
 
 use crate::backend::{LogSelector, SubmitError};
+use crate::handlers::gate;
 use crate::handlers::{dry_run, image_policy, images, registry, service_history};
 use crate::json::row::mode_name;
 use crate::json::{Fields, Object, ServiceReading, keep_extension, read_service_spec, write_service};
@@ -15,6 +16,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use swarm_core::backup::{restore, unit_of};
 use swarm_core::dispatch::conditions::has_dead_ports;
+use swarm_core::hazard::Evidence;
 use swarm_core::model::{Service, ServiceMode, TaskState};
 use swarm_core::store::{Conflict, ObjectRef, Precondition, Txn, View};
 use swarm_core::volume::lost_host;
@@ -132,6 +134,7 @@ async fn create_at_once(call: &Call, body: Object, auth: Option<Sensitive<String
     let id = ServiceId(call.ports.cluster.random());
     // What this manager knows may be old. That it fits there only saves a refusal its way through the log.
     let mut txn = control::create_service(&known, reading.spec, id, call.ports.cluster.now()).ok()?;
+    gate::pass(call, &known, std::slice::from_ref(&txn), Evidence::default()).await.ok()?;
     reading.warnings.extend(dry_run::data_warnings(call, &known, std::slice::from_ref(&txn)));
     // The cluster may have an image policy by now.
     txn.preconditions.push(Precondition::Version(ObjectRef::Cluster, known.cluster()?.meta.version));
@@ -161,6 +164,7 @@ pub async fn create(mut call: Call) -> Outcome {
     let decide = |spec| control::create_service(&view, spec, id, call.ports.cluster.now());
     let mut warnings = image_policy::admit_spec(&call, &view, &mut reading.spec, decide).await?;
     let txn = decide(reading.spec)?;
+    gate::pass(&call, &view, std::slice::from_ref(&txn), Evidence::default()).await?;
     warnings.extend(dry_run::data_warnings(&call, &view, std::slice::from_ref(&txn)));
     if dry_run::is_wanted(&call) {
         return dry_run::answer_with(&call, &view, &[txn], warnings).await;
@@ -197,10 +201,12 @@ pub async fn update(mut call: Call, name: &str) -> Outcome {
         "" | "none" if call.query.text("to").is_empty() => {}
         "" | "none" => return Err(ApiError::bad("to: requires rollback=previous")),
         "previous" => {
+            let guards = gate::rollback_guards(&call)?;
             let txn = match service_history::revision(&call)? {
-                Some(revision) => control::rollback_service_to(&view, service.id, version, revision, now)?,
-                None => control::rollback_service(&view, service.id, version, now)?,
+                Some(revision) => control::rollback_service_to(&view, service.id, version, revision, guards, now)?,
+                None => control::rollback_service(&view, service.id, version, guards, now)?,
             };
+            gate::pass(&call, &view, std::slice::from_ref(&txn), Evidence::default()).await?;
             let mut warnings = image_policy::admit(&call, &view, std::slice::from_ref(&txn)).await?.warnings;
             warnings.extend(dry_run::data_warnings(&call, &view, std::slice::from_ref(&txn)));
             if dry_run::is_wanted(&call) {
@@ -231,10 +237,12 @@ pub async fn update(mut call: Call, name: &str) -> Outcome {
     };
     let mut warnings =
         image_policy::admit_spec(&call, &view, &mut reading.spec, |spec| update(&view, spec, now)).await?;
-    warnings.extend(dry_run::data_warnings(&call, &view, update(&view, reading.spec.clone(), now).ok().as_slice()));
+    let planned = [update(&view, reading.spec.clone(), now)?];
+    gate::pass(&call, &view, &planned, Evidence::default()).await?;
+    warnings.extend(dry_run::data_warnings(&call, &view, &planned));
     let decide = |view: &View, now| Ok::<_, ApiError>(update(view, reading.spec.clone(), now)?);
     if dry_run::is_wanted(&call) {
-        return dry_run::answer_with(&call, &view, &[decide(&view, now)?], warnings).await;
+        return dry_run::answer_with(&call, &view, &planned, warnings).await;
     }
     decide_and_submit(&call, decide).await?;
     reading.warnings.extend(warnings);

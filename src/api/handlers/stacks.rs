@@ -12,9 +12,9 @@ pub mod private_images;
 pub mod removal;
 
 use crate::backend::SubmitError;
-use crate::handlers::dry_run;
 use crate::handlers::image_policy::{self, Admitted};
 use crate::handlers::services::{WRITE_TRIES, decide_and_submit};
+use crate::handlers::{dry_run, gate};
 use crate::json::{Fields, Object, read_content, read_network_spec, read_service_spec, rfc3339_ms, write_service_spec};
 use crate::server::error::ApiError;
 use crate::server::request::{Call, Outcome, credentials, empty, ok};
@@ -22,6 +22,7 @@ use axum::http::StatusCode;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use swarm_core::control::{self, Deed, Deployed, Deployment, Refusal};
+use swarm_core::hazard::{Evidence, ProjectDeploy, SourceReport};
 use swarm_core::model::{
     ConfigSpec, ContentId, NetworkSpec, SecretSpec, ServiceMode, Stack, StackContent, StackRevision,
 };
@@ -79,6 +80,8 @@ struct Wish {
     auths: BTreeMap<String, Sensitive<String>>,
     /// By service and slot.
     hostnames: BTreeMap<String, BTreeMap<String, String>>,
+    /// Only of a project.
+    source: Option<SourceReport>,
 }
 
 impl Wish {
@@ -101,7 +104,10 @@ impl Wish {
         }
         let hostnames: Option<_> = serde_json::from_value(body.take("Hostnames")?)
             .map_err(|error| ApiError::bad(format!("Hostnames: {error}")))?;
+        let source =
+            serde_json::from_value(body.take("Source")?).map_err(|error| ApiError::bad(format!("Source: {error}")))?;
         let wish = Self {
+            source,
             hostnames: hostnames.unwrap_or_default(),
             author: body.string("Author")?,
             expected: body.opt_u64("Version")?,
@@ -123,6 +129,9 @@ impl Wish {
         // Copied one at a time: all at once would double the memory of a large stack.
         let services = || self.services.iter().cloned();
         deployment.expire_after(self.ttl)?;
+        if let Some(report) = &self.source {
+            deployment.record_source(&report.source)?;
+        }
         deployment.untouched.extend(self.untouched.clone());
         deployment.recreated.extend(self.recreated.clone());
         for (service, by_slot) in &self.hostnames {
@@ -174,6 +183,18 @@ impl Wish {
         deployment.services(specs, id)?;
         Ok((deployment.finish(&self.author, StackId(id()))?, warnings))
     }
+
+    /// What the gate must know of it. The rest is known once it is decided.
+    fn project(&self, stack: &str) -> Option<ProjectDeploy> {
+        // `compose up` lists all services of the files as untouched, also those that it deploys.
+        let is_partial = self.untouched.len() > self.services.len();
+        Some(ProjectDeploy {
+            stack: stack.to_owned(),
+            report: self.source.clone()?,
+            is_partial,
+            ..ProjectDeploy::default()
+        })
+    }
 }
 
 /// Whether an API `ServiceSpec` gives a replica count. In a stack, one that does not keeps the count that it has.
@@ -185,7 +206,8 @@ fn has_replicas(mut service: Object) -> bool {
 
 pub async fn deploy(mut call: Call, name: &str) -> Outcome {
     let wish = Wish::read(Object::root(call.value_within(STACK_BODY_BYTES_MAX).await?)?)?;
-    write(&call, name, wish.expected, &|deployment, pins, id| wish.decide(deployment, pins, id)).await
+    write(&call, name, wish.expected, wish.project(name), &|deployment, pins, id| wish.decide(deployment, pins, id))
+        .await
 }
 
 pub async fn rollback(mut call: Call, name: &str) -> Outcome {
@@ -193,8 +215,9 @@ pub async fn rollback(mut call: Call, name: &str) -> Outcome {
     let (author, expected) = (body.string("Author")?, body.opt_u64("Version")?);
     body.finish()?;
     let to = crate::handlers::service_history::revision(&call)?;
-    write(&call, name, expected, &|deployment, _, id| {
-        let deployed = deployment.restore(to, &author, id)?;
+    let guards = gate::rollback_guards(&call)?;
+    write(&call, name, expected, None, &|deployment, _, id| {
+        let deployed = deployment.restore(to, guards, &author, id)?;
         let notices = deployed.skipped_one_shots();
         Ok((deployed, notices))
     })
@@ -205,12 +228,13 @@ pub async fn rollback(mut call: Call, name: &str) -> Outcome {
 type Decided = Result<(Deployed, Vec<String>), ApiError>;
 type Decide<'a> = dyn Fn(Deployment, &Admitted, &mut dyn FnMut() -> u128) -> Decided + Sync + 'a;
 
-/// Decides, checks the images against the policy, and decides again if that has pinned any. The second list of warnings
-/// is about images and data, and is also part of a dry run.
+/// Decides, checks the images against the policy, decides again if that has pinned any, and passes the gate. The second
+/// list of warnings is about images and data, and is also part of a dry run.
 async fn decide_and_admit(
     call: &Call,
     view: &View,
     begin: impl Fn() -> Result<Deployment, Refusal>,
+    project: Option<ProjectDeploy>,
     decide: &Decide<'_>,
 ) -> Result<(Deployed, Vec<String>, Vec<String>), ApiError> {
     let begin = || begin().map(|begun| if call.scope.stacks().is_some() { begun.inheriting_backups() } else { begun });
@@ -218,18 +242,28 @@ async fn decide_and_admit(
     let first = decide(&Admitted::default())?;
     let admitted = image_policy::admit(call, view, &first.0.txns).await?;
     let (mut deployed, warnings) = if admitted.has_pins() { decide(&admitted)? } else { first };
-    let of_paths = host_paths::locate(call, view, &mut deployed).await;
+    let of_host_paths = host_paths::locate(call, view, &mut deployed).await;
+    let is_by_token = call.scope.stacks().is_some();
+    let deploy = project.map(|project| ProjectDeploy { orphans: deployed.orphans.clone(), is_by_token, ..project });
+    gate::pass(call, view, &deployed.txns, Evidence { deploy, of_host_paths, ..Evidence::default() }).await?;
+    let notices = std::mem::take(&mut deployed.notices);
     let of_data = dry_run::data_warnings(call, view, &deployed.txns);
     let of_space = super::volumes::standby::space_warnings(call, view, &deployed.txns).await;
-    Ok((deployed, warnings, [admitted.warnings, of_data, of_paths, of_space].concat()))
+    Ok((deployed, warnings, [admitted.warnings, notices, of_data, of_space].concat()))
 }
 
 /// Decides on a fresh snapshot and writes; when others wrote some of it in between, decides again. Whoever deployed the
 /// same stack in between comes first.
-async fn write(call: &Call, name: &str, expected: Option<u64>, decide: &Decide<'_>) -> Outcome {
+async fn write(
+    call: &Call,
+    name: &str,
+    expected: Option<u64>,
+    project: Option<ProjectDeploy>,
+    decide: &Decide<'_>,
+) -> Outcome {
     let mut begun = Begun::default();
     for _ in 0..WRITE_TRIES {
-        match attempt(call, name, expected, decide, &mut begun).await {
+        match attempt(call, name, expected, project.clone(), decide, &mut begun).await {
             Ok(Some(response)) => return Ok(response),
             Ok(None) => {}
             Err(error) => return Err(begun.tell(error)),
@@ -263,6 +297,7 @@ async fn attempt(
     call: &Call,
     name: &str,
     expected: Option<u64>,
+    project: Option<ProjectDeploy>,
     decide: &Decide<'_>,
     begun: &mut Begun,
 ) -> Result<Option<axum::response::Response>, ApiError> {
@@ -276,7 +311,7 @@ async fn attempt(
         deployment.attribute(&call.audit.caller(), call.query.text("commit"))?;
         Ok(deployment)
     };
-    let (deployed, mut warnings, of_policy) = decide_and_admit(call, &view, begin, decide).await?;
+    let (deployed, mut warnings, of_policy) = decide_and_admit(call, &view, begin, project, decide).await?;
     if dry_run::is_wanted(call) {
         return dry_run::answer_with(call, &view, &deployed.txns, of_policy).await.map(Some);
     }

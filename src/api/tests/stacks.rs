@@ -54,10 +54,10 @@ async fn a_stack_is_deployed_and_brought_back_as_a_whole() {
     let numbers: Vec<_> = stack.json()["Revisions"].as_array().unwrap().iter().map(|r| r["Revision"].clone()).collect();
     assert_eq!(numbers, [2, 1]);
 
-    let tried = world.post("/stacks/shop/rollback?dryRun=1", Value::Null).await.json();
+    let tried = world.post("/stacks/shop/rollback?dryRun=1&accept=secret-reverted", Value::Null).await.json();
     assert_eq!(actions(&tried), pairs(&[("update", "shop_key"), ("update", "shop_web")]));
     assert_eq!(image(&world).await, "web:2");
-    let told = world.post("/stacks/shop/rollback", json!({ "Author": "bob" })).await.json();
+    let told = world.post("/stacks/shop/rollback?accept=secret-reverted", json!({ "Author": "bob" })).await.json();
     assert_eq!((told["Revision"].as_u64(), told["Restores"].as_u64()), (Some(3), Some(1)));
     world.cluster.settle();
     assert_eq!(image(&world).await, "web:1");
@@ -145,4 +145,54 @@ async fn a_service_without_a_replica_count_keeps_the_one_it_has() {
         deploy(&world, body).await;
         assert_eq!(world.get("/services/shop_web").await.json()["Spec"]["Mode"]["Replicated"]["Replicas"], wanted);
     }
+}
+
+#[tokio::test]
+async fn a_hazard_is_refused_until_an_administrator_accepts_it_and_the_audit_log_records_that() {
+    use http_body_util::BodyExt as _;
+    let world = World::manager();
+    let token = world.post("/tokens/create", json!({ "Name": "ci", "Stacks": ["shop"] })).await.json();
+    deploy(&world, body("web:1", "b25l")).await;
+    deploy(&world, body("web:2", "dHdv")).await;
+    for query in ["", "?dryRun=1", "?accept=guard-removed"] {
+        let refused = world.post(&format!("/stacks/shop/rollback{query}"), json!({})).await;
+        assert_eq!(refused.status, StatusCode::CONFLICT, "{query}");
+        assert_eq!(refused.json()["Hazards"][0]["Code"], "secret-reverted");
+        assert!(refused.text().contains("--accept secret-reverted") && !refused.text().contains("b25l"));
+    }
+    assert_eq!(world.post("/stacks/shop/rollback?accept=all", json!({})).await.status, StatusCode::BAD_REQUEST);
+
+    let accepting = "/stacks/shop/rollback?accept=secret-reverted";
+    let by_token = world.open_as(token["Token"].as_str(), axum::http::Method::POST, accepting, Vec::new()).await;
+    let by_token: Value = serde_json::from_slice(&by_token.into_body().collect().await.unwrap().to_bytes()).unwrap();
+    assert_eq!((&by_token["Hazards"][0]["CanAccept"], image(&world).await.as_str()), (&json!(false), "web:2"));
+
+    assert_eq!(world.post(accepting, json!({})).await.status, StatusCode::OK);
+    assert_eq!(image(&world).await, "web:1");
+    let view = world.cluster.view();
+    let accepted: Vec<_> = view.audit().records().filter(|record| record.action == "hazard.accept").collect();
+    assert!(matches!(&accepted[..], [one] if one.stack == "shop" && one.detail.starts_with("secret-reverted: ")));
+}
+
+#[tokio::test]
+async fn no_route_gives_a_database_a_second_replica() {
+    let world = World::manager();
+    let db = |name: &str, replicas: u64| {
+        let mount = json!({ "Type": "volume", "Source": name, "Target": "/var/lib/mysql" });
+        json!({ "Name": name, "Mode": { "Replicated": { "Replicas": replicas } },
+            "TaskTemplate": { "ContainerSpec": { "Image": "db:1", "Mounts": [mount] } } })
+    };
+    world.create("/services/create", db("one", 1)).await;
+    let version = world.get("/services/one").await.json()["Version"]["Index"].clone();
+    for (path, body) in [
+        ("/services/create".to_owned(), db("two", 2)),
+        (format!("/services/one/update?version={version}"), db("one", 2)),
+        ("/stacks/shop/deploy".to_owned(), json!({ "Services": [db("shop_db", 2)] })),
+        ("/rehearsal".to_owned(), json!({ "Services": [db("two", 2)] })),
+        ("/services/one/one-off".to_owned(), json!({})),
+    ] {
+        let refused = world.post(&path, body).await;
+        assert_eq!(refused.json()["Hazards"][0]["Code"], "second-server", "{path}: {}", refused.text());
+    }
+    assert_eq!(world.cluster.view().services().count(), 1);
 }

@@ -10,6 +10,7 @@ pub(crate) mod credentials;
 pub mod endpoint;
 pub mod fallback;
 pub(crate) mod filter;
+pub(crate) mod hazards;
 pub(crate) mod multiplex;
 mod pool;
 pub(crate) mod registry_auth;
@@ -52,6 +53,7 @@ pub struct Client {
     endpoint: Endpoint,
     /// Such as `/v1.55`.
     prefix: String,
+    accepted: hazards::Accepted,
 }
 
 /// A segment of a path, escaped.
@@ -76,7 +78,7 @@ impl Client {
     /// # Errors
     /// [`CliError::Connect`] when nobody listens.
     pub async fn connect(endpoint: Endpoint) -> Result<Self> {
-        let mut client = Self { endpoint, prefix: String::new() };
+        let mut client = Self { endpoint, prefix: String::new(), accepted: hazards::Accepted::default() };
         let headers = match client.endpoint.log_in().await? {
             Some(headers) => headers,
             None => {
@@ -104,7 +106,16 @@ impl Client {
     /// For tests of code that holds a client and sends nothing.
     #[cfg(test)]
     pub(crate) fn unconnected() -> Self {
-        Self { endpoint: Endpoint::new(Host::Unix("/nonexistent".into()), None), prefix: String::new() }
+        Self {
+            endpoint: Endpoint::new(Host::Unix("/nonexistent".into()), None),
+            prefix: String::new(),
+            accepted: hazards::Accepted::default(),
+        }
+    }
+
+    /// Its requests accept these hazards.
+    pub(crate) fn accepting(self, accepted: hazards::Accepted) -> Self {
+        Self { accepted, ..self }
     }
 
     /// Where the daemon is.
@@ -178,14 +189,20 @@ impl Client {
         body: Option<&Value>,
     ) -> Result<Value> {
         let mut headers = headers.to_vec();
-        let body = match body {
-            Some(body) => {
-                headers.push(("content-type", "application/json".to_owned()));
-                full(Bytes::from(body.to_string()))
+        headers.extend(body.map(|_| ("content-type", "application/json".to_owned())));
+        let body = body.map(|body| Bytes::from(body.to_string())).unwrap_or_default();
+        let response = loop {
+            let codes = if method == Method::POST { self.accepted.codes() } else { Vec::new() };
+            let accepted = codes.iter().map(|code| (api_types::hazards::ACCEPT, Some(code.as_str())));
+            let query: Vec<_> = query.iter().copied().chain(accepted).collect();
+            match self.send(method.clone(), path, &query, &headers, full(body.clone())).await {
+                // Each round accepts another code, so this ends.
+                Err(CliError::Hazards(hazards)) if !query.contains(&crate::commands::dry_run::DRY_RUN) => {
+                    self.accepted.ask(hazards).await?;
+                }
+                result => break result?,
             }
-            None => empty(),
         };
-        let response = self.send(method, path, query, &headers, body).await?;
         let bytes = self.collect(response.into_body()).await?;
         if bytes.iter().all(u8::is_ascii_whitespace) {
             return Ok(Value::Null);
@@ -266,6 +283,9 @@ impl Client {
         }
         let bytes = self.collect(response.into_body()).await?;
         let words = serde_json::from_slice::<Value>(&bytes).ok();
+        if let Some(hazards) = words.as_ref().and_then(|value| value.get("Hazards")) {
+            return Err(CliError::Hazards(decode(hazards.clone())?));
+        }
         let message = words.as_ref().and_then(|value| value["message"].as_str()).map(str::to_owned);
         let message = message.unwrap_or_else(|| format!("{status} {}", String::from_utf8_lossy(&bytes).trim()));
         Err(CliError::Daemon { status: status.as_u16(), message: message.trim().to_owned() })
@@ -356,7 +376,7 @@ mod tests {
     #[tokio::test]
     async fn objects_may_be_cut_anywhere() {
         let endpoint = Endpoint::new(Host::Tcp("x:1".into()), None);
-        let client = Client { endpoint, prefix: String::new() };
+        let client = Client { endpoint, prefix: String::new(), accepted: hazards::Accepted::default() };
         let chunks = ["{\"a\":", "1}\r\n{\"a\"", ":2}"].map(|chunk| Ok(Bytes::from_static(chunk.as_bytes())));
         let stream = objects(futures_util::stream::iter(chunks).boxed(), client);
         let values: Vec<Value> = stream.filter_map(|value| std::future::ready(value.ok())).collect().await;

@@ -2,6 +2,7 @@
 //!
 //! The commands are listed in [`tree`]. Both binaries, with and without the daemon, are a [`Program`].
 
+mod accept;
 mod completion;
 pub mod help;
 mod man;
@@ -123,10 +124,7 @@ impl Program {
                 if cli.debug || cli.log_level == "debug" {
                     start_log();
                 }
-                report(
-                    open(self, &asked, typed(&matches), &cli.endpoint, words)
-                        .and_then(|context| block_on(asked, context)),
-                )
+                report(open(self, &asked, &matches, &cli.endpoint, words).and_then(|context| block_on(asked, context)))
             }
         })
     }
@@ -148,7 +146,7 @@ impl Program {
     }
 
     fn tree(&self) -> clap::Command {
-        Cli::command()
+        accept::add_to(Cli::command())
             .mut_subcommand("compose", crate::commands::stack::project::commands::rejected::add_to)
             .mut_subcommands(|command| {
                 let about = command.get_about().cloned().unwrap_or_default();
@@ -229,10 +227,11 @@ fn typed(matches: &ArgMatches) -> String {
 fn open(
     program: &'static Program,
     asked: &Command,
-    command: String,
+    matches: &ArgMatches,
     args: &EndpointArgs,
     words: &[OsString],
 ) -> Result<Context> {
+    let command = typed(matches);
     let name = args.context()?;
     let endpoint = match (args.endpoint(&name), asked) {
         // One that cannot be used must not keep the user from mending it.
@@ -241,7 +240,15 @@ fn open(
     };
     let may_fall_back = name != contexts::DEFAULT && fallback::applies_to(&command, words);
     let fallback = if may_fall_back { contexts::Store::open()?.get(&name)?.fallback } else { Default::default() };
-    Ok(Context { endpoint, name, command, program, fallback, chosen: Default::default() })
+    Ok(Context {
+        endpoint,
+        name,
+        command,
+        program,
+        fallback,
+        accepted: accept::given(matches),
+        chosen: Default::default(),
+    })
 }
 
 fn block_on(command: Command, context: Context) -> Result<()> {

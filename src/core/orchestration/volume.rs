@@ -39,6 +39,13 @@ pub fn owned_sources(spec: &ServiceSpec) -> impl Iterator<Item = &str> {
 
 /// A warning if the spec lets a new task start on a volume while the old one still uses it.
 pub fn start_first_warning(spec: &ServiceSpec) -> Option<String> {
+    if let Some((place, (_, engine))) =
+        spec::start_first(spec).zip(crate::database::directories(&spec.task.container).next())
+    {
+        return Some(format!(
+            "{place}.Order: ignored; {engine} is updated stop-first, because two servers corrupt its data"
+        ));
+    }
     let (place, name) =
         (spec::start_first(spec)?, owned_sources(spec).find(|name| !spec.task.container.has_files_in(name))?);
     Some(format!(

@@ -1,7 +1,8 @@
-//! Users' requests: authorization, their transactions, dry runs, restores and the health summary.
+//! Users' requests: authorization, their transactions and hazards, dry runs, restores and the health summary.
 
 pub mod access;
 pub mod control;
+pub mod hazard;
 pub mod health;
 pub mod image_policy;
 pub mod rehearsal;

@@ -3,6 +3,7 @@
 pub mod audit_log;
 pub(crate) mod calendar;
 pub mod constraint;
+pub mod database;
 pub mod feature;
 pub mod guard;
 pub mod lease;

@@ -1568,6 +1568,63 @@ pub struct Stack {
     /// Feature level 4.
     #[prost(message, optional, tag = "141")]
     pub pasted: ::core::option::Option<PastedFile>,
+    /// Feature level 5.
+    #[prost(message, optional, tag = "150")]
+    pub source: ::core::option::Option<ProjectSource>,
+    /// Feature level 5.
+    #[prost(message, repeated, tag = "151")]
+    pub kept_guards: ::prost::alloc::vec::Vec<Guard>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ProjectSource {
+    #[prost(message, optional, tag = "1")]
+    pub origin: ::core::option::Option<GitOrigin>,
+    #[prost(message, repeated, tag = "2")]
+    pub files: ::prost::alloc::vec::Vec<ComposeFile>,
+    #[prost(string, repeated, tag = "3")]
+    pub variables: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(message, repeated, tag = "4")]
+    pub env_files: ::prost::alloc::vec::Vec<EnvFile>,
+    #[prost(string, repeated, tag = "5")]
+    pub shared_paths: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "6")]
+    pub internal_networks: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GitOrigin {
+    #[prost(string, tag = "1")]
+    pub root_commit: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub remote: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub directory: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ComposeFile {
+    #[prost(string, tag = "1")]
+    pub path: ::prost::alloc::string::String,
+    #[prost(bool, tag = "2")]
+    pub is_named: bool,
+    #[prost(bool, tag = "3")]
+    pub is_local: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EnvFile {
+    #[prost(string, tag = "1")]
+    pub path: ::prost::alloc::string::String,
+    #[prost(bool, tag = "2")]
+    pub is_local: bool,
+    #[prost(string, repeated, tag = "3")]
+    pub variables: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Guard {
+    #[prost(string, tag = "1")]
+    pub service: ::prost::alloc::string::String,
+    #[prost(enumeration = "GuardKind", tag = "2")]
+    pub kind: i32,
+    #[prost(string, tag = "3")]
+    pub object: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PastedFile {
@@ -3662,6 +3719,47 @@ impl RunState {
             "RUN_STATE_SUCCEEDED" => Some(Self::Succeeded),
             "RUN_STATE_FAILED" => Some(Self::Failed),
             "RUN_STATE_REPLACED" => Some(Self::Replaced),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum GuardKind {
+    Unspecified = 0,
+    Password = 1,
+    AllowList = 2,
+    ForwardAuth = 3,
+    RateLimit = 4,
+    Backup = 5,
+    Standby = 6,
+}
+impl GuardKind {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "GUARD_KIND_UNSPECIFIED",
+            Self::Password => "GUARD_KIND_PASSWORD",
+            Self::AllowList => "GUARD_KIND_ALLOW_LIST",
+            Self::ForwardAuth => "GUARD_KIND_FORWARD_AUTH",
+            Self::RateLimit => "GUARD_KIND_RATE_LIMIT",
+            Self::Backup => "GUARD_KIND_BACKUP",
+            Self::Standby => "GUARD_KIND_STANDBY",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "GUARD_KIND_UNSPECIFIED" => Some(Self::Unspecified),
+            "GUARD_KIND_PASSWORD" => Some(Self::Password),
+            "GUARD_KIND_ALLOW_LIST" => Some(Self::AllowList),
+            "GUARD_KIND_FORWARD_AUTH" => Some(Self::ForwardAuth),
+            "GUARD_KIND_RATE_LIMIT" => Some(Self::RateLimit),
+            "GUARD_KIND_BACKUP" => Some(Self::Backup),
+            "GUARD_KIND_STANDBY" => Some(Self::Standby),
             _ => None,
         }
     }

@@ -364,7 +364,17 @@ fn stack(text: &str, service: &Service) -> Stack {
     let revisions = vec![revision, StackRevision::default()];
     let pasted =
         Some(PastedFile { text: swarm_core::Sensitive::new(text.into()), variables: vec![text.into()], revision: 2 });
-    Stack { id: StackId(5), pasted, meta: Meta::default(), name: text.into(), revisions, expires: Some(WallTime(77)) }
+    let source = Some(ProjectSource {
+        origin: Some(GitOrigin { root_commit: "0a1b".into(), remote: text.into(), directory: "app".into() }),
+        files: vec![ComposeFile { path: text.into(), is_named: true, is_local: false }],
+        variables: vec![text.into()],
+        env_files: vec![EnvFile { path: ".env".into(), is_local: true, variables: vec![text.into()] }],
+        shared_paths: vec!["/srv".into()],
+        internal_networks: vec!["back".into()],
+    });
+    let kept_guards = vec![Guard { service: "web".into(), kind: GuardKind::AllowList, object: text.into() }];
+    let expires = Some(WallTime(77));
+    Stack { id: StackId(5), pasted, meta: Meta::default(), name: text.into(), revisions, expires, source, kept_guards }
 }
 
 fn monitor(text: &str, number: u64) -> MonitorRecord {

@@ -140,6 +140,9 @@ impl Input {
         }
         let mut request = stack_request(&loaded.stack).map_err(|error| vec![unplaced(error.to_string())])?;
         request["Prune"] = self.prune.into();
+        if self.dialect == Dialect::Compose {
+            request["Source"] = json!(loaded.stack.source_report());
+        }
         Ok(Parsed { loaded, request, file, keep: self.keep })
     }
 }
@@ -226,7 +229,7 @@ pub async fn plan(mut call: Call, name: &str) -> Outcome {
         let wish = Wish::read(Object::root(request)?)?;
         warnings.extend(wish.networks.iter().filter_map(|network| unchanged_network(&view, &loaded, network)));
         let decide: &Decide = &|deployment, pins, id| wish.decide(deployment, pins, id);
-        let (deployed, more, of_policy) = decide_and_admit(&call, &view, begin, decide).await?;
+        let (deployed, more, of_policy) = decide_and_admit(&call, &view, begin, wish.project(name), decide).await?;
         // Of several transactions, the later ones can only be checked once the first is written.
         if let Some(txn) = deployed.txns.first().filter(|_| call.scope.stacks().is_some()) {
             swarm_core::access::check(&call.unscoped.cluster.read().await?, &call.scope, txn)?;
@@ -241,7 +244,7 @@ pub async fn plan(mut call: Call, name: &str) -> Outcome {
             let ticket = Fields::new().set("Fingerprint", fingerprint).set("Images", images);
             ok(write_notes(&[], &warnings).set("Plan", plan).set("Ticket", ticket))
         }
-        Err(error) if error.status == StatusCode::SERVICE_UNAVAILABLE => Err(error),
+        Err(error) if error.status == StatusCode::SERVICE_UNAVAILABLE || !error.hazards.is_empty() => Err(error),
         Err(error) => ok(write_notes(&[locate(&loaded, error.message)], &warnings)),
     }
 }
@@ -258,7 +261,7 @@ pub async fn apply(mut call: Call, name: &str) -> Outcome {
     pin(&mut request, images);
     let fingerprint = Fingerprint::of(&request);
     let wish = Wish { author, ..Wish::read(Object::root(request)?)? };
-    let written = write(&call, name, None, &|mut deployment, pins, id| {
+    let written = write(&call, name, None, wish.project(name), &|mut deployment, pins, id| {
         if fingerprint.with(deployment.before()) != planned {
             let message = format!("stack {name}, the file or its variables have changed since the plan; plan again");
             return Err(ApiError::new(StatusCode::CONFLICT, message));

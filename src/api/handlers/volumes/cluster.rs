@@ -25,7 +25,7 @@ const PROGRESS_TIMEOUT: Duration = Duration::from_secs(2);
 /// Nodes that are asked for room when the request names none.
 pub(super) const CANDIDATES_MAX: usize = 8;
 
-pub(super) async fn inventory(
+pub(in crate::handlers) async fn inventory(
     call: &Call,
     node: NodeId,
     only: Option<&str>,

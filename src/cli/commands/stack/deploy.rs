@@ -78,6 +78,8 @@ pub(super) struct Extras {
     pub recreate: Vec<String>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub hostnames: BTreeMap<String, BTreeMap<u64, String>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub source: Option<swarm_core::hazard::SourceReport>,
 }
 
 #[derive(Debug, Args)]

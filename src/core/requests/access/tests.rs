@@ -263,7 +263,17 @@ fn a_stack_keeps_the_backups_that_an_administrator_has_set() {
     let preview = |expires| {
         let (id, name, revisions) = (crate::StackId(1), "shop".into(), vec![StackRevision::default()]);
         crate::store::Object::Stack(
-            Stack { id, meta: Meta::default(), name, revisions, expires: Some(WallTime(expires)), pasted: None }.into(),
+            Stack {
+                id,
+                meta: Meta::default(),
+                name,
+                revisions,
+                expires: Some(WallTime(expires)),
+                pasted: None,
+                source: None,
+                kept_guards: Vec::new(),
+            }
+            .into(),
         )
     };
     let view = Store::restore(1, world.store.objects().into_iter().chain([preview(5)])).view();

@@ -129,8 +129,8 @@ fn every_wish_that_writes_a_specification_asks_for_the_rules() {
     let wishes = [
         create_service(&view, spec("other"), ServiceId(11), NOW),
         update_service(&view, service.id, service.meta.version, spec("web"), NOW),
-        rollback_service(&view, service.id, service.meta.version, NOW),
-        rollback_service_to(&view, service.id, service.meta.version, 1, NOW),
+        rollback_service(&view, service.id, service.meta.version, crate::control::RollbackGuards::Keep, NOW),
+        rollback_service_to(&view, service.id, service.meta.version, 1, crate::control::RollbackGuards::Keep, NOW),
         create_secret(&view, secret, SecretId(60), NOW),
         create_config(&view, config, ConfigId(61), NOW),
         create_network(&view, net, NetworkId(62), NOW),

@@ -9,9 +9,10 @@ pub mod alerting;
 pub mod backup;
 mod binding;
 mod cluster;
+mod conflicts;
 mod content;
 mod credentials;
-mod hazards;
+mod data_warnings;
 mod image_policy;
 pub mod maintenance;
 mod names;
@@ -35,7 +36,7 @@ pub use cluster::{KeyRotation, rotate_join_secrets, update_cluster};
 pub use content::{
     ContentWish, create_config, create_secret, remove_config, remove_secret, update_config, update_secret,
 };
-pub use hazards::{conflict_warning, data_warnings, image_volume_warnings};
+pub use data_warnings::{conflict_warning, data_warnings, image_volume_warnings};
 pub use image_policy::change_image_policy;
 pub use names::fresh_service_name;
 pub use network::{
@@ -46,7 +47,7 @@ pub use node::{check_demotion, only_manager, remove_node, update_node};
 pub use one_off::{OneOffRequest, as_if_deployed, create_one_off, one_off_spec};
 pub use pause::pause_service;
 pub use quota::set_quota;
-pub use rollback::{promote_service, rollback_service, rollback_service_to};
+pub use rollback::{RollbackGuards, promote_service, rollback_service, rollback_service_to};
 pub use run::{cancel_run, run_job};
 pub use service::{create_service, remove_service, update_service};
 pub use stack::{

@@ -7,14 +7,44 @@ use crate::store::{Change, ObjectRef, Precondition, Txn, View, fits};
 use crate::{ServiceId, WallTime};
 use std::sync::Arc;
 
+/// What a requested rollback does with [guards](crate::guard) that the earlier version lacks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RollbackGuards {
+    Keep,
+    /// The user has accepted their removal.
+    Revert,
+}
+
+impl RollbackGuards {
+    /// The spec that a rollback from `running` to `earlier` writes.
+    pub(super) fn apply(self, view: &View, running: &ServiceSpec, earlier: &ServiceSpec) -> ServiceSpec {
+        match self {
+            Self::Keep => crate::guard::keep_stronger(view, running, earlier),
+            Self::Revert => earlier.clone(),
+        }
+    }
+
+    fn of_service(self, view: &View, service: &Service, earlier: &ServiceSpec) -> Arc<ServiceSpec> {
+        let mut spec = self.apply(view, &service.spec, earlier);
+        crate::guard::confine(Some(&service.spec), &mut spec);
+        Arc::new(spec)
+    }
+}
+
 /// Goes back to the spec before the last update; doing it twice brings the newer one back.
-pub fn rollback_service(view: &View, id: ServiceId, version: u64, now: WallTime) -> Result<Txn, Refusal> {
+pub fn rollback_service(
+    view: &View,
+    id: ServiceId,
+    version: u64,
+    guards: RollbackGuards,
+    now: WallTime,
+) -> Result<Txn, Refusal> {
     let old = find(view, id, version)?;
     let Some(previous) = &old.previous_spec else {
         return Err(Refusal::NotNow(format!("service {} does not have a previous spec", old.spec.name)));
     };
     let message = "manually requested rollback".to_owned();
-    go_back(view, old, previous, old.previous_spec_version, message, now)
+    go_back(view, old, &guards.of_service(view, old, previous), old.previous_spec_version, message, now)
 }
 
 /// Beyond the API: goes back to the spec of that revision, as the history tells them.
@@ -23,6 +53,7 @@ pub fn rollback_service_to(
     id: ServiceId,
     version: u64,
     revision: u64,
+    guards: RollbackGuards,
     now: WallTime,
 ) -> Result<Txn, Refusal> {
     let old = find(view, id, version)?;
@@ -38,7 +69,7 @@ pub fn rollback_service_to(
         )));
     };
     let message = format!("manually requested rollback to version {revision}");
-    go_back(view, old, &record.spec, record.spec_version, message, now)
+    go_back(view, old, &guards.of_service(view, old, &record.spec), record.spec_version, message, now)
 }
 
 /// `spec_version`: the one that tasks made from it have.

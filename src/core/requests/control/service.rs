@@ -25,7 +25,7 @@ pub fn create_service(view: &View, mut spec: ServiceSpec, id: ServiceId, now: Wa
     calendar(&spec)?;
     fits::service(view, &spec, id)?;
     super::reach::buildable(view, &spec)?;
-    super::hazards::check_plugin_volumes(view, &spec)?;
+    super::conflicts::check_plugin_volumes(view, &spec)?;
     if view.service_by_name(&spec.name).is_some() {
         return Err(exists(&spec.name));
     }
@@ -113,7 +113,7 @@ pub fn update_service(
     }
     fits::service(view, &spec, id)?;
     super::reach::buildable(view, &spec)?;
-    super::hazards::check_plugin_volumes(view, &spec)?;
+    super::conflicts::check_plugin_volumes(view, &spec)?;
     // A job runs again only when what it runs changes (as `--force` does).
     let only_adds_aliases = NetworkTarget::only_adds_aliases(&spec.task.networks, &old.spec.task.networks)
         && TaskSpec { networks: old.spec.task.networks.clone(), ..spec.task.clone() } == old.spec.task;

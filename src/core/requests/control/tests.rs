@@ -159,7 +159,11 @@ fn a_rollback_brings_the_previous_spec_and_its_version_back() {
     wanted.task.force_update = 1;
     world.update(10, wanted);
     let version = world.get(10).meta.version;
-    world.commit(rollback_service(&world.view(), ServiceId(10), version, NOW).unwrap()).unwrap();
+    world
+        .commit(
+            rollback_service(&world.view(), ServiceId(10), version, crate::control::RollbackGuards::Keep, NOW).unwrap(),
+        )
+        .unwrap();
     let service = world.get(10);
     assert_eq!((service.spec_version, service.previous_spec_version), (1, 2));
     assert_eq!(*service.spec, spec("web"));
@@ -177,7 +181,11 @@ fn a_spec_version_is_never_used_for_two_different_specs() {
     };
     world.update(10, forced(1));
     let version = world.get(10).meta.version;
-    world.commit(rollback_service(&world.view(), ServiceId(10), version, NOW).unwrap()).unwrap();
+    world
+        .commit(
+            rollback_service(&world.view(), ServiceId(10), version, crate::control::RollbackGuards::Keep, NOW).unwrap(),
+        )
+        .unwrap();
     world.update(10, forced(2));
     assert_eq!(world.get(10).spec_version, 3);
 }
@@ -187,7 +195,8 @@ fn a_rollback_without_a_previous_spec_is_refused() {
     let mut world = World::new();
     world.service(10, spec("web"));
     let version = world.get(10).meta.version;
-    let refusal = rollback_service(&world.view(), ServiceId(10), version, NOW).unwrap_err();
+    let refusal =
+        rollback_service(&world.view(), ServiceId(10), version, crate::control::RollbackGuards::Keep, NOW).unwrap_err();
     assert_eq!(refusal.to_string(), "service web does not have a previous spec");
 }
 

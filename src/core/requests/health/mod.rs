@@ -89,6 +89,7 @@ pub fn find(view: &View, confirmed: bool, measured: &Measurements, now: WallTime
     let mut found = Findings::default();
     cluster::examine(view, confirmed, measured, now, &mut found);
     found.problems.extend(data::problems(view, now));
+    found.problems.extend(crate::hazard::problems(view, now));
     stalls::examine(view, now, &mut found);
     let unknown = on_silent_nodes(view);
     for service in view.services().filter(|service| !service.removing && service.spec.task.one_off.is_none()) {

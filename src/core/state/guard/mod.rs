@@ -2,19 +2,23 @@
 //! and rate limit, and a volume's backups and standby.
 //!
 //! A guard is an ordinary field of a spec, so any older spec or other file can drop it. This module has the one
-//! comparison that plans, the audit log, token checks and automatic rollbacks use to notice that. A change that cannot be
+//! comparison that hazards, the audit log, token checks, deploys and rollbacks use to notice that. A change that cannot be
 //! shown to be at least as strong, such as another auth service, counts as weaker.
 
 mod backups;
+mod outside;
+mod ports;
 mod routes;
 
-use crate::model::{Route, ServiceSpec, stack_of};
+use crate::model::{Guard, GuardKind, Route, ServiceSpec, stack_of};
 use crate::store::{Change, Object, ObjectRef, Txn, View};
 use crate::{SecretId, ServiceId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 pub use backups::BackupLoss;
+pub use outside::{differing, keep, set_outside};
+pub use ports::{Exposure, confine, exposure};
 pub use routes::RouteLoss;
 
 /// A guard that a change weakens.
@@ -25,6 +29,8 @@ pub struct Weakening {
     /// Empty if the service belongs to none.
     pub stack: String,
     pub loss: Loss,
+    /// The guard, if it is gone and not only weaker.
+    pub removed: Option<Guard>,
 }
 
 /// What is weaker, and how.
@@ -111,13 +117,17 @@ pub fn weakened(view: &View, txns: &[Txn]) -> Vec<Weakening> {
         let (old_routes, new_routes) = (before.routes(stack), after.routes(stack));
         let policies: Vec<_> = after.specs().flat_map(|spec| &spec.backups).collect();
         for spec in before.specs().filter(|spec| stack_of(&spec.labels) == stack) {
-            let mut add = |loss| {
-                found.push(Weakening { service: spec.name.clone(), stack: stack.unwrap_or_default().to_owned(), loss });
+            let mut add = |loss: Loss, removed: Option<GuardKind>| {
+                let (Loss::Route { address: object, .. } | Loss::Backup { volume: object, .. }) = &loss;
+                let removed = removed.map(|kind| Guard { service: spec.name.clone(), kind, object: object.clone() });
+                let stack = stack.unwrap_or_default().to_owned();
+                found.push(Weakening { service: spec.name.clone(), stack, loss, removed });
             };
             for old in &spec.endpoint.routes {
                 for new in routes::successors(old, &old_routes, &new_routes) {
                     for how in routes::losses((&old.options, &before), (&new.options, &after)) {
-                        add(Loss::Route { address: new.to_string(), how });
+                        let removed = how.removed(&new.options);
+                        add(Loss::Route { address: new.to_string(), how }, removed);
                     }
                 }
             }
@@ -125,13 +135,17 @@ pub fn weakened(view: &View, txns: &[Txn]) -> Vec<Weakening> {
                 && after.specs().any(|new| new.name == spec.name && new.task.standby.is_none())
             {
                 for record in view.volumes().filter(|it| it.owner == spec.name && it.standby_copy().is_some()) {
-                    add(Loss::Backup { volume: record.name.clone(), how: BackupLoss::Standby });
+                    add(
+                        Loss::Backup { volume: record.name.clone(), how: BackupLoss::Standby },
+                        Some(GuardKind::Standby),
+                    );
                 }
             }
             let has_image_volumes = view.service_by_name(&spec.name).is_some_and(|it| !it.image_volumes.is_empty());
             for old in spec.backups.iter().filter(|old| has_image_volumes || !old.is_for_image_volumes()) {
                 for how in backups::losses(old, backups::successor(old, policies.iter().copied())) {
-                    add(Loss::Backup { volume: old.volume.clone(), how });
+                    let removed = (how == BackupLoss::Ended).then_some(GuardKind::Backup);
+                    add(Loss::Backup { volume: old.volume.clone(), how }, removed);
                 }
             }
         }
@@ -139,8 +153,8 @@ pub fn weakened(view: &View, txns: &[Txn]) -> Vec<Weakening> {
     found
 }
 
-/// `previous`, with each guard of `failed` that going back would weaken. Nobody watches an automatic rollback, so it must
-/// not open a path or end a backup.
+/// `previous`, with each guard of `failed` that going back would weaken. A rollback is meant to bring back code, so it
+/// must not open a path or end a backup.
 ///
 /// Every manager computes this when it applies a rollback, so a change of the result needs a new feature level.
 pub fn keep_stronger(view: &View, failed: &ServiceSpec, previous: &ServiceSpec) -> ServiceSpec {

@@ -1,7 +1,7 @@
 //! Compares the guards of routes.
 
 use super::Pending;
-use crate::model::{ANY_HOST, RateLimit, Route, RouteOptions, RouteSecret, is_under_path, parent_domain};
+use crate::model::{ANY_HOST, GuardKind, RateLimit, Route, RouteOptions, RouteSecret, is_under_path, parent_domain};
 use crate::spec::passwords;
 use ipnet::IpNet;
 
@@ -20,6 +20,19 @@ pub enum RouteLoss {
     ForwardAuth(String),
     #[error("is no longer limited to {0} for each client")]
     RateLimit(RateLimit),
+}
+
+impl RouteLoss {
+    /// The kind of the guard, if the route's `new` options have none of it left.
+    pub(super) fn removed(&self, new: &RouteOptions) -> Option<GuardKind> {
+        match self {
+            Self::Password => Some(GuardKind::Password),
+            Self::AllowList => Some(GuardKind::AllowList),
+            Self::ForwardAuth(_) => new.forward_auth.is_none().then_some(GuardKind::ForwardAuth),
+            Self::RateLimit(_) => new.rate_limit.is_none().then_some(GuardKind::RateLimit),
+            Self::NewLogins(_) | Self::WiderAllowList(_) => None,
+        }
+    }
 }
 
 /// The proxy prefers an exact host to a wildcard, and that to any host.

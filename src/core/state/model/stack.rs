@@ -143,6 +143,12 @@ pub struct Stack {
     /// Feature level 4.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pasted: Option<PastedFile>,
+    /// Of its last deploy as a project. Feature level 5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source: Option<super::ProjectSource>,
+    /// The guards that were set outside its files, and that a deploy has kept. Feature level 5.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub kept_guards: Vec<super::Guard>,
 }
 
 /// The file that was last pasted for a stack, kept so that it can be edited.

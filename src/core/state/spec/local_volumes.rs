@@ -76,10 +76,15 @@ pub fn is_opted_out(container: &ContainerSpec, name: &str) -> Option<bool> {
 
 /// Whether the service has exactly one task at a time, by design.
 pub fn is_singleton(spec: &ServiceSpec) -> bool {
+    most_tasks(spec) == 1
+}
+
+/// How many tasks the service may have at once.
+pub fn most_tasks(spec: &ServiceSpec) -> u64 {
     match spec.mode {
-        ServiceMode::Replicated { replicas } => spec.autoscale.as_ref().map_or(replicas, |scale| scale.max) == 1,
-        ServiceMode::ReplicatedJob { total_completions, .. } => total_completions == 1,
-        ServiceMode::Global | ServiceMode::GlobalJob => false,
+        ServiceMode::Replicated { replicas } => spec.autoscale.as_ref().map_or(replicas, |scale| scale.max),
+        ServiceMode::ReplicatedJob { total_completions, .. } => total_completions,
+        ServiceMode::Global | ServiceMode::GlobalJob => u64::MAX,
     }
 }
 

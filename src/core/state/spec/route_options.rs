@@ -112,32 +112,9 @@ fn redirect(route: &Route) -> Result<(), String> {
     Ok(())
 }
 
-/// Warnings about a service whose routes do not protect it as its author may think.
+/// Warnings about settings of a service's routes that have no effect.
 pub(super) fn warnings(spec: &ServiceSpec) -> Vec<String> {
-    let routes = &spec.endpoint.routes;
     let mut warnings = Vec::new();
-    let is_auth = |label: &&String| {
-        let label = label.to_ascii_lowercase();
-        let guards = ["basicauth", "digestauth", "forwardauth", "ipallowlist", "ipwhitelist", ".auth.", ".whitelist."];
-        label.starts_with("traefik.") && (label.ends_with(".middlewares") || guards.iter().any(|it| label.contains(it)))
-    };
-    let label = spec.labels.keys().chain(spec.task.container.labels.keys()).find(is_auth);
-    if let Some((label, open)) = label.zip(routes.iter().find(|route| !route.options.protects())) {
-        warnings.push(format!(
-            "Swarm.Routes: the label {} has no effect on route {open}, which is open to everyone; if it should not be, \
-             set basic_auth, forward_auth or allow on the route",
-            quoted(label)
-        ));
-    }
-    for route in routes.iter().filter(|route| route.options.protects()) {
-        if spec.endpoint.ports.iter().any(|port| port.target_port == route.port && port.protocol == Protocol::Tcp) {
-            warnings.push(format!(
-                "Swarm.Routes: port {} is also published, which bypasses the protection of route {route}; remove it \
-                 from the published ports",
-                route.port
-            ));
-        }
-    }
     let analysed = spec.update.as_ref().filter(|update| update.canary_analysis.is_some());
     if let (Some(update), ServiceMode::Replicated { replicas }) = (analysed, &spec.mode)
         && spec.autoscale.as_ref().map_or(*replicas, |autoscale| autoscale.min) <= update.canary

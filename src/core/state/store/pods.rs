@@ -67,11 +67,13 @@ impl View {
         service.wanted_replicas().map(|_| pods.collect::<BTreeSet<_>>().len() as u64)
     }
 
-    /// Whether a slot's old and new pod may run at the same time. Nobody has allowed that for a sidecar's own data.
+    /// Whether a slot's old and new pod may run at the same time. Two servers corrupt a database, whatever the order of
+    /// updates says, and nobody has allowed an overlap for a sidecar's own data.
     pub fn can_overlap(&self, main: &Service) -> bool {
-        self.sidecars_of(main).all(|it| {
-            it.spec.task.at_most_one.is_none() && it.image_volumes.is_empty() && own_data(it, main).next().is_none()
-        })
+        crate::database::directories(&main.spec.task.container).next().is_none()
+            && self.sidecars_of(main).all(|it| {
+                it.spec.task.at_most_one.is_none() && it.image_volumes.is_empty() && own_data(it, main).next().is_none()
+            })
     }
 
     /// Whether a task that leaves its node keeps serving until its replacement is up.

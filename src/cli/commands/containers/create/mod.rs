@@ -104,6 +104,7 @@ impl CreateOptions {
                 CliError::Coded { message: format!("{message}\nhint: {hint}"), code: EXIT_USAGE }
             }
             error @ (CliError::Daemon { .. }
+            | CliError::Hazards(_)
             | CliError::Connect { .. }
             | CliError::Denied { .. }
             | CliError::Broken { .. }

@@ -3,12 +3,12 @@
 use super::super::{images, path};
 use crate::client::Client;
 use crate::error::{CliError, Result};
-use crate::json::{flag, list, text};
+use crate::json::{flag, int, list, text};
 use api_types::json::{Object, read_project_mount};
 use compose::Stack;
 use serde_json::Value;
 use std::collections::BTreeMap;
-use swarm_core::model::{LABEL_IGNORED_FILES, LABEL_ONE_OFF, ProjectMount, clean_path};
+use swarm_core::model::{LABEL_IGNORED_FILES, LABEL_ONE_OFF, PortConfig, ProjectMount, clean_path};
 
 #[derive(Debug, Default)]
 pub struct Deployed {
@@ -20,6 +20,8 @@ pub struct Deployed {
     pub expires: Option<time::OffsetDateTime>,
     /// The manager would reject `Swarm.Compose`.
     pub is_older_release: bool,
+    /// The manager accepts the field `Source`.
+    pub takes_source: bool,
 }
 
 const MOUNTS: &str = "/Spec/TaskTemplate/ContainerSpec/Mounts";
@@ -46,6 +48,8 @@ impl Deployed {
             tokio::try_join!(images::services(client, stack), volumes, record, client.get("/version"))?;
         // Releases before feature level 4 do not report their level.
         let is_older_release = list(&version, "/Components").iter().all(|it| it["Details"]["FeatureLevel"].is_null());
+        let level = |component: &Value| text(component, "/Details/FeatureLevel").parse::<u32>().ok();
+        let takes_source = list(&version, "/Components").iter().filter_map(level).any(|level| level >= 5);
         services.retain(|service| service["Spec"]["Labels"][LABEL_ONE_OFF].is_null());
         let volumes = volumes.iter().map(|volume| (text(volume, "/Name").to_owned(), flag(volume, "/HasData")));
         Ok(Self {
@@ -53,6 +57,7 @@ impl Deployed {
             volumes: volumes.collect(),
             expires: crate::units::parse_time(text(&record, "/ExpiresAt")),
             is_older_release,
+            takes_source,
         })
     }
 
@@ -66,6 +71,15 @@ impl Deployed {
 
     pub fn service(&self, name: &str) -> Option<&Value> {
         self.services.iter().find(|it| text(it, "/Spec/Name") == name)
+    }
+
+    /// Whether the service publishes this port without an address.
+    pub fn is_open(&self, service: &str, port: &PortConfig) -> bool {
+        let numbers = [port.target_port, port.published_port].map(i64::from);
+        let mut ports = self.service(service).into_iter().flat_map(|service| list(service, "/Spec/EndpointSpec/Ports"));
+        ports.any(|other| {
+            [int(other, "/TargetPort"), int(other, "/PublishedPort")] == numbers && text(other, "/HostIP").is_empty()
+        })
     }
 
     pub fn has_data(&self, volume: &str) -> bool {

@@ -11,15 +11,16 @@ const NAMES: [&str; 4] = ["compose.yaml", "compose.yml", "docker-compose.yml", "
 const OVERRIDES: [&str; 4] =
     ["compose.override.yml", "compose.override.yaml", "docker-compose.override.yml", "docker-compose.override.yaml"];
 
-/// `args` with the compose files, if the command line names none.
-pub fn complete(args: FileArgs) -> Result<FileArgs> {
+/// Adds the compose files to `args`, if the command line names none. Returns whether they were found by their default
+/// names.
+pub fn complete(args: &mut FileArgs) -> Result<bool> {
     let current = std::env::current_dir().map_err(|error| CliError::file("read", Path::new("."), &error))?;
     complete_in(args, &current, &environment())
 }
 
-fn complete_in(mut args: FileArgs, current: &Path, shell: &BTreeMap<String, String>) -> Result<FileArgs> {
+fn complete_in(args: &mut FileArgs, current: &Path, shell: &BTreeMap<String, String>) -> Result<bool> {
     if !args.compose_files.is_empty() {
-        return Ok(args);
+        return Ok(false);
     }
     let env = args.variables(shell, current, Dialect::Compose)?.environment;
     if let Some(listed) = env.get("COMPOSE_FILE").filter(|listed| !listed.is_empty()) {
@@ -33,7 +34,7 @@ fn complete_in(mut args: FileArgs, current: &Path, shell: &BTreeMap<String, Stri
             args.env_files = [current.join(own), current.join(".env")].into_iter().filter(|it| it.is_file()).collect();
             args.env_files.dedup();
         }
-        return Ok(args);
+        return Ok(false);
     }
     // A pushed commit is unpacked into a temporary directory, whose parents are not the user's.
     let depth = if super::git::pushed().is_some() { 1 } else { usize::MAX };
@@ -50,7 +51,7 @@ fn complete_in(mut args: FileArgs, current: &Path, shell: &BTreeMap<String, Stri
         };
         if let Some(file) = first(NAMES) {
             args.compose_files = [file].into_iter().chain(first(OVERRIDES)).collect();
-            return Ok(args);
+            return Ok(true);
         }
     }
     Err(CliError::hinted(
@@ -68,7 +69,8 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         std::fs::create_dir_all(root.path().join(below)).unwrap();
         files.iter().for_each(|(name, text)| std::fs::write(root.path().join(name), text).unwrap());
-        let args = complete_in(FileArgs::of(&[]), &root.path().join(below), &BTreeMap::new()).unwrap();
+        let mut args = FileArgs::of(&[]);
+        complete_in(&mut args, &root.path().join(below), &BTreeMap::new()).unwrap();
         let relative = |path: &PathBuf| path.strip_prefix(root.path()).unwrap_or(path).display().to_string();
         args.compose_files.iter().map(relative).collect()
     }

@@ -11,10 +11,13 @@ use crate::platform::{Signal, Signals};
 use clap::Subcommand;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use swarm_core::model::GitOrigin;
 
 /// What the helper tells the deploy that it starts.
 const COMMIT: &str = "SWARM_PUSHED_COMMIT";
 const WORK_TREE: &str = "SWARM_PUSHED_FROM";
+/// How git passes `git push -o accept=CODE` on.
+const ACCEPT_OPTION: &str = "push-option accept=";
 /// Other branches are rejected, so that pushing a feature branch to every remote does not release it.
 const BRANCHES: [&str; 2] = ["refs/heads/main", "refs/heads/master"];
 
@@ -55,6 +58,38 @@ pub fn commit_of(file: &Path) -> Option<String> {
     let directory = file.parent().filter(|it| !it.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let describe = || git(directory, &["describe", "--always", "--dirty", "--abbrev=40", "--exclude=*"]).ok();
     pushed().map(|pushed| pushed.commit).or_else(describe)
+}
+
+/// Where `directory` is in its repository. `None` outside one, or if git cannot tell.
+pub(super) fn origin_of(directory: &Path) -> Option<GitOrigin> {
+    let pushed = pushed();
+    // A push deploys the top of its work tree.
+    let directory = pushed.as_ref().map_or(directory, |pushed| &pushed.work_tree);
+    let facts = git(directory, &["rev-parse", "--is-shallow-repository", "--show-prefix"]).ok()?;
+    let (is_shallow, prefix) = facts.split_once('\n').unwrap_or((&facts, ""));
+    // The oldest commit of a shallow clone is not the repository's first.
+    let root_commit = match is_shallow {
+        "false" => git(directory, &["rev-list", "--max-parents=0", "--first-parent", "HEAD"]).unwrap_or_default(),
+        _ => String::new(),
+    };
+    let remote = git(directory, &["config", "remote.origin.url"]).ok().and_then(|url| host_and_path(&url));
+    Some(GitOrigin {
+        root_commit,
+        remote: remote.unwrap_or_default(),
+        directory: prefix.trim_end_matches('/').to_owned(),
+    })
+}
+
+/// What the SSH and HTTPS addresses of a repository have in common. `None` for a local path, which names only a clone.
+fn host_and_path(url: &str) -> Option<String> {
+    let (authority, path) = match url.split_once("://") {
+        Some((_, rest)) => rest.split_once('/')?,
+        None => url.split_once(':').filter(|(host, _)| host.len() > 1 && !host.contains('/'))?,
+    };
+    // A pipeline's address has a token before the host.
+    let host = authority.rsplit('@').next()?.split(':').next().filter(|host| !host.is_empty())?;
+    let path = path.split('?').next()?.trim_matches('/').trim_end_matches(".git");
+    Some(format!("{host}/{path}").to_lowercase())
 }
 
 /// The files that git tracks in the checkout at `top`, relative to it, and whether each is executable. There are none
@@ -108,11 +143,16 @@ pub fn run(context: &Context, command: GitRemoteCommand) -> Result<()> {
 
 fn serve(url: &str) -> Result<()> {
     let (mut pushes, mut is_dry_run) = (Vec::new(), false);
+    let mut accepted = Vec::new();
     for line in std::io::stdin().lines().map_while(std::io::Result::ok) {
         match line.split_once(' ').unwrap_or((&line, "")) {
             ("capabilities", _) => write_out("push\noption\n\n"),
             ("option", "dry-run true") => {
                 is_dry_run = true;
+                write_out("ok\n");
+            }
+            ("option", option) if option.starts_with(ACCEPT_OPTION) => {
+                accepted.push(option[ACCEPT_OPTION.len()..].to_owned());
                 write_out("ok\n");
             }
             ("option", _) => write_out("unsupported\n"),
@@ -125,7 +165,7 @@ fn serve(url: &str) -> Result<()> {
             ("", _) => {
                 for (from, to) in &pushes {
                     let result = match BRANCHES.contains(&to.as_str()) && !from.is_empty() && pushes.len() == 1 {
-                        true => deploy(url, from.trim_start_matches('+'), is_dry_run),
+                        true => deploy(url, from.trim_start_matches('+'), is_dry_run, &accepted),
                         false => Err(CliError::usage("push one commit to main, as in \"git push swarm HEAD:main\"")),
                     };
                     write_out(&match result {
@@ -142,7 +182,7 @@ fn serve(url: &str) -> Result<()> {
     Ok(())
 }
 
-fn deploy(url: &str, revision: &str, is_dry_run: bool) -> Result<()> {
+fn deploy(url: &str, revision: &str, is_dry_run: bool, accepted: &[String]) -> Result<()> {
     let here = Path::new(".");
     let commit = git(here, &["rev-parse", "--verify", "--end-of-options", &format!("{revision}^{{commit}}")])?;
     let work_tree = PathBuf::from(git(here, &["rev-parse", "--show-toplevel"])?);
@@ -160,6 +200,7 @@ fn deploy(url: &str, revision: &str, is_dry_run: bool) -> Result<()> {
         command.args([if cluster.contains("://") { "--host" } else { "--context" }, cluster]);
     }
     command.arg("deploy").args(is_dry_run.then_some("--dry-run"));
+    command.args(accepted.iter().map(|code| format!("--accept={code}")));
     command.args((!stack.is_empty()).then(|| format!("--project-name={stack}")));
     command.current_dir(&checkout).env("PWD", &checkout).env(COMMIT, commit).env(WORK_TREE, &work_tree);
     // Standard input and output belong to git's protocol.
@@ -190,4 +231,23 @@ fn unpack(commit: &str, work_tree: &Path, checkout: &Path, index: &Path) -> Resu
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn all_addresses_of_a_repository_are_alike_and_have_no_credentials() {
+        for url in [
+            "git@git.example:team/Shop.git",
+            "ssh://git@git.example:2222/team/shop",
+            "https://ci:s3cret@git.example/team/shop.git/",
+        ] {
+            assert_eq!(host_and_path(url).as_deref(), Some("git.example/team/shop"), "{url}");
+        }
+        for path in ["/srv/git/shop", "../shop", "file:///srv/git/shop", r"C:\git\shop"] {
+            assert_eq!(host_and_path(path), None, "{path}");
+        }
+    }
 }

@@ -32,6 +32,10 @@ pub struct Location {
 /// A project's files, read but not yet checked.
 pub struct Files {
     pub name: String,
+    /// The user chose the name, with `-p` or a variable.
+    pub is_named: bool,
+    /// The compose files were found by their default names.
+    pub is_discovered: bool,
     pub sources: Sources,
     args: FileArgs,
 }
@@ -46,11 +50,14 @@ pub struct Project {
 impl Location {
     pub fn open(&self) -> Result<Files> {
         let Self { files: compose_files, project_name, env_files, profiles, allow_commands } = self.clone();
-        let args = discover::complete(FileArgs { compose_files, env_files, profiles, allow_commands })?;
+        let mut args = FileArgs { compose_files, env_files, profiles, allow_commands };
+        let is_discovered = discover::complete(&mut args)?;
         let mut sources = args.read_as(Dialect::Compose)?;
         sources.disk.fallback = git::pushed().map(|pushed| pushed.work_tree);
+        let is_set = |variable: &str| sources.env.get(variable).is_some_and(|value| !value.is_empty());
+        let is_named = project_name.is_some() || is_set("COMPOSE_PROJECT_NAME");
         let name = project_name.unwrap_or_else(|| compose::project_name(&sources.files, &sources.env, &sources.disk));
-        Ok(Files { name, sources, args })
+        Ok(Files { name, is_named, is_discovered, sources, args })
     }
 
     /// With `-p`, this needs no files.
@@ -63,6 +70,11 @@ impl Location {
 }
 
 impl Files {
+    /// Of the compose files.
+    pub fn paths(&self) -> &[PathBuf] {
+        &self.args.compose_files
+    }
+
     /// The names in the cluster of the services whose profiles are not enabled.
     pub fn disabled(&self) -> Vec<String> {
         let Sources { files, env, disk } = &self.sources;

@@ -17,6 +17,7 @@ mod memory;
 mod mounts;
 mod move_in;
 mod rollout;
+mod source;
 mod summary;
 mod table;
 mod urls;

@@ -7,16 +7,18 @@ use super::commands::images::Remembered;
 use super::deployed::Deployed;
 use super::location::Project;
 use super::mounts::{self, Plan};
-use super::{summary, urls, warnings};
+use super::{source, summary, urls, warnings};
 use crate::client::Client;
 use crate::commands::dry_run::DRY_RUN;
 use crate::error::{CliError, Result};
 use crate::output::prompt::{confirm, is_possible};
 use crate::output::table::write_out;
+use api_types::hazards::ACCEPT;
 use compose::{Stack, StackService, defaults};
 use futures_util::future::try_join_all;
 use serde_json::Value;
 use std::collections::BTreeSet;
+use swarm_core::hazard::Code;
 
 /// Of ignored paths in one deploy. The rest draw a warning.
 const QUESTIONS_MAX: usize = 10;
@@ -33,10 +35,13 @@ pub struct Rollout<'a> {
 }
 
 impl<'a> Rollout<'a> {
-    pub async fn new(client: &'a Client, project: &'a Project, options: DeployArgs) -> Result<Self> {
+    pub async fn new(client: &'a Client, project: &'a Project, mut options: DeployArgs) -> Result<Self> {
         let deployed = Deployed::fetch(client, &project.stack.name).await?;
         let mut checkout = Checkout::new(project.files.sources.disk.root());
         checkout.work_tree.clone_from(&project.files.sources.disk.fallback);
+        if deployed.takes_source {
+            options.extras.source = Some(source::report(project, &checkout.repository)?);
+        }
         Ok(Self { client, project, options, deployed, checkout, stack: project.stack.clone(), plan: Plan::default() })
     }
 
@@ -99,7 +104,9 @@ impl<'a> Rollout<'a> {
         let never_built = build::never_built(client, building).await?;
         let pins = build::last_built(client, stack, &never_built, true, options.extras.pins.clone()).await?;
         let body = options.body(client, stack, &pins).await?;
-        let report = client.post(&path(&stack.name, "/deploy"), &[DRY_RUN], Some(&body)).await;
+        // A move checks its plan before it has copied the external volumes.
+        let arriving = (ACCEPT, self.checkout.is_moving_in.then_some(Code::VolumeMissing.name()));
+        let report = client.post(&path(&stack.name, "/deploy"), &[DRY_RUN, arriving], Some(&body)).await;
         report.map_err(|error| deploy::explained(&self.project.places, error))
     }
 

@@ -16,7 +16,7 @@ use swarm_core::model::{
 };
 use swarm_core::spec::{host_paths, is_opted_out};
 use swarm_core::units::format_duration;
-use swarm_core::{ServiceId, group};
+use swarm_core::{ServiceId, group, guard};
 
 const COLUMNS: usize = 100;
 const INDENT: usize = 14;
@@ -38,7 +38,7 @@ pub fn key(spec: &ServiceSpec) -> &str {
     spec.compose.as_ref().map_or(&spec.name, |compose| &compose.name)
 }
 
-fn public(spec: &ServiceSpec) -> Option<String> {
+fn public(spec: &ServiceSpec, deployed: &Deployed) -> Option<String> {
     let port = |port: &PortConfig| {
         let number = match port.published_port {
             0 => format!("a free port for {}", port.target_port),
@@ -51,7 +51,10 @@ fn public(spec: &ServiceSpec) -> Option<String> {
         };
         format!("{number}/{}{place}", port.protocol.name())
     };
-    let ports = spec.endpoint.ports.iter().filter(|port| port.host_ip.is_none_or(|ip| !ip.is_loopback())).map(port);
+    // The manager keeps a sensitive port on loopback unless it is open already, and says so.
+    let is_confined = |port: &PortConfig| guard::exposure(spec, port).is_some() && !deployed.is_open(&spec.name, port);
+    let is_public = |port: &&PortConfig| port.host_ip.is_none_or(|ip| !ip.is_loopback()) && !is_confined(port);
+    let ports = spec.endpoint.ports.iter().filter(is_public).map(port);
     let all: Vec<String> =
         spec.endpoint.routes.iter().map(|it| format!("{}{}", it.host, it.path)).chain(ports).collect();
     (!all.is_empty()).then(|| format!("{} ({})", key(spec), all.join(", ")))
@@ -136,7 +139,7 @@ pub fn page(files: Vec<String>, stack: &Stack, plan: &Plan, deployed: &Deployed)
     let mounts = containers.flat_map(|it| it.mounts.iter().filter(|mount| it.files_at(&mount.target).is_none()));
     [
         section("Files", files),
-        section("Public", specs().filter_map(public).chain(on_host)),
+        section("Public", specs().filter_map(|spec| public(spec, deployed)).chain(on_host)),
         section("Starts empty", mounts.filter_map(|mount| new_volume(stack, mount, deployed)).collect::<BTreeSet<_>>()),
         section("No backup", unprotected(stack, deployed)),
         section("Standby", standbys(stack, deployed)),

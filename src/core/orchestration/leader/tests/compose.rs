@@ -133,7 +133,7 @@ fn migrating(mode: &ServiceMode, version: u32) -> [ServiceSpec; 2] {
 /// Returns the number of skipped one-shots.
 pub(super) fn roll_back(world: &mut World) -> usize {
     let deployment = Deployment::begin(&world.view(), "shop", None, world.now).unwrap();
-    let deployed = deployment.restore(None, "", &mut || 77).unwrap();
+    let deployed = deployment.restore(None, crate::control::RollbackGuards::Keep, "", &mut || 77).unwrap();
     deployed.txns.iter().for_each(|txn| world.apply(txn));
     world.pass(MINUTE);
     deployed.skipped_one_shots().len()
@@ -211,8 +211,7 @@ fn a_one_shot_fails_at_its_deadline_and_is_not_retried() {
 
 #[test]
 fn only_two_servers_of_one_kind_on_a_volume_draw_a_warning() {
-    for (image, target, warnings) in [("worker:1", "/media", 0), ("db:2", "/media", 1), ("fork:1", "/var/lib/mysql", 1)]
-    {
+    for (image, target, warnings) in [("worker:1", "/media", 0), ("db:2", "/media", 1)] {
         let mut world = World::upgraded(1);
         let specs = [("a", "db:1"), ("b", image)].map(|(name, image)| {
             let mut spec = ServiceSpec { name: name.to_owned(), ..service(image, ServiceRole::Server) };
@@ -269,7 +268,12 @@ fn a_rollback_does_not_run_a_migration_that_was_removed() {
     world.remove(migrate);
     world.fate("migrate:1", Fate::CannotStart);
     let deployment = Deployment::begin(&world.view(), "shop", None, world.now).unwrap();
-    deployment.restore(Some(1), "", &mut || 77).unwrap().txns.iter().for_each(|txn| world.apply(txn));
+    deployment
+        .restore(Some(1), crate::control::RollbackGuards::Keep, "", &mut || 77)
+        .unwrap()
+        .txns
+        .iter()
+        .for_each(|txn| world.apply(txn));
     world.pass(MINUTE);
     assert_eq!(world.tasks(ServiceId(77))[0].status.message, "skipped by a rollback");
     assert_eq!((images(&world, web), problems(&world)), (vec!["web:1".to_owned()], vec![]));

@@ -196,7 +196,14 @@ fn an_update_that_fails_is_paused_when_what_it_would_go_back_to_is_gone() {
     let (_, message) = world.update_state(web).expect("a status");
     assert!(message.ends_with("; cannot roll back: secret \"key\" no longer exists"), "{message}");
     let service = world.service(web);
-    let refused = control::rollback_service(&world.view(), web, service.meta.version, world.now).expect_err("refused");
+    let refused = control::rollback_service(
+        &world.view(),
+        web,
+        service.meta.version,
+        crate::control::RollbackGuards::Keep,
+        world.now,
+    )
+    .expect_err("refused");
     assert!(refused.to_string().contains("secret \"key\", which that version uses, no longer exists"), "{refused}");
 }
 

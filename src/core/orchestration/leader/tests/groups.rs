@@ -182,7 +182,7 @@ fn a_group_starts_on_the_node_that_has_its_host_path() {
         let mut deployed = deployment.finish("", StackId(1)).unwrap();
         let answers =
             (1..).zip(contents).map(|(node, content)| (NodeId(node), [("/srv/pg".to_owned(), *content)].into()));
-        let warnings = deployed.locate_paths(&world.view(), &answers.collect()).concat();
+        let warnings = described(deployed.locate_paths(&world.view(), &answers.collect()));
         assert_eq!(warnings.split(',').next(), Some(warning));
         deployed.txns.iter().for_each(|txn| world.apply(txn));
         let used = nodes(&mut world, &[1, 2, 3].map(ServiceId));
@@ -190,14 +190,18 @@ fn a_group_starts_on_the_node_that_has_its_host_path() {
     }
 }
 
-/// Deploys a service that mounts `path`, which only `node` has. Returns the warnings.
+fn described(hazards: Vec<crate::hazard::Hazard>) -> String {
+    hazards.iter().map(|hazard| hazard.harm.to_string()).collect()
+}
+
+/// Deploys a service that mounts `path`, which only `node` has. Returns its hazards.
 fn deploy_with_path(world: &mut World, path: &str, node: u128) -> String {
     let mut deployment = Deployment::begin(&world.view(), "shop", None, world.now).unwrap();
     deployment.services(vec![mounting("db", 1, &[path])], &mut || 1).unwrap();
     let mut deployed = deployment.finish("", StackId(1)).unwrap();
     let content = |id| if id == node { PathContent::Data } else { PathContent::Absent };
     let answers = (1..=3).map(|id| (NodeId(id), [(path.replace(":ro", ""), content(id))].into()));
-    let warnings = deployed.locate_paths(&world.view(), &answers.collect()).concat();
+    let warnings = described(deployed.locate_paths(&world.view(), &answers.collect()));
     deployed.txns.iter().for_each(|txn| world.apply(txn));
     world.pass(MINUTE);
     warnings
@@ -219,7 +223,7 @@ fn a_writer_that_cannot_follow_its_new_path_is_named() {
     let mut world = World::upgraded(3);
     assert_eq!(deploy_with_path(&mut world, "/srv/a", 2), "");
     let warning = deploy_with_path(&mut world, "/srv/b", 3);
-    assert!(warning.starts_with("db stays on host2, although its new host path is on host3"), "{warning}");
+    assert_eq!(warning, "it would stay on host2, although /srv/b is on host3");
 }
 
 #[test]

@@ -251,7 +251,7 @@ fn the_list_for_a_move_releases_nothing_on_a_node_that_has_not_reported_since_a_
 }
 
 #[test]
-fn a_service_that_begins_to_keep_its_data_is_told_what_starts_empty() {
+fn a_service_that_becomes_a_project_s_would_leave_its_anonymous_data_behind() {
     let mut world = World::upgraded(1);
     let db = world.create(replicated("db", "db:1", 1));
     world.settle();
@@ -260,6 +260,8 @@ fn a_service_that_begins_to_keep_its_data_is_told_what_starts_empty() {
     world.change(vec![Change::TaskStatus { task: task.id, status }]);
     let mut spec = (*old.spec).clone();
     spec.task.container.keep_data = true;
+    spec.compose = Some(ComposeService::default().into());
     let txn = crate::control::update_service(&world.view(), db, old.meta.version, spec, world.now).unwrap();
-    assert!(data_warnings(&world.view(), &[txn]).concat().contains("/data starts empty"));
+    let found = crate::hazard::added(&world.view(), &[txn], &Default::default());
+    assert_eq!(found[0].harm, crate::hazard::Harm::AnonymousDataLeftBehind { target: "/data".into() });
 }

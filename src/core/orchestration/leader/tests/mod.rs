@@ -8,6 +8,7 @@ mod contents;
 mod depends;
 mod driver;
 mod feature;
+mod gate;
 mod golden;
 mod groups;
 mod hazards;

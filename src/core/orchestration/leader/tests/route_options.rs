@@ -6,7 +6,7 @@ use crate::control;
 use crate::fabric::{Catalog, Routing, derive};
 use crate::model::*;
 use crate::route::{self, Entry};
-use crate::spec::{ignored_in_service, passwords};
+use crate::spec::passwords;
 use crate::store::{Change, Txn};
 use crate::{NodeId, Sensitive};
 
@@ -139,18 +139,7 @@ fn a_site_stays_on_http_until_its_first_certificate_unless_it_has_a_login() {
 }
 
 #[test]
-fn a_protection_that_has_no_effect_draws_a_warning() {
-    let mut spec = routed("web", "", "a.example");
-    spec.labels.insert("traefik.http.middlewares.staff.basicauth.users".into(), USER.into());
-    assert!(matches!(&ignored_in_service(&spec)[..], [one] if one.contains("has no effect") && !one.contains("apr1")));
-    let mut spec = with(spec, |it| it.forward_auth = "http://auth".parse().ok());
-    assert!(ignored_in_service(&spec).is_empty());
-    spec.endpoint.ports.push(PortConfig { target_port: 8080, ..PortConfig::default() });
-    assert!(ignored_in_service(&spec)[0].contains("bypasses the protection"));
-}
-
-#[test]
-fn an_automatic_rollback_keeps_a_protection_and_a_requested_one_warns() {
+fn an_automatic_rollback_keeps_a_protection_and_one_that_reverts_it_warns() {
     let mut world = world();
     let web = world.create(routed("web", "", "a.example"));
     world.settle();
@@ -162,7 +151,9 @@ fn an_automatic_rollback_keeps_a_protection_and_a_requested_one_warns() {
         spec.endpoint.routes.push(admin);
     });
     let (view, service) = (world.view(), world.service(web));
-    let requested = control::rollback_service(&view, web, service.meta.version, world.now).unwrap();
+    let requested =
+        control::rollback_service(&view, web, service.meta.version, crate::control::RollbackGuards::Revert, world.now)
+            .unwrap();
     let warning = "warning: service web: a.example/admin is no longer protected by an allow list";
     assert_eq!(control::data_warnings(&view, &[requested]), [warning]);
     let rollback =

@@ -216,14 +216,16 @@ impl World {
     pub fn rollback(&mut self, id: ServiceId) {
         let view = self.view();
         let version = view.service(id).expect("the service").meta.version;
-        let txn = control::rollback_service(&view, id, version, self.now).expect("a previous spec");
+        let txn = control::rollback_service(&view, id, version, crate::control::RollbackGuards::Keep, self.now)
+            .expect("a previous spec");
         self.apply(&txn);
     }
 
     pub fn rollback_to(&mut self, id: ServiceId, revision: u64) -> Result<(), String> {
         let view = self.view();
         let version = view.service(id).expect("the service").meta.version;
-        let txn = control::rollback_service_to(&view, id, version, revision, self.now);
+        let txn =
+            control::rollback_service_to(&view, id, version, revision, crate::control::RollbackGuards::Keep, self.now);
         self.apply(&txn.map_err(|refusal| refusal.to_string())?);
         Ok(())
     }

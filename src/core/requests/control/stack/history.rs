@@ -1,10 +1,10 @@
 //! What a stack is, by the labels of what there is, and what it was.
 
 use super::Refusal;
+use crate::StackId;
 use crate::control::service::{HISTORY_BYTES_MAX, spec_bytes};
 use crate::model::*;
 use crate::store::{Change, Object, ObjectRef, Precondition, View};
-use crate::{StackId, WallTime};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -95,14 +95,12 @@ pub(super) fn check_seen(view: &View, name: &str, expected: u64) -> Result<(), R
 /// The write that keeps `after` as what the stack is, and what it was `before` where that is not kept yet. With it the
 /// number of the present revision.
 pub(super) fn write(
-    view: &View,
-    name: &str,
-    before: StackRevision,
+    deployment: &super::Deployment,
     after: StackRevision,
-    expires: Option<WallTime>,
-    pasted: &super::pasted::Pasted,
     id: StackId,
 ) -> (u64, Option<(Vec<Precondition>, Change)>) {
+    let super::Deployment { start: view, name, expires, pasted, protection, .. } = deployment;
+    let before = deployment.before.clone();
     let old = view.stack_by_name(name);
     let mut revisions = old.map(|stack| stack.revisions.clone()).unwrap_or_default();
     let next = |revisions: &[StackRevision]| revisions.first().map_or(1, |newest| newest.number + 1);
@@ -127,17 +125,23 @@ pub(super) fn write(
     let revision = revisions.first().map_or(0, |newest| newest.number);
     bound(&mut revisions, view.spec_history_limit());
     let pasted = pasted.after(old.and_then(|old| old.pasted.as_ref()), revision);
+    let stack = Stack {
+        id: old.map_or(id, |old| old.id),
+        meta: old.map(|old| old.meta).unwrap_or_default(),
+        name: name.clone(),
+        revisions,
+        expires: *expires,
+        pasted,
+        source: protection.source.clone().or_else(|| old?.source.clone()),
+        kept_guards: protection.kept_guards.iter().filter(|_| crate::feature::level(view) >= 5).cloned().collect(),
+    };
     match old {
-        Some(old) if old.revisions == revisions && old.expires == expires && old.pasted == pasted => (revision, None),
+        Some(old) if **old == stack => (revision, None),
         Some(old) => {
             let seen = Precondition::Version(ObjectRef::Stack(old.id), old.meta.version);
-            let stack = Stack { revisions, expires, pasted, ..(**old).clone() };
             (revision, Some((vec![seen], Change::Replace(Object::Stack(Arc::new(stack))))))
         }
-        None => {
-            let stack = Stack { id, meta: Meta::default(), name: name.to_owned(), revisions, expires, pasted };
-            (revision, Some((Vec::new(), Change::Create(Object::Stack(Arc::new(stack))))))
-        }
+        None => (revision, Some((Vec::new(), Change::Create(Object::Stack(Arc::new(stack)))))),
     }
 }
 

@@ -1,6 +1,7 @@
 //! Finds the node that already has the host paths of a project, such as the `/srv/postgres` of its time under Compose.
 
 use super::Deployed;
+use crate::hazard::{Harm, Hazard, PathDoubt};
 use crate::model::{PathNodes, Service, ServiceSpec};
 use crate::store::{Change, Object, View};
 use crate::{NodeId, group, scheduler, spec};
@@ -8,7 +9,6 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-const REMEDY: &str = "to choose the host, add the constraint node.hostname==NAME";
 /// How many sets of paths a service remembers.
 const PATH_SETS_MAX: usize = 10;
 
@@ -47,20 +47,21 @@ impl Deployed {
         self.with_new_paths(view).flat_map(|service| paths(&service.spec)).map(|(_, path)| path).collect()
     }
 
-    /// Records [`Service::path_nodes`], and returns warnings where the answers leave doubt.
-    pub fn locate_paths(&mut self, view: &View, answers: &BTreeMap<NodeId, PathContents>) -> Vec<String> {
-        let mut warnings = BTreeSet::new();
+    /// Records [`Service::path_nodes`], and returns hazards where the answers leave doubt.
+    pub fn locate_paths(&mut self, view: &View, answers: &BTreeMap<NodeId, PathContents>) -> Vec<Hazard> {
+        let mut hazards = Vec::new();
         for service in self.with_new_paths(view) {
-            let nodes = locate(view, &service.spec, answers, &mut warnings);
+            let nodes = locate(view, &service.spec, answers, &mut hazards);
             let stays =
                 |id: &NodeId| view.node(*id).is_some_and(|it| scheduler::fits(&service.spec.task.placement, it));
+            let paths: Vec<String> = paths(&service.spec).into_iter().map(|(_, path)| path).collect();
             if let Some(home) = service.host_node.filter(|home| !nodes.contains(home) && stays(home))
                 && let Some(there) = nodes.first().filter(|_| spec::writes_host_directory(&service.spec.task.container))
             {
-                let (name, home, there) = (&service.spec.name, view.node_name(home), view.node_name(*there));
-                warnings.insert(format!("{name} stays on {home}, although its new host path is on {there}; {REMEDY}"));
+                let doubt =
+                    PathDoubt::ApartFromService { path_on: view.node_name(*there), service_on: view.node_name(home) };
+                hazards.push(Hazard::of(&service.spec, Harm::HostPathUnclear { path: paths.join(", "), doubt }));
             }
-            let paths: Vec<String> = paths(&service.spec).into_iter().map(|(_, path)| path).collect();
             if !paths.is_empty() {
                 let known = &mut Arc::make_mut(service).path_nodes;
                 known.retain(|it| it.paths != paths);
@@ -68,7 +69,7 @@ impl Deployed {
                 known.drain(..known.len().saturating_sub(PATH_SETS_MAX));
             }
         }
-        warnings.into_iter().collect()
+        hazards
     }
 }
 
@@ -76,7 +77,7 @@ fn locate(
     view: &View,
     spec: &ServiceSpec,
     answers: &BTreeMap<NodeId, PathContents>,
-    warnings: &mut BTreeSet<String>,
+    hazards: &mut Vec<Hazard>,
 ) -> Vec<NodeId> {
     let all: Vec<NodeId> =
         view.nodes().filter(|it| scheduler::fits(&spec.task.placement, it)).map(|it| it.id).collect();
@@ -85,12 +86,8 @@ fn locate(
         let content = |node: &NodeId| answers.get(node)?.get(&path).copied();
         let best = all.iter().filter_map(content).max();
         let silent = all.iter().find(|node| content(node).is_none() && best != Some(PathContent::Data));
-        warnings.extend(silent.map(|node| {
-            format!(
-                "cannot tell whether {} has {path}, which is empty or absent elsewhere; {REMEDY}",
-                view.node_name(*node)
-            )
-        }));
+        let unclear = |doubt| Hazard::of(spec, Harm::HostPathUnclear { path: path.clone(), doubt });
+        hazards.extend(silent.map(|node| unclear(PathDoubt::Unanswered(view.node_name(*node)))));
         if all.iter().filter_map(content).min() == best {
             continue;
         }
@@ -98,11 +95,11 @@ fn locate(
         let names = having.iter().take(3).map(|node| view.node_name(*node)).collect::<Vec<_>>().join(" and ");
         let both: Vec<NodeId> = having.into_iter().filter(|node| chosen.is_empty() || chosen.contains(node)).collect();
         if both.is_empty() {
-            warnings.insert(format!("{path} is on {names}, but another path of {} is not; copy it there", spec.name));
+            hazards.push(unclear(PathDoubt::ApartFromOtherPath(names)));
             continue;
         }
         if both.len() > 1 && !is_read_only && best == Some(PathContent::Data) && spec::is_singleton(spec) {
-            warnings.insert(format!("{path} has data on {names}, and only one copy is used; {REMEDY}"));
+            hazards.push(unclear(PathDoubt::SeveralCopies(names.clone())));
         }
         tracing::info!(service = spec.name, path, nodes = names, "only some nodes have a host path");
         chosen = both;

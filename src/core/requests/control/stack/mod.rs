@@ -11,6 +11,7 @@ mod history;
 mod host_paths;
 mod pasted;
 mod preview;
+mod protect;
 mod removal;
 mod restore;
 
@@ -89,6 +90,10 @@ pub struct Deployed {
     pub restores: Option<u64>,
     /// See [`Stack::expires`].
     pub expires: Option<WallTime>,
+    /// What differs from the files or the revision, in order to keep the stack protected.
+    pub notices: Vec<String>,
+    /// The stack's services that are no longer in its files, and keep running.
+    pub orphans: BTreeSet<String>,
 }
 
 /// A deployment in the making.
@@ -119,6 +124,9 @@ pub struct Deployment {
     hostnames: BTreeMap<String, BTreeMap<String, String>>,
     caller: String,
     pasted: pasted::Pasted,
+    protection: protect::Protection,
+    /// See [`Deployed::orphans`].
+    orphans: BTreeSet<String>,
     commit: String,
     expires: Option<WallTime>,
 }
@@ -130,11 +138,15 @@ impl Deployment {
         if let Some(expected) = expected {
             history::check_seen(view, name, expected)?;
         }
+        let before = history::present(view, name);
+        let protection = protect::Protection::begin(view.stack_by_name(name).map(|stack| &**stack), &before.services);
         Ok(Self {
+            protection,
+            orphans: BTreeSet::new(),
             name: name.to_owned(),
             store: Store::from_view(view.clone()),
             start: view.clone(),
-            before: history::present(view, name),
+            before,
             now,
             contents: Vec::new(),
             rest: Vec::new(),
@@ -379,13 +391,15 @@ impl Deployment {
     /// Makes or changes services. One may take what another gives up, such as a port: their order does not matter.
     pub fn services(&mut self, mut wanted: Vec<ServiceSpec>, id: &mut dyn FnMut() -> u128) -> Result<(), Refused> {
         self.inherit_backups(wanted.iter_mut().collect());
+        wanted.iter_mut().for_each(|spec| self.protect(spec));
         let view = self.view();
         let mut left = history::services(&view, &self.name);
         left.retain(|old| {
             !self.untouched.contains(&old.spec.name) && wanted.iter().all(|spec| spec.name != old.spec.name)
         });
+        self.orphans = left.iter().map(|old| old.spec.name.clone()).collect();
         for spec in wanted.iter().filter(|spec| view.service_by_name(&spec.name).is_none()) {
-            super::hazards::check_rename(spec, &left)
+            super::conflicts::check_rename(spec, &left)
                 .map_err(|refusal| of("create", "service", &spec.name, refusal))?;
         }
         for spec in wanted.iter().filter(|_| self.expires.is_some()) {
@@ -482,8 +496,7 @@ impl Deployment {
             after.free_replicas.append(&mut self.free_replicas);
             after.free_replicas.sort();
         }
-        let (revision, change) =
-            history::write(&self.start, &self.name, self.before.clone(), after, self.expires, &self.pasted, id);
+        let (revision, change) = history::write(&self, after, id);
         let mut rest = joined(self.now, std::mem::take(&mut self.rest));
         share_histories(&mut rest.changes);
         if let Some((preconditions, change)) = change {
@@ -496,6 +509,8 @@ impl Deployment {
             revision,
             restores,
             expires: self.expires,
+            notices: self.protection.notices,
+            orphans: self.orphans,
         })
     }
 }

@@ -2,22 +2,9 @@
 //! production's data.
 
 use crate::control::Refusal;
-use crate::model::{Mount, MountSource, Service, ServiceSpec, stack_of};
+use crate::hazard::data_of;
+use crate::model::{MountSource, Service, ServiceSpec, stack_of};
 use crate::store::View;
-
-/// The names that the mount's data has for every stack.
-fn data_of(mount: &Mount) -> Vec<String> {
-    match &mount.source {
-        MountSource::Bind { .. } => Vec::from_iter(crate::spec::host_path(mount)),
-        MountSource::Volume { name, driver_options, .. } => {
-            let is_private =
-                name.is_empty() || [".Service.", ".Task.ID", ".Task.Name"].iter().any(|it| name.contains(it));
-            let device = driver_options.get("device").filter(|device| device.contains('/'));
-            (!is_private).then(|| format!("volume {name}")).into_iter().chain(device.cloned()).collect()
-        }
-        MountSource::Tmpfs { .. } => Vec::new(),
-    }
-}
 
 /// Rejects a service of a preview that could write to another stack's data, unless its file says that this is meant.
 pub(super) fn check(view: &View, spec: &ServiceSpec) -> Result<(), Refusal> {

@@ -2,7 +2,7 @@
 
 use super::{Deed, Deployed, Deployment, Done, Refused, history, of};
 use crate::control::rollback::go_back;
-use crate::control::{Refusal, create_service, credentials};
+use crate::control::{Refusal, RollbackGuards, create_service, credentials};
 use crate::dependency::release;
 use crate::model::*;
 use crate::store::{Change, Object, ObjectRef, Txn, View};
@@ -20,7 +20,13 @@ struct Renamed {
 impl Deployment {
     /// Brings the stack back to the revision of the number `to`, else to the one before the present; what is not in it
     /// goes. Ids of what is made anew are drawn from `id`.
-    pub fn restore(mut self, to: Option<u64>, author: &str, id: &mut dyn FnMut() -> u128) -> Result<Deployed, Refused> {
+    pub fn restore(
+        mut self,
+        to: Option<u64>,
+        guards: RollbackGuards,
+        author: &str,
+        id: &mut dyn FnMut() -> u128,
+    ) -> Result<Deployed, Refused> {
         let revision = self.wanted(to)?;
         self.commit.clone_from(&revision.commit);
         let mut renamed = Renamed::default();
@@ -57,6 +63,7 @@ impl Deployment {
             specs.iter_mut().for_each(|spec| Arc::make_mut(spec).backups.clear());
             self.inherit_backups(specs.iter_mut().map(Arc::make_mut).collect());
         }
+        specs.iter_mut().for_each(|spec| self.protect_earlier(Arc::make_mut(spec), guards));
         self.release_ports(&specs.iter().map(|spec| &**spec).collect::<Vec<_>>());
         self.in_any_order(specs, &mut |deployment, spec| deployment.service_again(spec, &revision, ServiceId(id())))?;
         self.end(author, Some(number), StackId(id()))

@@ -87,7 +87,7 @@ impl Shop {
 
     fn restore(&mut self, to: Option<u64>) -> Result<Deployed, Refused> {
         let deployment = Deployment::begin(&self.world.view(), "shop", None, NOW)?;
-        deployment.restore(to, "me", &mut || self.id())
+        deployment.restore(to, crate::control::RollbackGuards::Keep, "me", &mut || self.id())
     }
 
     fn image(&self, name: &str) -> Option<String> {

@@ -1,0 +1,70 @@
+//! Refuses a change of services that adds a [hazard](swarm_core::hazard) which the request does not accept.
+//!
+//! Every route that writes a service's spec passes here, before its dry run too, so all clients get the same answer.
+
+use super::volumes::cluster::inventory;
+use crate::peer::fan_out;
+use crate::server::error::ApiError;
+use crate::server::request::Call;
+use api_types::hazards::{ACCEPT, RefusedHazard};
+use std::collections::BTreeSet;
+use swarm_core::control::RollbackGuards;
+use swarm_core::hazard::{self, Code, Evidence};
+use swarm_core::store::{Txn, View};
+
+/// `view` is the state on which `txns` were decided.
+pub async fn pass(call: &Call, view: &View, txns: &[Txn], mut evidence: Evidence) -> Result<(), ApiError> {
+    let accepted = accepted(call)?;
+    // A stack token's view lacks the other stacks, whose data may be at stake.
+    let whole = match call.scope.stacks() {
+        Some(_) => Some(call.unscoped.cluster.read().await?),
+        None => None,
+    };
+    let view = whole.as_ref().unwrap_or(view);
+    evidence.absent_volumes = absent_volumes(call, view, hazard::unknown_volumes(view, txns)).await;
+    let hazards = hazard::added(view, txns, &evidence);
+    if whole.is_some() && !hazards.is_empty() {
+        // A hazard of a change that the token may not make could name what the token may not see.
+        let changes = txns.iter().flat_map(|txn| txn.changes.clone()).collect();
+        swarm_core::access::check(view, &call.scope, &Txn { changes, ..Txn::default() })?;
+    }
+    let refused = hazards.iter().filter(|hazard| !accepted.contains(&hazard.code()));
+    let refused: Vec<_> = refused.map(|hazard| RefusedHazard::new(hazard, may_accept(call, hazard.code()))).collect();
+    if !refused.is_empty() {
+        return Err(ApiError::hazards(refused));
+    }
+    call.audit.accepted(hazards);
+    Ok(())
+}
+
+/// A rollback keeps the present guards, unless the request accepts their removal.
+pub fn rollback_guards(call: &Call) -> Result<RollbackGuards, ApiError> {
+    Ok(if accepted(call)?.contains(&Code::GuardRemoved) { RollbackGuards::Revert } else { RollbackGuards::Keep })
+}
+
+fn may_accept(call: &Call, code: Code) -> bool {
+    call.scope.stacks().is_none() || !code.needs_administrator()
+}
+
+fn accepted(call: &Call) -> Result<BTreeSet<Code>, ApiError> {
+    let mut codes = BTreeSet::new();
+    for name in call.query.all(ACCEPT) {
+        let code = Code::named(&name)
+            .ok_or_else(|| ApiError::bad(format!("{ACCEPT}: {name:?} is not the code of a hazard")))?;
+        codes.extend(may_accept(call, code).then_some(code));
+    }
+    Ok(codes)
+}
+
+/// Those of `names` that no node confirms.
+async fn absent_volumes(call: &Call, view: &View, mut names: BTreeSet<String>) -> BTreeSet<String> {
+    if names.is_empty() {
+        return names;
+    }
+    let nodes = view.nodes().filter(|node| fan_out::absence(node.status.state).is_none()).map(|node| node.id);
+    let inventories = fan_out::each(nodes.collect(), |node| inventory(call, node, None, false)).await;
+    for inventory in inventories.into_iter().flatten() {
+        names.retain(|name| !inventory.copies.contains_key(name));
+    }
+    names
+}

@@ -1,0 +1,40 @@
+//! Reports what a project is deployed from. The manager compares that with the last deploy.
+
+use super::git;
+use super::ignored::Repository;
+use super::location::Project;
+use crate::error::{CliError, Result};
+use std::path::Path;
+use swarm_core::hazard::SourceReport;
+use swarm_core::model::{ComposeFile, EnvFile};
+
+pub fn report(project: &Project, repository: &Repository) -> Result<SourceReport> {
+    let root = project.files.sources.disk.root();
+    let absolute = |path: &Path| std::path::absolute(path).map_err(|error| CliError::file("find", path, &error));
+    let files = project.files.paths().iter().map(|path| absolute(path)).collect::<Result<Vec<_>>>()?;
+    let is_tracked = |path: &Path| repository.tracked(path).next().is_some();
+    // Before the first commit, no file is tracked, and only the patterns tell which ones will be.
+    let is_committed = files.first().is_some_and(|first| is_tracked(first));
+    let is_local = |path: &Path| -> Result<bool> {
+        let is_ignored = || {
+            Ok(repository.matches(path, false)? || path.parent().map_or(Ok(false), |above| repository.covers(above))?)
+        };
+        Ok(!is_tracked(path)
+            && (is_committed || is_ignored().map_err(|error: std::io::Error| CliError::file("read", path, &error))?))
+    };
+    let relative = |path: &Path| path.strip_prefix(root).unwrap_or(path).display().to_string().replace('\\', "/");
+
+    let mut report = project.stack.source_report();
+    report.is_stack_named = project.files.is_named;
+    report.source.origin = git::origin_of(root);
+    for path in &files {
+        let file =
+            ComposeFile { path: relative(path), is_named: !project.files.is_discovered, is_local: is_local(path)? };
+        report.source.files.push(file);
+    }
+    for EnvFile { path, is_local: local, .. } in &mut report.source.env_files {
+        *local = is_local(Path::new(path))?;
+        *path = relative(Path::new(path));
+    }
+    Ok(report)
+}

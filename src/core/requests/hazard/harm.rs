@@ -1,0 +1,311 @@
+//! The kinds of hazards: their codes, details, messages and remedies.
+
+use super::Data;
+use crate::database::Engine;
+use crate::guard::Exposure;
+use crate::model::{Guard, GuardKind};
+use std::fmt;
+
+macro_rules! codes {
+    ($($code:ident = $name:literal,)+) => {
+        /// What a user passes to `--accept`. No code stands for all hazards, so a script cannot accept a loss that its
+        /// author has never seen.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        pub enum Code {
+            $($code,)+
+        }
+
+        impl Code {
+            pub const ALL: &[Self] = &[$(Self::$code,)+];
+
+            pub fn name(self) -> &'static str {
+                match self {
+                    $(Self::$code => $name,)+
+                }
+            }
+        }
+    };
+}
+
+codes! {
+    DataLeftBehind = "data-left-behind",
+    DataShared = "data-shared",
+    FileMissing = "file-missing",
+    GuardRemoved = "guard-removed",
+    HostPathUnclear = "host-path-unclear",
+    LocalOverride = "local-override",
+    NetworkOpen = "network-open",
+    OtherProject = "other-project",
+    PortExposed = "port-exposed",
+    RouteOpen = "route-open",
+    SecondServer = "second-server",
+    SecretReverted = "secret-reverted",
+    VariableMissing = "variable-missing",
+    VolumeMissing = "volume-missing",
+}
+
+impl Code {
+    pub fn named(name: &str) -> Option<Self> {
+        Self::ALL.iter().copied().find(|code| code.name() == name)
+    }
+
+    /// Whether a stack token may not accept it. A guard or a rotation may be an administrator's, and shared data is
+    /// another stack's.
+    pub fn needs_administrator(self) -> bool {
+        matches!(self, Self::GuardRemoved | Self::SecretReverted | Self::DataShared)
+    }
+}
+
+/// What would go wrong.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Harm {
+    /// The mount at `target` would no longer have `data`. `from` is the service that had it, if that is another.
+    DataLeftBehind {
+        target: String,
+        data: Data,
+        from: Option<String>,
+    },
+    /// A service of `stack deploy` would become a project's, whose anonymous volumes are new ones.
+    AnonymousDataLeftBehind {
+        target: String,
+    },
+    /// A stack without services would start on empty volumes, and not mount this one of its own.
+    VolumeLeftBehind {
+        volume: String,
+    },
+    /// A new stack would be deployed from the project that `stack` runs.
+    StackLeftBehind {
+        stack: String,
+    },
+    DataShared {
+        data: Data,
+        stack: String,
+    },
+    FileMissing {
+        path: String,
+    },
+    GuardRemoved(Guard),
+    HostPathUnclear {
+        path: String,
+        doubt: PathDoubt,
+    },
+    LocalOverride {
+        path: String,
+    },
+    NetworkOpen {
+        network: String,
+    },
+    OtherProject,
+    PortExposed {
+        port: u16,
+        exposure: Exposure,
+    },
+    /// The label would protect the route under Traefik.
+    RouteOpen {
+        route: String,
+        label: String,
+    },
+    /// `other` is the service of the second server; `None` if that is a replica.
+    SecondServer {
+        engine: Engine,
+        data: Data,
+        other: Option<String>,
+    },
+    SecretReverted {
+        secret: String,
+    },
+    /// `file` is the env file that had them.
+    VariableMissing {
+        names: Vec<String>,
+        file: Option<String>,
+    },
+    VolumeMissing {
+        volume: String,
+    },
+}
+
+/// Why a service might run on a node that lacks the data of its host path. Each has the names of nodes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum PathDoubt {
+    Unanswered(String),
+    SeveralCopies(String),
+    ApartFromOtherPath(String),
+    ApartFromService { path_on: String, service_on: String },
+}
+
+impl Harm {
+    pub fn code(&self) -> Code {
+        match self {
+            Self::DataLeftBehind { .. }
+            | Self::AnonymousDataLeftBehind { .. }
+            | Self::VolumeLeftBehind { .. }
+            | Self::StackLeftBehind { .. } => Code::DataLeftBehind,
+            Self::DataShared { .. } => Code::DataShared,
+            Self::FileMissing { .. } => Code::FileMissing,
+            Self::GuardRemoved(_) => Code::GuardRemoved,
+            Self::HostPathUnclear { .. } => Code::HostPathUnclear,
+            Self::LocalOverride { .. } => Code::LocalOverride,
+            Self::NetworkOpen { .. } => Code::NetworkOpen,
+            Self::OtherProject => Code::OtherProject,
+            Self::PortExposed { .. } => Code::PortExposed,
+            Self::RouteOpen { .. } => Code::RouteOpen,
+            Self::SecondServer { .. } => Code::SecondServer,
+            Self::SecretReverted { .. } => Code::SecretReverted,
+            Self::VariableMissing { .. } => Code::VariableMissing,
+            Self::VolumeMissing { .. } => Code::VolumeMissing,
+        }
+    }
+
+    /// How to go on without the harm.
+    pub fn remedy(&self) -> String {
+        match self {
+            Self::DataLeftBehind { target, data: Data::Volume(name), .. } => {
+                format!("to keep the data, mount a volume at {target} that is declared with \"name: {name}\"")
+            }
+            Self::DataLeftBehind { data: Data::Path(path), .. } => {
+                format!("mount {path} again, or first copy it into the new volume with \"swarm volume import\"")
+            }
+            Self::AnonymousDataLeftBehind { target } => format!(
+                "save it with \"swarm cp\", load it into a named volume with \"swarm volume import\", and mount that at {target}"
+            ),
+            Self::VolumeLeftBehind { volume } => {
+                format!("to keep the data, mount a volume that is declared with \"name: {volume}\"")
+            }
+            Self::StackLeftBehind { stack } => {
+                format!("to update that stack, pass -p {stack}; for a second one, name it with -p")
+            }
+            Self::DataShared { data: Data::Volume(_), .. } => {
+                "put ${COMPOSE_PROJECT_NAME} into its name, mount it with :ro, or share it with \"external: true\""
+                    .to_owned()
+            }
+            Self::DataShared { data: Data::Path(path), .. } => format!(
+                "put ${{COMPOSE_PROJECT_NAME}} into the path, mount it with :ro, or share it with \"x-mounts: {{{path}: host}}\""
+            ),
+            Self::FileMissing { .. } => "name the files with -f, or copy the missing one here".to_owned(),
+            Self::GuardRemoved(guard) => match guard.kind {
+                GuardKind::Password => "add basic_auth to the route",
+                GuardKind::AllowList => "add allow to the route",
+                GuardKind::ForwardAuth => "add forward_auth to the route",
+                GuardKind::RateLimit => "add rate_limit to the route",
+                GuardKind::Backup => "add x-backup to the file",
+                GuardKind::Standby => "add x-standby to the file",
+            }
+            .to_owned(),
+            Self::HostPathUnclear { doubt: PathDoubt::ApartFromOtherPath(_), .. } => {
+                "copy the paths to one host".to_owned()
+            }
+            Self::HostPathUnclear { .. } => "choose the host with the constraint node.hostname==NAME".to_owned(),
+            Self::LocalOverride { .. } => "name the files that are meant for the cluster with -f".to_owned(),
+            Self::NetworkOpen { .. } => {
+                "give the network another name, so that a new, internal one is created".to_owned()
+            }
+            Self::OtherProject => "choose the stack with -p".to_owned(),
+            Self::PortExposed { .. } => {
+                "stop publishing the port, or give it an address: 127.0.0.1, or 0.0.0.0 if it is meant to be public"
+                    .to_owned()
+            }
+            Self::RouteOpen { .. } => {
+                "set basic_auth, forward_auth or allow on the route, or remove the label".to_owned()
+            }
+            Self::SecondServer { other: None, .. } => "run one replica".to_owned(),
+            Self::SecondServer { other: Some(_), .. } => {
+                "let only one of them start a server there, or mount it read-only in the other".to_owned()
+            }
+            Self::SecretReverted { .. } => "deploy with the secret's current value".to_owned(),
+            Self::VariableMissing { file: None, .. } => {
+                "copy .env here or set the variables; NAME= gives an empty value".to_owned()
+            }
+            Self::VariableMissing { file: Some(_), .. } => {
+                "copy the current file here; NAME= gives an empty value".to_owned()
+            }
+            Self::VolumeMissing { volume } => {
+                format!("correct its name, or create it with \"swarm volume create {volume}\"")
+            }
+        }
+    }
+}
+
+impl fmt::Display for Harm {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::DataLeftBehind { target, data, from: None } => {
+                write!(f, "{target} would no longer have its data, which stays in {data}")
+            }
+            Self::DataLeftBehind { target, data, from: Some(from) } => {
+                write!(f, "{target} would start empty, and the data that {from} has there stays in {data}")
+            }
+            Self::AnonymousDataLeftBehind { target } => {
+                write!(
+                    f,
+                    "{target} would start empty, and its data would be deleted with the old task's anonymous volume"
+                )
+            }
+            Self::VolumeLeftBehind { volume } => {
+                write!(f, "it would start with an empty volume, and no service would mount its data in volume {volume}")
+            }
+            Self::StackLeftBehind { stack } => {
+                write!(f, "it would start empty beside stack {stack}, which runs this project and has its data")
+            }
+            Self::DataShared { data, stack } => {
+                write!(f, "it would write to {data}, which has the data of stack {stack}")
+            }
+            Self::FileMissing { path } => {
+                write!(f, "the last deploy used {path}, and this one would drop its settings")
+            }
+            Self::GuardRemoved(guard) => write!(f, "this would remove {guard}"),
+            Self::HostPathUnclear { path, doubt } => match doubt {
+                PathDoubt::Unanswered(node) => {
+                    write!(f, "cannot tell whether {node} has {path}, which is empty or absent elsewhere")
+                }
+                PathDoubt::SeveralCopies(nodes) => {
+                    write!(f, "{path} has data on {nodes}, and only one copy would be used")
+                }
+                PathDoubt::ApartFromOtherPath(nodes) => {
+                    write!(f, "{path} is on {nodes}, but another of its paths is not")
+                }
+                PathDoubt::ApartFromService { path_on, service_on } => {
+                    write!(f, "it would stay on {service_on}, although {path} is on {path_on}")
+                }
+            },
+            Self::LocalOverride { path } => {
+                write!(f, "this would deploy {path}, which is not in git and may be for development")
+            }
+            Self::NetworkOpen { network } => {
+                write!(
+                    f,
+                    "network {network} exists and cannot become internal, so its containers would still reach the outside"
+                )
+            }
+            Self::OtherProject => f.write_str(
+                "it was deployed from another repository or directory, and this project would take over its data",
+            ),
+            Self::PortExposed { port, exposure: Exposure::Database(engine) } => {
+                write!(f, "publishing port {port} would open {engine} to other hosts")
+            }
+            Self::PortExposed { port, exposure: Exposure::Route(route) } => {
+                write!(f, "publishing port {port} would bypass the protection of route {route}")
+            }
+            Self::RouteOpen { route, label } => {
+                write!(f, "route {route} would be open to everyone, because the label {label:?} has no effect on it")
+            }
+            Self::SecondServer { engine, data, other: None } => {
+                write!(f, "its replicas would run several {engine} servers on {data}, which corrupts the database")
+            }
+            Self::SecondServer { engine, data, other: Some(other) } => {
+                write!(f, "it would run a second {engine} server on {data} beside {other}, which corrupts the database")
+            }
+            Self::SecretReverted { secret } => {
+                write!(f, "this would bring back a value of secret {secret} that has been replaced")
+            }
+            Self::VariableMissing { names, file: None } => {
+                write!(f, "these variables were set for the last deploy and are not set now: {}", names.join(", "))
+            }
+            Self::VariableMissing { names, file: Some(file) } => {
+                write!(f, "{file} had these variables at the last deploy and lacks them now: {}", names.join(", "))
+            }
+            Self::VolumeMissing { volume } => {
+                write!(f, "volume {volume} is declared as external, but no node has it, so it would start empty")
+            }
+        }
+    }
+}

@@ -1,0 +1,178 @@
+//! Finds data that a change would leave behind while its service starts empty. A volume's name comes from the names of
+//! its project, service or directory, so renaming any of them leads to another volume.
+
+use super::data::may_have_data;
+use super::{Data, Harm, Hazard, ProjectDeploy, Proposal};
+use crate::model::*;
+use crate::store::View;
+use crate::store::images::Parts;
+use crate::{copies, database, spec};
+use std::collections::BTreeSet;
+
+/// The local volume of the mount, for the first slot. A cache that may go anywhere is none.
+fn volume_of(container: &ContainerSpec, mount: &Mount) -> Option<String> {
+    let name = mount.source.volume_name().filter(|name| spec::is_opted_out(container, name) == Some(false))?;
+    Some(name.replace("{{.Task.Slot}}", "1"))
+}
+
+/// What the container has written, or may have, through this mount.
+fn written_data(view: &View, container: &ContainerSpec, mount: &Mount) -> Option<Data> {
+    if mount.read_only {
+        return None;
+    }
+    let Some(volume) = volume_of(container, mount) else { return spec::host_path(mount).map(Data::Path) };
+    let has_data = match container.files_at(&mount.target) {
+        // Most volumes with a project's files get no writes, and the files are uploaded again.
+        Some(_) => copies::with_data(view, &volume).next().is_some(),
+        None => may_have_data(view, &volume),
+    };
+    has_data.then_some(Data::Volume(volume))
+}
+
+fn mount_at<'a>(container: &'a ContainerSpec, target: &str) -> Option<&'a Mount> {
+    container.mounts.iter().find(|mount| clean_path(&mount.target) == clean_path(target))
+}
+
+fn starts_empty(view: &View, container: &ContainerSpec, mount: &Mount) -> bool {
+    volume_of(container, mount).is_some_and(|volume| !may_have_data(view, &volume))
+}
+
+/// What a service would no longer see after its update to `new`.
+pub(crate) fn of_update(view: &View, old: &Service, new: &ServiceSpec) -> Vec<Harm> {
+    let before = old.task_spec().container;
+    let mut after = new.task.container.clone();
+    after.keep_image_volumes(&new.name, &old.image_volumes);
+    let left = |mount: &Mount| {
+        let data = written_data(view, &before, mount)?;
+        let is_it =
+            |other: &Mount| volume_of(&after, other).or_else(|| spec::host_path(other)).as_deref() == Some(data.name());
+        if after.mounts.iter().any(is_it) {
+            return None;
+        }
+        let is_lost = match mount_at(&after, &mount.target) {
+            // Another volume with data, or a path that we cannot see, is taken for the result of a migration.
+            Some(next) => starts_empty(view, &after, next) || matches!(next.source, MountSource::Tmpfs { .. }),
+            // Removing a mount is a plain request, unless the file never named the volume or a database needs it.
+            None => {
+                let is_unnamed = kept_volume_name(&new.name, &mount.target)
+                    .is_some_and(|kept| mount.source.volume_name() == Some(&kept));
+                is_unnamed || database::engine_at(&before, mount).is_some()
+            }
+        };
+        is_lost.then(|| Harm::DataLeftBehind { target: mount.target.clone(), data, from: None })
+    };
+    let mut harms: Vec<Harm> = before.mounts.iter().filter_map(left).collect();
+    if after.keep_data && !before.keep_data {
+        let targets = anonymous_targets(view, old).into_iter();
+        let is_filled =
+            |target: &String| mount_at(&after, target).is_some_and(|mount| !starts_empty(view, &after, mount));
+        harms
+            .extend(targets.filter(|target| !is_filled(target)).map(|target| Harm::AnonymousDataLeftBehind { target }));
+    }
+    harms
+}
+
+/// Where the service's running tasks have anonymous volumes.
+fn anonymous_targets(view: &View, service: &Service) -> BTreeSet<String> {
+    let mut targets = BTreeSet::new();
+    for task in view.tasks_of_service(service.id).filter(|task| task.is_wanted()) {
+        let is_anonymous =
+            |mount: &&Mount| matches!(&mount.source, MountSource::Volume { name, .. } if name.is_empty());
+        let mounts = task.spec.container.mounts.iter().filter(is_anonymous);
+        targets.extend(mounts.map(|mount| mount.target.clone()));
+        targets.extend(task.status.image_volumes.iter().cloned());
+    }
+    targets
+}
+
+/// Only those of projects: `stack deploy` starts empty as Docker does, with a warning.
+pub(super) fn hazards(proposal: &Proposal<'_>, deploy: Option<&ProjectDeploy>) -> Vec<Hazard> {
+    let mut found = Vec::new();
+    for (old, new) in proposal.updates().filter(|(_, new)| new.spec.compose.is_some()) {
+        found.extend(of_update(proposal.before, old, &new.spec).into_iter().map(|harm| Hazard::of(&new.spec, harm)));
+    }
+    if let Some(deploy) = deploy {
+        found.extend(of_renamed_services(proposal, deploy));
+        found.extend(of_removed_stack(proposal, deploy));
+    }
+    found
+}
+
+fn services_of<'a>(view: &'a View, stack: &'a str) -> impl Iterator<Item = &'a Service> {
+    let services = view.services().map(|service| &**service);
+    services.filter(move |service| {
+        !service.removing && service.spec.task.one_off.is_none() && stack_of(&service.spec.labels) == Some(stack)
+    })
+}
+
+/// Whether a service of the files has this volume, or will have it for a `VOLUME` of its image.
+fn is_mounted(proposal: &Proposal<'_>, deploy: &ProjectDeploy, volume: &str) -> bool {
+    let mut services =
+        services_of(&proposal.after, &deploy.stack).filter(|service| !deploy.orphans.contains(&service.spec.name));
+    services.any(|service| {
+        let is_it = |name: &str| match name.split_once("{{") {
+            Some((start, _)) => volume.starts_with(start),
+            None => name == volume,
+        };
+        let mut names = service.spec.task.container.mounts.iter().filter_map(|mount| mount.source.volume_name());
+        names.any(is_it) || kept_volume_path(&service.spec.name, volume).is_some()
+    })
+}
+
+/// A new service is taken for a renamed one if it starts empty where a service that has left the files has data.
+fn of_renamed_services(proposal: &Proposal<'_>, deploy: &ProjectDeploy) -> Vec<Hazard> {
+    let view = proposal.before;
+    let has_left = |old: &&Service| {
+        deploy.orphans.contains(&old.spec.name) || proposal.after.service(old.id).is_none_or(|new| new.removing)
+    };
+    let mut found = Vec::new();
+    for old in services_of(view, &deploy.stack).filter(has_left) {
+        let before = old.task_spec().container;
+        for mount in &before.mounts {
+            let Some(data @ Data::Volume(_)) = written_data(view, &before, mount) else { continue };
+            let is_successor = |new: &&Service| {
+                let after = &new.spec.task.container;
+                match mount_at(after, &mount.target) {
+                    Some(next) => starts_empty(view, after, next),
+                    // The volumes that an image declares are not known before its first task.
+                    None => {
+                        mount.is_image_volume()
+                            && Parts::of(&after.image).repository == Parts::of(&before.image).repository
+                    }
+                }
+            };
+            let successor =
+                proposal.created().find(is_successor).filter(|_| !is_mounted(proposal, deploy, data.name()));
+            if let Some(new) = successor {
+                let harm =
+                    Harm::DataLeftBehind { target: mount.target.clone(), data, from: Some(old.spec.name.clone()) };
+                found.push(Hazard::of(&new.spec, harm));
+            }
+        }
+    }
+    found
+}
+
+/// After `compose down` no service tells where a volume was mounted.
+fn of_removed_stack(proposal: &Proposal<'_>, deploy: &ProjectDeploy) -> Vec<Hazard> {
+    let view = proposal.before;
+    let has_new_volume = |service: &Service| {
+        let container = &service.spec.task.container;
+        let is_new = |volume: String| view.copies(&volume).next().is_none();
+        let mut mounts = container.mounts.iter().filter(|mount| container.files_at(&mount.target).is_none());
+        mounts.any(|mount| volume_of(container, mount).is_some_and(is_new))
+    };
+    if deploy.is_partial || services_of(view, &deploy.stack).next().is_some() || !proposal.created().any(has_new_volume)
+    {
+        return Vec::new();
+    }
+    let left =
+        volumes_with_data(view, &deploy.stack).into_iter().filter(|volume| !is_mounted(proposal, deploy, volume));
+    left.map(|volume| Hazard::of_stack(&deploy.stack, Harm::VolumeLeftBehind { volume: volume.clone() })).collect()
+}
+
+pub(super) fn volumes_with_data<'a>(view: &'a View, stack: &str) -> BTreeSet<&'a String> {
+    // A copy that a restore has set aside has no record.
+    let recorded = view.volumes().map(|record| &record.name);
+    recorded.filter(|name| view.volume_owner(name) == Some(stack) && may_have_data(view, name)).collect()
+}

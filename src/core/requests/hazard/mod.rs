@@ -1,0 +1,168 @@
+//! Hazards: ways in which a change would lose data, expose something or give a wrong result.
+//!
+//! The API refuses a change that [adds](added) a hazard, unless the request accepts its [`Code`]. A hazard that exists
+//! already blocks nothing, and is a [problem](problems) in the status. Where the user's intent is clear, the change does
+//! the right thing and no hazard arises: see [`crate::guard`].
+
+mod data;
+mod harm;
+mod left_behind;
+mod secrets;
+mod source;
+mod standing;
+
+pub use data::{Data, data_of, unknown_volumes};
+pub use harm::{Code, Harm, PathDoubt};
+pub(crate) use left_behind::of_update as left_behind;
+pub use source::SourceReport;
+pub(crate) use standing::problems;
+
+use crate::guard::{self, BackupLoss, Loss, Weakening};
+use crate::model::{Service, ServiceSpec, stack_of};
+use crate::store::{Change, Object, Store, Txn, View};
+use std::collections::BTreeSet;
+use std::fmt;
+
+/// One harm to one service or stack.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Hazard {
+    /// Empty if the service belongs to none.
+    pub stack: String,
+    /// Empty if it concerns the whole stack.
+    pub service: String,
+    pub harm: Harm,
+}
+
+impl Hazard {
+    pub(crate) fn of(spec: &ServiceSpec, harm: Harm) -> Self {
+        Self { stack: stack_of(&spec.labels).unwrap_or_default().to_owned(), service: spec.name.clone(), harm }
+    }
+
+    fn of_stack(stack: &str, harm: Harm) -> Self {
+        Self { stack: stack.to_owned(), service: String::new(), harm }
+    }
+
+    pub fn code(&self) -> Code {
+        self.harm.code()
+    }
+
+    /// The name of its service, or else of its stack.
+    pub fn object(&self) -> &str {
+        if self.service.is_empty() { &self.stack } else { &self.service }
+    }
+}
+
+impl fmt::Display for Hazard {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let kind = if self.service.is_empty() { "stack" } else { "service" };
+        write!(f, "{kind} {}: {}", self.object(), self.harm)
+    }
+}
+
+/// What neither the state nor the change tells.
+#[derive(Clone, Debug, Default)]
+pub struct Evidence {
+    /// If the change is the deploy of a project.
+    pub deploy: Option<ProjectDeploy>,
+    /// Those of [`unknown_volumes`] that no node has.
+    pub absent_volumes: BTreeSet<String>,
+    /// What the nodes' answers about new host paths have shown.
+    pub of_host_paths: Vec<Hazard>,
+}
+
+/// The deploy of a project, as far as its transactions do not show it.
+#[derive(Clone, Debug, Default)]
+pub struct ProjectDeploy {
+    pub stack: String,
+    pub report: SourceReport,
+    /// The stack's services that are no longer in its files, and keep running.
+    pub orphans: BTreeSet<String>,
+    /// Only some services of the files are deployed.
+    pub is_partial: bool,
+    /// A stack token makes it.
+    pub is_by_token: bool,
+}
+
+/// A change, with the states around it.
+struct Proposal<'a> {
+    before: &'a View,
+    after: View,
+    txns: &'a [Txn],
+    /// The services that it creates or updates, as it leaves them.
+    written: Vec<std::sync::Arc<Service>>,
+}
+
+impl<'a> Proposal<'a> {
+    /// `None` if the store would refuse it, so that it does no harm.
+    fn new(before: &'a View, txns: &'a [Txn]) -> Option<Self> {
+        let after = outcome(before, txns)?;
+        let ids: BTreeSet<_> = written_services(txns).map(|service| service.id).collect();
+        let written = ids.into_iter().filter_map(|id| after.service(id)).filter(|service| !service.removing);
+        let written = written.cloned().collect();
+        Some(Self { before, after, txns, written })
+    }
+
+    /// Each written service that exists already, before and after.
+    fn updates(&self) -> impl Iterator<Item = (&Service, &Service)> {
+        self.written.iter().filter_map(|new| Some((&**self.before.service(new.id)?, &**new)))
+    }
+
+    fn created(&self) -> impl Iterator<Item = &Service> {
+        self.written.iter().map(|new| &**new).filter(|new| self.before.service(new.id).is_none())
+    }
+}
+
+/// The state that `txns` would leave, whatever their preconditions. `None` if the store would refuse one.
+pub(crate) fn outcome(before: &View, txns: &[Txn]) -> Option<View> {
+    let mut store = Store::from_view(before.clone());
+    for txn in txns {
+        store.apply(store.view().index() + 1, 0, &Txn { preconditions: Vec::new(), ..txn.clone() }).ok()?;
+    }
+    Some(store.view())
+}
+
+pub(crate) fn written_services(txns: &[Txn]) -> impl Iterator<Item = &Service> {
+    txns.iter().flat_map(|txn| &txn.changes).filter_map(|change| match change {
+        Change::Create(Object::Service(service)) | Change::Replace(Object::Service(service)) => Some(&**service),
+        _other => None,
+    })
+}
+
+/// The hazards that `txns` add to the state `before`.
+pub fn added(before: &View, txns: &[Txn], evidence: &Evidence) -> Vec<Hazard> {
+    let Some(proposal) = Proposal::new(before, txns) else { return Vec::new() };
+    let deploy = evidence.deploy.as_ref();
+    let mut found = deploy.map(|deploy| source::hazards(&proposal, deploy)).unwrap_or_default();
+    found.extend(standing::added(&proposal, deploy));
+    found.extend(removed_guards(&proposal));
+    found.extend(secrets::reverted(&proposal));
+    found.extend(left_behind::hazards(&proposal, deploy));
+    found.extend(data::missing_volumes(&proposal, &evidence.absent_volumes));
+    found.extend(evidence.of_host_paths.iter().cloned());
+    found
+}
+
+/// Another value of a guard is an edit that somebody has made on purpose. A guard that is gone may be an oversight, a
+/// bad merge or an old checkout.
+fn removed_guards(proposal: &Proposal<'_>) -> Vec<Hazard> {
+    let weakened = guard::weakened(proposal.before, proposal.txns).into_iter();
+    let hazard = |Weakening { service, stack, loss, removed }: Weakening| {
+        if let Loss::Backup { volume, how: BackupLoss::Ended } = &loss
+            && !is_in_use(&proposal.after, &service, volume)
+        {
+            return None;
+        }
+        Some(Hazard { stack, service, harm: Harm::GuardRemoved(removed?) })
+    };
+    weakened.filter_map(hazard).collect()
+}
+
+/// Whether a service can still write to what a backup policy of `service` covers.
+fn is_in_use(view: &View, service: &str, volume: &str) -> bool {
+    let mut services = view.services().filter(|other| !other.removing && other.spec.task.one_off.is_none());
+    if volume == crate::model::BackupPolicy::image_volumes(service) {
+        return services.any(|other| other.spec.name == service);
+    }
+    let writes = |mount: &crate::model::Mount| !mount.read_only && mount.source.volume_name() == Some(volume);
+    services.any(|other| other.task_spec().container.mounts.iter().any(writes))
+}
