@@ -31,6 +31,26 @@ export interface Options {
   json?: string;
   headers?: Record<string, string>;
   signal?: AbortSignal;
+  /** It changes nothing, like a request with `dryRun`. */
+  isPlan?: boolean;
+  /** The codes of the hazards that it accepts. */
+  accepted?: string[];
+}
+
+/** Why the manager has refused a change. */
+interface Hazard {
+  Code: string;
+  Message: string;
+  Remedy: string;
+  CanAccept: boolean;
+}
+
+/** A plan goes on in spite of them, so that the user is asked once, when the change is about to be made. */
+function accepts(hazards: Hazard[], { query, isPlan, accepted = [] }: Options): boolean {
+  if (!hazards.every((hazard) => hazard.CanAccept && !accepted.includes(hazard.Code))) return false;
+  if (isPlan || query?.dryRun) return true;
+  const reasons = hazards.map((hazard) => `${hazard.Message}.\nTo avoid that, ${hazard.Remedy}.`);
+  return confirm([...reasons, "Continue anyway?"].join("\n\n"));
 }
 
 /** Resolves once the headers of a successful response have arrived, and otherwise throws an `ApiError`. */
@@ -42,7 +62,7 @@ export async function request(method: string, path: string, options: Options = {
   if (body) headers.set("Content-Type", "application/json");
   let response: Response;
   try {
-    response = await fetch(withQuery(path, options.query), {
+    response = await fetch(withQuery(path, { ...options.query, accept: options.accepted }), {
       method,
       headers,
       body,
@@ -55,7 +75,11 @@ export async function request(method: string, path: string, options: Options = {
   }
   if (response.ok) return response;
   if (response.status === 401 && !headers.has("Authorization")) rejections.value++;
-  const failure = (await response.json().catch(() => null)) as { message?: string } | null;
+  const failure = (await response.json().catch(() => null)) as { message?: string; Hazards?: Hazard[] } | null;
+  if (failure?.Hazards && accepts(failure.Hazards, options)) {
+    const accepted = [...(options.accepted ?? []), ...failure.Hazards.map((hazard) => hazard.Code)];
+    return request(method, path, { ...options, accepted });
+  }
   throw new ApiError(failure?.message ?? `the server responded with status ${response.status}`, response.status);
 }
 

@@ -149,7 +149,7 @@ function Deploy() {
     const result = refusal
       ? failed(refusal)
       : await api
-          .post<Planned>(path`/stacks/${name}/plan`, { body: bodyOf(draft) })
+          .post<Planned>(path`/stacks/${name}/plan`, { body: bodyOf(draft), isPlan: true })
           .catch((error: unknown) => failed(errorMessage(error)));
     setAttempt((latest) => (latest === started ? { ...started, result } : latest));
     panel.current?.scrollIntoView({ block: "nearest" });
