@@ -147,7 +147,7 @@ impl World {
         };
         let version = record.versions.first()?;
         if !version.published {
-            return Some(image::publish(view, &record.name, &version.digest, now));
+            return Some(image::publish(view, &record.name, &version.digest, None, now));
         }
         let downloader = (0..self.hosts.len()).choose(&mut self.rng)?;
         self.store_image(downloader, &version.platforms.first()?.id, false);

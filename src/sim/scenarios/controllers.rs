@@ -152,7 +152,7 @@ pub const LOST_HOLDER: Scenario = Scenario {
                 images::stage(asked.view, "app:1", IMAGE_ID, worker, asked.now)
             }),
             wish("publish it", |asked| {
-                image::publish(asked.view, "app:1", &ImageVersion::digest_of(vec![IMAGE_ID]), asked.now)
+                image::publish(asked.view, "app:1", &ImageVersion::digest_of(vec![IMAGE_ID]), None, asked.now)
             }),
             pass(45),
             act("until two copies are left", |world| world.images.len() == 2),

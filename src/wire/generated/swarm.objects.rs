@@ -2082,6 +2082,12 @@ pub struct Image {
     /// Feature level 4.
     #[prost(message, repeated, tag = "7")]
     pub kept_for: ::prost::alloc::vec::Vec<KeptFor>,
+    /// Feature level 5.
+    #[prost(btree_map = "string, string", tag = "8")]
+    pub last_builds: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct KeptFor {

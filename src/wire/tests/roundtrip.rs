@@ -575,6 +575,7 @@ fn changes(text: &str, number: u64) -> Vec<Change> {
             name: text.into(),
             stacks: vec![text.into()],
             current: text.into(),
+            last_builds: [(text.into(), "d".into())].into(),
             kept_for: vec![KeptFor { stack: text.into(), architecture: "arm64".into(), id: "i".into() }],
             versions: vec![ImageVersion {
                 digest: text.into(),

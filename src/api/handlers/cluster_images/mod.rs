@@ -34,7 +34,7 @@ fn write_version(view: &View, record: &Image, version: &ImageVersion) -> Value {
     })
 }
 
-/// `GET /cluster-images`: all versions, or those of `?name=`.
+/// `GET /cluster-images`: all versions, or those of `?name=`. With `?builtFor=STACK`, `Current` marks that stack's last build.
 pub async fn list(call: Call) -> Outcome {
     let view = call.view().await?;
     let name = Some(call.query.text("name")).filter(|name| !name.is_empty()).map(image::parse_name).transpose()?;
@@ -49,8 +49,12 @@ pub async fn list(call: Call) -> Outcome {
     }
     let (named, mut listed) = (Named::in_view(&view), Vec::new());
     for record in view.images().filter(|record| name.as_ref().is_none_or(|name| *name == record.name)) {
+        let last_build = built_for(&call).map(|stack| image::last_build(&view, record, stack));
         for version in &record.versions {
             let mut written = write_version(&view, record, version);
+            if let Some(last_build) = last_build {
+                written["Current"] = (last_build == Some(version)).into();
+            }
             written["Services"] = json!(services.get(&record.reference(version)).cloned().unwrap_or_default());
             written["InUse"] = named.has_version(record, version).into();
             listed.push(written);
@@ -59,10 +63,18 @@ pub async fn list(call: Call) -> Outcome {
     ok(listed)
 }
 
+fn built_for(call: &Call) -> Option<&str> {
+    Some(call.query.text("builtFor")).filter(|stack| !stack.is_empty())
+}
+
 /// `POST /cluster-images/publish`: points a name at one of its versions.
 pub async fn publish(call: Call) -> Outcome {
     let (name, digest) = (image::parse_name(call.query.text("name"))?, call.query.text("digest"));
-    decide_and_submit(&call, |view, now| Ok(image::publish(view, &name, digest, now)?)).await?;
+    let stack = built_for(&call);
+    if let Some(stack) = stack.filter(|stack| !call.scope.has(Some(stack))) {
+        return Err(call.scope.outside(&format!("stack {stack}")).into());
+    }
+    decide_and_submit(&call, |view, now| Ok(image::publish(view, &name, digest, stack, now)?)).await?;
     empty(StatusCode::NO_CONTENT)
 }
 

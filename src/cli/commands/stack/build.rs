@@ -13,7 +13,7 @@ use crate::json::{list_mut, set, text};
 use compose::{Stack, StackService};
 use serde_json::Value;
 use std::collections::BTreeMap;
-use swarm_core::model::Node;
+use swarm_core::model::{Node, stack_of};
 
 /// Image names that no registry is asked for, each with the reference that replaces it.
 pub type Pins = BTreeMap<String, String>;
@@ -57,11 +57,16 @@ pub fn to_build(stack: &Stack, all: bool) -> Vec<&StackService> {
     stack.services.iter().filter(|service| service.build.as_ref().is_some_and(|build| all || build.always)).collect()
 }
 
-/// Those of `services` whose image has not been built for this cluster.
+/// The last build of the service's image for its own stack.
+async fn own_build(client: &Client, service: &StackService) -> Result<Option<String>> {
+    cluster::lookup_for(client, image(service), stack_of(&service.spec.labels)).await
+}
+
+/// Those of `services` whose image has not been built for their stack.
 pub async fn never_built<'a>(client: &Client, services: Vec<&'a StackService>) -> Result<Vec<&'a StackService>> {
     let mut found = Vec::new();
     for service in services {
-        found.extend(cluster::lookup(client, image(service)).await?.is_none().then_some(service));
+        found.extend(own_build(client, service).await?.is_none().then_some(service));
     }
     Ok(found)
 }
@@ -82,7 +87,9 @@ pub async fn build(
     };
     let siblings = &Vec::from_iter(stack.services.iter().filter_map(sibling));
     let settings = Settings { options, stack: Some(&stack.name), quiet, progress: None, stdin: None, siblings };
-    images::build_and_upload(client, &jobs, &settings).await
+    let mut uploads = images::build_and_upload(client, &jobs, &settings).await?;
+    uploads.iter_mut().for_each(|upload| upload.image.built_for = Some(stack.name.clone()));
+    Ok(uploads)
 }
 
 /// One job for each image name, for the platforms of all the services that use the name.
@@ -139,13 +146,16 @@ pub async fn last_built(
         let name = image(service);
         let Some(build) = service.build.as_ref().filter(|_| !pins.contains_key(name)) else { continue };
         if !name.contains('@')
-            && let Some(reference) = cluster::lookup(client, name).await?
+            && let Some(reference) = own_build(client, service).await?
         {
             pins.insert(name.clone(), reference);
             continue;
         }
-        let message = format!("service {}: its image {name} has not been built for this cluster", service.spec.name);
-        if build.has_image {
+        // By its bare name, the service would get the other stack's build.
+        let is_of_other_stack = !name.contains('@') && cluster::lookup(client, name).await?.is_some();
+        let scope = if is_of_other_stack { "stack" } else { "cluster" };
+        let message = format!("service {}: its image {name} has not been built for this {scope}", service.spec.name);
+        if build.has_image && !is_of_other_stack {
             eprintln!(
                 "warning: {message}, so it is taken from the nodes or its registry; to build it, deploy with --build"
             );

@@ -106,6 +106,7 @@ fn a_cluster_image_is_awaited_while_a_holder_may_return() {
             name,
             stacks: Vec::new(),
             kept_for: Vec::new(),
+            last_builds: Default::default(),
             current,
             versions,
         }));

@@ -134,9 +134,10 @@ pub(crate) fn fetched_for(view: &View, node: NodeId, need: &Need) -> Option<Serv
 /// Records that `node` has fetched `image` and holds it.
 pub fn record(view: &View, missing: &Missing, node: NodeId, image: PlatformImage, now: WallTime) -> Txn {
     let Some(name) = name_of(&missing.image.name) else { return Txn::default() };
-    let (id, (meta, stacks, current, versions, kept_for)) = (ImageNameId::of(&name), Default::default());
+    let (id, (meta, stacks, current, versions, kept_for, last_builds)) = (ImageNameId::of(&name), Default::default());
     let old = view.image(id);
-    let mut new = old.map_or(Image { id, meta, name, stacks, current, versions, kept_for }, |old| (**old).clone());
+    let mut new =
+        old.map_or(Image { id, meta, name, stacks, current, versions, kept_for, last_builds }, |old| (**old).clone());
     let (stack, architecture, digest) = (missing.image.stack.clone(), missing.architecture.clone(), image.id.clone());
     new.kept_for.retain(|it| (&it.stack, &it.architecture) != (&stack, &architecture));
     new.kept_for.push(KeptFor { stack, architecture, id: digest.clone() });

@@ -18,7 +18,7 @@ mod write;
 
 pub use crate::store::images::{Named, pinned, resolve};
 pub(crate) use pin::{check_access, pin};
-pub use write::{Upload, add_holder, drop_unused, publish, remove, set_holders, stage};
+pub use write::{Upload, add_holder, drop_unused, last_build, publish, remove, set_holders, stage};
 
 use crate::NodeId;
 use crate::access::Scope;

@@ -71,7 +71,7 @@ impl World {
     pub(super) fn push(&mut self, name: &str, stack: Option<&str>, platforms: Vec<PlatformImage>) -> String {
         let digest = ImageVersion::digest_of(platforms.iter().map(|image| image.id.as_str()).collect());
         self.commit(&stage(&self.view(), upload(name, stack, platforms), NOW).unwrap()).unwrap();
-        self.commit(&publish(&self.view(), name, &digest, NOW).unwrap()).unwrap();
+        self.commit(&publish(&self.view(), name, &digest, None, NOW).unwrap()).unwrap();
         format!("{name}@{digest}")
     }
 
@@ -119,7 +119,12 @@ fn a_service_is_pinned_and_can_be_rolled_back_after_the_name_has_moved() {
     let updated = world.deploy(sent_back);
     assert_eq!((&updated.spec.task.container.image, updated.spec.task.placement.platforms.len()), (&second, 2));
     assert_eq!(world.prune(true, NOW), 2);
-    world.commit(&rollback_service(&world.view(), WEB, updated.meta.version, NOW).unwrap()).unwrap();
+    world
+        .commit(
+            &rollback_service(&world.view(), WEB, updated.meta.version, crate::control::RollbackGuards::Keep, NOW)
+                .unwrap(),
+        )
+        .unwrap();
     let view = world.view();
     let version = pinned(&view, &view.service(WEB).unwrap().spec.task.container.image).unwrap();
     assert_eq!(version.platforms, [content(1, "amd64", &[1, 2])]);
@@ -206,7 +211,7 @@ fn a_stack_token_cannot_take_a_name_or_an_image_of_others() {
     assert_eq!(access::check(&world.view(), &token("shop"), &staged), Ok(()));
     world.commit(&staged).unwrap();
     world.deploy(spec(&format!("shop-web:1@{}", id(3)), Some("blog")));
-    let moved = publish(&world.view(), "shop-web:1", &id(3), NOW).unwrap();
+    let moved = publish(&world.view(), "shop-web:1", &id(3), None, NOW).unwrap();
     assert!(access::check(&world.view(), &token("shop"), &moved).is_err());
 }
 
@@ -292,4 +297,26 @@ fn a_fresh_upload_is_repaired_once_a_service_has_it() {
     let digest = world.view().images().next().unwrap().versions[0].digest.clone();
     world.deploy(spec(&format!("files:1@{digest}"), None));
     assert!(is_repaired(&world));
+}
+
+#[test]
+fn a_stack_s_last_build_is_never_another_stack_s() {
+    let mut world = World::new(1);
+    world.commit(&Txn { changes: vec![Change::FeatureLevel { level: 5 }], ..Txn::default() }).unwrap();
+    let build = |world: &mut World, number, stack| {
+        let staged = stage(&world.view(), upload("app:1", None, vec![content(number, "amd64", &[1])]), NOW);
+        world.commit(&staged.unwrap()).unwrap();
+        world.commit(&publish(&world.view(), "app:1", &id(number), stack, NOW).unwrap()).unwrap();
+    };
+    let last_builds = |world: &World| {
+        let view = world.view();
+        let image = view.images().next().unwrap();
+        ["shop", "preview", "staging"]
+            .map(|stack| last_build(&view, image, stack).map(|version| version.digest.clone()))
+    };
+    build(&mut world, 1, Some("shop"));
+    build(&mut world, 2, Some("preview"));
+    assert_eq!(last_builds(&world), [Some(id(1)), Some(id(2)), None]);
+    build(&mut world, 3, None);
+    assert_eq!(last_builds(&world), [3; 3].map(|number| Some(id(number))));
 }

@@ -1,7 +1,7 @@
 //! Transactions on cluster images. An upload first adds a version, and moves the name only when it has its copies.
 
 use super::{Named, Parts, users};
-use crate::model::{Image, ImageVersion, Meta, PlatformImage};
+use crate::model::{Image, ImageVersion, Meta, PlatformImage, stack_of};
 use crate::spec::{self, Refusal};
 use crate::store::{Change, Object, ObjectRef, Precondition, Txn, View};
 use crate::{ImageNameId, NodeId, WallTime, feature};
@@ -10,6 +10,8 @@ use std::time::Duration;
 
 /// Earlier versions of a name that are kept although nothing uses them.
 const UNUSED_VERSIONS_MAX: usize = 10;
+/// Entries of [`Image::last_builds`] beyond which those of stacks that do not exist are dropped.
+const LAST_BUILDS_MAX: usize = 100;
 /// Time for which an upload waits to be published or deployed.
 const STAGED_TIME_MAX: Duration = Duration::from_secs(3600);
 /// Content that has arrived on a node.
@@ -70,6 +72,7 @@ pub fn stage(view: &View, upload: Upload, now: WallTime) -> Result<Txn, Refusal>
             current: String::new(),
             versions: vec![version],
             kept_for: Vec::new(),
+            last_builds: Default::default(),
         };
         return Ok(Txn { wall: now, changes: vec![Change::Create(Object::Image(Arc::new(image)))], ..Txn::default() });
     };
@@ -88,14 +91,42 @@ pub fn stage(view: &View, upload: Upload, now: WallTime) -> Result<Txn, Refusal>
     Ok(replace(old, new, now))
 }
 
-/// Points the name at one of its versions.
-pub fn publish(view: &View, name: &str, digest: &str, now: WallTime) -> Result<Txn, Refusal> {
+/// Points the name at one of its versions. `built_for` is the stack whose files have built it.
+pub fn publish(view: &View, name: &str, digest: &str, built_for: Option<&str>, now: WallTime) -> Result<Txn, Refusal> {
     let old = find(view, name)?;
     let mut new = Image { current: digest.to_owned(), ..(**old).clone() };
     let version = new.versions.iter_mut().find(|version| version.digest == digest);
     let missing = || Refusal::NotFound(format!("cluster image {name} has no version {digest}: upload it again"));
     version.ok_or_else(missing)?.published = true;
+    match built_for.filter(|_| feature::level(view) >= 5) {
+        Some(stack) => {
+            spec::stack_name(stack)?;
+            // Previews come and go. A stack that has built but not deployed yet keeps its entry until there are many.
+            let is_crowded = new.last_builds.len() >= LAST_BUILDS_MAX;
+            new.last_builds.retain(|other, _| !is_crowded || view.stack_by_name(other).is_some());
+            new.last_builds.insert(stack.to_owned(), digest.to_owned());
+        }
+        None => new.last_builds.clear(),
+    }
     Ok(replace(old, new, now))
+}
+
+/// The version that the name stands for in a stack that builds it. A preview or a staging stack builds under the same
+/// name as production, so another stack's build never counts.
+pub fn last_build<'a>(view: &View, image: &'a Image, stack: &str) -> Option<&'a ImageVersion> {
+    if image.last_builds.is_empty() || image.current.is_empty() {
+        return image.version(&image.current);
+    }
+    let is_running = |version: &&ImageVersion| {
+        let reference = image.reference(version);
+        let mut own = view.services().filter(|service| stack_of(&service.spec.labels) == Some(stack));
+        own.any(|service| service.spec.task.container.image == reference)
+    };
+    match image.last_builds.get(stack) {
+        Some(digest) => image.version(digest),
+        // It was built before builds were recorded.
+        None => image.versions.iter().find(is_running),
+    }
 }
 
 /// Changes the holders of the image `id` in all versions of a name.

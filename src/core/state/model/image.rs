@@ -5,6 +5,7 @@ use crate::platform::ImagePlatform;
 use crate::{ImageNameId, NodeId, VolumeId, WallTime};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
+use std::collections::BTreeMap;
 
 /// A name with the content that was uploaded under it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,6 +25,10 @@ pub struct Image {
     /// has a version for each platform. Feature level 4.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub kept_for: Vec<KeptFor>,
+    /// By stack: the digest of its last build under this name. Empty once a version is published for no stack. Feature
+    /// level 5.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub last_builds: BTreeMap<String, String>,
 }
 
 /// A node of this architecture has fetched the image `id` with this stack's rights.

@@ -38,6 +38,8 @@ pub struct Uploaded {
     pub name: String,
     /// `NAME:TAG@sha256:...`
     pub reference: String,
+    /// The stack whose files have built it.
+    pub built_for: Option<String>,
     /// Each with its image ID.
     pub platforms: Vec<(String, String)>,
     pub copies: i64,
@@ -182,13 +184,20 @@ pub async fn upload_layer(
 /// Points the name at the upload, and returns the reference that pins a service to it.
 pub async fn publish(client: &Client, uploaded: &Uploaded) -> Result<String> {
     let digest = uploaded.reference.split_once('@').map(|(_, digest)| digest);
-    client.post("/cluster-images/publish", &[("name", Some(&uploaded.name)), ("digest", digest)], None).await?;
+    let query =
+        [("name", Some(uploaded.name.as_str())), ("digest", digest), ("builtFor", uploaded.built_for.as_deref())];
+    client.post("/cluster-images/publish", &query, None).await?;
     Ok(uploaded.reference.clone())
 }
 
 /// The reference that `name` stands for, if it is a cluster image.
 pub async fn lookup(client: &Client, name: &str) -> Result<Option<String>> {
-    match client.list("/cluster-images", &[("name", Some(name))]).await {
+    lookup_for(client, name, None).await
+}
+
+/// As [`lookup`]. For a stack that builds the image, that is its own last build.
+pub async fn lookup_for(client: &Client, name: &str, stack: Option<&str>) -> Result<Option<String>> {
+    match client.list("/cluster-images", &[("name", Some(name)), ("builtFor", stack)]).await {
         Ok(versions) => Ok(versions.iter().find(|version| flag(version, "/Current")).map(reference)),
         Err(CliError::Daemon { status: 400 | 404, .. }) => Ok(None),
         Err(error) => Err(error),
