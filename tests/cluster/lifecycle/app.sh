@@ -19,7 +19,7 @@ write_row() {
 }
 
 report() {
-    printf "$ROLE %s\n" "version=$version" "node=$NODE" "greeting=${GREETING-}" "password=${PASSWORD-}"
+    printf "$ROLE %s\n" "version=$version" "node=$NODE" "greeting=${GREETING-}" "password=${PASSWORD-}" "setting=${SETTING-}"
     for file in ${SHOW-}; do echo "$ROLE $file=$(tr '\n\0' '  ' 2>&1 < "$file")"; done
     if [ -d /left ] && in_step; then echo "$ROLE lockstep=yes"; fi
 }

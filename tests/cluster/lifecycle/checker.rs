@@ -21,6 +21,9 @@ pub const RECOVERY_LIMIT: Duration = Duration::from_secs(60);
 /// The same while a backup has failed, which is tried again after one minute and then after two.
 const BACKUP_LIMIT: Duration = Duration::from_secs(200);
 
+/// In `backup ls`, the volumes below this line have none.
+const NO_BACKUP: &str = "Data without a backup";
+
 /// Calls `act` for all projects at the same time.
 pub fn each<T: Send>(projects: &mut [Project], act: impl Fn(&mut Project) -> T + Sync) -> Vec<T> {
     std::thread::scope(|scope| {
@@ -64,6 +67,47 @@ pub fn serves_after(site: &Site, project: &mut Project, line: &str) {
 pub fn waits(site: &Site, project: &mut Project, caller: &Caller, line: &str) {
     if succeeds(site, caller, line).is_some() {
         serves_after(site, project, line);
+    }
+}
+
+/// What protects a project at one moment.
+pub struct Protection {
+    /// Its volumes in each of [`Self::LISTS`].
+    volumes: [BTreeSet<String>; 2],
+    /// What its services publish to other hosts.
+    ports: BTreeSet<u64>,
+}
+
+impl Protection {
+    const LISTS: [&str; 2] = ["backup ls", "volume standbys"];
+
+    pub fn of(site: &Site, project: &Project) -> Self {
+        let run = |line: &str| site.run_unrecorded(&Caller::default(), line).text;
+        let listed = |line| {
+            let text = run(line);
+            let table = text.split(NO_BACKUP).next().unwrap_or_default();
+            let is_listed = |volume: &String| table.split([' ', ',', '\n']).any(|word| word == volume);
+            project.checkout.stores.iter().filter_map(|store| project.volume(store)).filter(is_listed).collect()
+        };
+        let services = run(&format!("stack services -q {}", project.name));
+        let services: Vec<Value> =
+            serde_json::from_str(&run(&format!("service inspect {services}"))).expect("a list of services");
+        let ports = services.iter().filter_map(|service| service["Spec"]["EndpointSpec"]["Ports"].as_array()).flatten();
+        let public =
+            ports.filter(|port| port["HostIP"] != "127.0.0.1").filter_map(|port| port["PublishedPort"].as_u64());
+        Self { volumes: Self::LISTS.map(listed), ports: public.collect() }
+    }
+
+    /// `line` has succeeded without `--accept`, so all of it must still be there, with the project's rows and guards.
+    pub fn outlives(&self, site: &Site, project: &mut Project, line: &str) {
+        serves_after(site, project, line);
+        let now = Self::of(site, project);
+        let fail =
+            |text: String| site.journal.fail(&project.name, Check::Protection, format!("after swarm {line}: {text}"));
+        for (list, (before, after)) in Self::LISTS.iter().zip(self.volumes.iter().zip(&now.volumes)) {
+            before.difference(after).for_each(|volume| fail(format!("swarm {list} no longer has {volume}")));
+        }
+        now.ports.difference(&self.ports).for_each(|port| fail(format!("port {port} is published")));
     }
 }
 

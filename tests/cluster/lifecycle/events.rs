@@ -12,6 +12,7 @@ use super::checker::{
     deploy_changes_nothing, each, keeps_tasks, migrations_in, outage_is_reported, serves_after, succeeds, waits,
 };
 use super::journal::{Check, lock};
+use super::mistakes;
 use super::project::Project;
 use super::site::{Caller, HOSTS, Site, TARGET};
 use super::traits::TRAITS;
@@ -42,9 +43,20 @@ pub const EVENTS: &[(&str, Act)] = &[
     ("restore", Act::Project(restore_volumes)),
     ("restore-stack", Act::Project(restore_stack)),
     ("restore-copy", Act::Project(restore_a_copy)),
+    // Before the failing release, which gives every route a password.
+    ("password-by-hand", Act::Project(mistakes::deploy_over_a_password)),
     ("failing-release", Act::Project(deploy_a_failing_release)),
     ("rollback", Act::Project(roll_back)),
     ("scale", Act::Project(scale_up_and_down)),
+    ("no-dotenv", Act::Project(mistakes::deploy_without_dotenv)),
+    ("local-files", Act::Project(mistakes::deploy_local_files)),
+    ("forgotten-file", Act::Project(mistakes::forget_a_file)),
+    ("renamed-mount", Act::Project(mistakes::rename_a_mounted_directory)),
+    ("renamed-directory", Act::Project(mistakes::deploy_from_a_renamed_directory)),
+    ("second-stack", Act::Project(mistakes::deploy_a_second_stack)),
+    ("scale-data", Act::Project(mistakes::scale_the_data)),
+    ("clean-up", Act::Project(mistakes::clean_up)),
+    ("rollback-twice", Act::Project(mistakes::roll_back_twice)),
     ("crash", Act::Project(crash)),
     ("stop-start", Act::Project(stop_and_start)),
     ("redeploy", Act::Project(remove_and_deploy)),
@@ -75,9 +87,7 @@ fn edit(site: &Site, project: &mut Project, change: fn(&mut Project)) {
 }
 
 fn deploy_from_a_clone(site: &Site, project: &mut Project, _: u64) {
-    let clone = tempfile::tempdir().expect("a temporary directory");
-    // Debian and Ubuntu differ in their users' default.
-    project.shell(&format!("umask 002 && git clone -q . {}", clone.path().display()));
+    let clone = project.clone_with("true");
     deploy_changes_nothing(site, project, &Caller { checkout: Some(clone.path().into()), ..project.developer.clone() });
 }
 
@@ -120,7 +130,12 @@ fn roll_back(site: &Site, project: &mut Project, _: u64) {
     });
     project.release = earlier;
     project.commit(site);
-    waits(site, project, &project.developer.clone(), &format!("stack rollback --timeout 60s {}", project.name));
+    let line = format!("stack rollback --timeout 60s {}", project.name);
+    if site.run(&project.developer, &line).is_ok {
+        return serves_after(site, project, &line);
+    }
+    // Only an administrator may bring back a secret's earlier value.
+    waits(site, project, &project.administrator(), &format!("{line} --accept secret-reverted"));
 }
 
 fn scale_up_and_down(site: &Site, project: &mut Project, _: u64) {

@@ -18,6 +18,8 @@ pub enum Check {
     Truth,
     Advice,
     Unchanged,
+    /// A command that has succeeded left the project as protected as it was.
+    Protection,
 }
 
 #[derive(Clone, Debug)]

@@ -8,6 +8,7 @@ mod events;
 mod forecast;
 mod journal;
 mod known;
+mod mistakes;
 mod project;
 mod run;
 mod site;
@@ -27,8 +28,8 @@ use traits::TRAITS;
 
 /// Together they have every trait. Traits with known failures are apart, so that those hide few other pairs.
 const PROJECTS: [&str; 4] = [
-    "volume data-directory lockstep backups file read-only-file source-tree secret secret-variable replicas health-check password token",
-    "backups project-backup image-volume file migration worker scheduled-job env-file private-image published-port own-name",
+    "volume data-directory lockstep backups file read-only-file source-tree secret secret-variable replicas health-check password token dotenv",
+    "backups project-backup image-volume file migration worker scheduled-job env-file private-image published-port own-name dotenv",
     "image-volume shared-volume tracked-ignored-file sidecar init-container allow-list route-check standby",
     "shared-directory",
 ];

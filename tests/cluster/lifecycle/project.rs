@@ -32,7 +32,7 @@ pub struct Project {
     pub data_host: u8,
     /// It did not recover from the last event.
     pub is_broken: bool,
-    port: u16,
+    pub port: u16,
     images: BTreeSet<String>,
     _writer: Background<usize>,
 }
@@ -94,7 +94,7 @@ impl Project {
     pub fn commit(&mut self, site: &Site) {
         self.checkout = Checkout::new(site, &self.name, self.port, &self.traits, self.release);
         self.checkout.files.iter().for_each(|(path, text)| write(&self.directory().join(path), text, 0o644));
-        self.shell("git init -q && git add -f . && git -c user.name=dev -c user.email=dev@example.com commit -q --allow-empty -m edit");
+        self.shell("git init -q && git add -f . ':!.env' && git -c user.name=dev -c user.email=dev@example.com commit -q --allow-empty -m edit");
         for role in ["web", "db"] {
             let image = self.checkout.compose["services"][role]["image"].as_str().expect("it has an image");
             if self.images.insert(image.into()) {
@@ -120,6 +120,15 @@ impl Project {
         let mut command = Command::new("sh");
         command.args(["-c", script]).current_dir(self.directory()).env("GIT_CONFIG_GLOBAL", "/dev/null");
         assert_success(script, &command.output().expect("sh runs"));
+    }
+
+    /// A clone with a copy of `.env`, in which `script` has run.
+    pub fn clone_with(&self, script: &str) -> tempfile::TempDir {
+        let clone = tempfile::tempdir().expect("a temporary directory");
+        let path = clone.path().display();
+        // Debian and Ubuntu differ in their users' default umask.
+        self.shell(&format!("umask 002 && git clone -q . {path} && cp .env {path} && cd {path} && {script}"));
+        clone
     }
 
     pub fn administrator(&self) -> Caller {

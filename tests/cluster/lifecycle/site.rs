@@ -22,7 +22,7 @@ pub const LOGIN: (&str, &str) = ("ann", "s3cret-word");
 pub const HTPASSWD: &str = "ann:$2b$04$S3h99kGfrMTSRPWtgECm3uHlxcOV6CF6Ve2nM7viLhHUKpw3e9J1W\n";
 const DISK_BYTES: u64 = 4 << 30;
 /// Runs a command in a directory that only it can see. Questions are answered with yes.
-const HIDDEN: &str = r#"mount --no-mtab --bind "$0" /mnt && cd /mnt && echo y | timeout 240 "$@" 2>&1"#;
+const HIDDEN: &str = r#"mount --no-mtab --bind "$0" /mnt && cd "/mnt/$BELOW" && echo y | timeout 240 "$@" 2>&1"#;
 
 pub struct Site {
     _registry: Server,
@@ -43,6 +43,8 @@ pub struct Caller {
     pub project: String,
     pub host: Option<u8>,
     pub checkout: Option<PathBuf>,
+    /// The directory of the checkout in which the command runs. If there is one, it gives the project its name.
+    pub below: String,
     pub token: Option<String>,
     /// The command line to use instead of the one that the hosts have.
     pub binary: Option<PathBuf>,
@@ -116,7 +118,8 @@ impl Site {
         command.arg(caller.binary.clone().unwrap_or_else(|| self.path("swarm").into()));
         command.arg("-H").arg(self.cluster.docker_host(caller.host.unwrap_or_else(|| self.manager())));
         command.args(line.split_whitespace()).env_clear().env("PATH", "/usr/bin:/bin").env("HOME", self.dir.path());
-        command.env("SWARM_BACKUP_PASSPHRASE", "a passphrase for tests").env("COMPOSE_PROJECT_NAME", &caller.project);
+        command.env("SWARM_BACKUP_PASSPHRASE", "a passphrase for tests").env("BELOW", &caller.below);
+        command.envs(caller.below.is_empty().then_some(("COMPOSE_PROJECT_NAME", &caller.project)));
         let output =
             command.envs(caller.token.iter().map(|token| ("SWARM_TOKEN", token))).output().expect("unshare runs");
         Output {

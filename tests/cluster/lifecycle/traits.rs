@@ -104,6 +104,11 @@ pub const TRAITS: &[Trait] = &[
         it.push("web", "env_file", "web.env");
         it.facts.insert("web greeting".into(), greeting);
     }),
+    of("dotenv", None, |it, _| {
+        it.file(".env", "SETTING=production\n");
+        it.append("web", "SETTING", "${SETTING:-development}");
+        it.facts.insert("web setting".into(), "production".into());
+    }),
     of("migration", Some("volume"), |it, _| {
         it.service("migrate", "migrate")["restart"] = json!("no");
         it.web()["depends_on"]["migrate"] = json!({ "condition": "service_completed_successfully" });
@@ -148,7 +153,11 @@ pub const TRAITS: &[Trait] = &[
         }
     }),
     of("route", None, |it, _| {
-        it.push("web", "x-routes", json!({ "host": format!("{}.test", it.name), "port": 80, "tls": "off" }));
+        it.push(
+            "web",
+            "x-routes",
+            json!({ "host": format!("${{DOMAIN:-{}.test}}", it.name), "port": 80, "tls": "off" }),
+        );
     }),
     of("password", Some("route"), |it, _| {
         it.secret("staff", HTPASSWD);
@@ -160,7 +169,8 @@ pub const TRAITS: &[Trait] = &[
             it.web()["x-routes"][0]["check"] = json!("/");
         }
     }),
-    of("published-port", None, |it, _| it.push("web", "ports", format!("{}:80", it.port))),
+    // With an address, because it is meant to be public also beside a route with a password.
+    of("published-port", None, |it, _| it.push("web", "ports", format!("0.0.0.0:${{PORT:-{}}}:80", it.port))),
     // It changes who deploys, and no file.
     of("token", None, |_, _| ()),
 ];
@@ -209,6 +219,8 @@ impl Checkout {
         it.service("db", "serve")["image"] = json!(format!("{name}-db:0"));
         it.service("web", "serve")["deploy"]["update_config"] = json!({ "failure_action": "rollback" });
         it.append("web", "PEERS", "db");
+        it.file(".gitignore", "/.env\n/compose.override.yaml\n");
+        it.file(".env", "");
         it.facts.insert("web version".into(), release.code.to_string());
         if release.is_broken {
             it.append("web", "BROKEN", "yes");
