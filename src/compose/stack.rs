@@ -40,6 +40,8 @@ pub struct Stack {
     pub services: Vec<StackService>,
     /// Mounts of paths on the client, in the order of the files. Empty in [`super::Dialect::Stack`].
     pub local_mounts: Vec<LocalMount>,
+    /// The names of the volumes that the files declare, by key. That is how a mount such as `./data` gets another volume.
+    pub volume_names: BTreeMap<String, String>,
     /// Of volumes that no service mounts yet. Empty in [`super::Dialect::Stack`].
     pub unattached_backups: Vec<super::VolumeBackup>,
     /// To be attached once all volumes have their names. `None` in [`super::Dialect::Stack`], where it has been.
@@ -226,7 +228,9 @@ pub(crate) fn build(
     }
     local_mounts::check_choices(&mut context);
     services.sort_by(|a, b| a.spec.name.cmp(&b.spec.name));
+    let volumes = root.get("volumes").map_or(&[][..], Node::entries).iter();
     let mut stack = Stack {
+        volume_names: volumes.map(|entry| (entry.key.clone(), context.full_name("volumes", &entry.key))).collect(),
         name: name.to_owned(),
         networks: Vec::new(),
         external_networks: BTreeSet::new(),

@@ -355,7 +355,10 @@ pub fn plan(stack: &mut Stack, checkout: &Checkout, deployed: &Deployed) -> Resu
     let mut decided = Vec::new();
     for (name, mounts) in by_name {
         let Some(first) = all.iter().find(|local| local.name == name) else { continue };
-        let volume = |kind: &str| format!("{}_{kind}{}", stack.name, slug(name));
+        let volume = |kind: &str| {
+            let key = format!("{kind}{}", slug(name));
+            stack.volume_names.get(&key).cloned().unwrap_or_else(|| format!("{}_{key}", stack.name))
+        };
         let is_mounted_writable = mounts.iter().any(|local| is_writable(stack, local));
         let mut source = Source {
             first,

@@ -488,3 +488,10 @@ fn a_fixed_address_beside_the_host_s_network_draws_a_warning() {
 
 #[path = "mounts/database_tests.rs"]
 mod databases;
+
+#[test]
+fn the_volume_of_a_directory_can_have_a_name_of_its_own() {
+    let top = "volumes: {dir-uploads: {name: old_dir-uploads}}";
+    let outcome = Project::with(&[]).outcome("./uploads:/uploads", top, &Deployed::default());
+    assert_eq!(outcome, "volume old_dir-uploads (absent here)");
+}
