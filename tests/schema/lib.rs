@@ -167,7 +167,9 @@ fn error_faults(method: &str, answer: Answer<'_>) -> Vec<String> {
     }
     let value: Value = serde_json::from_slice(answer.body).unwrap_or_default();
     let says = value["message"].as_str().is_some_and(|words| !words.is_empty());
-    let alone = value.as_object().is_some_and(|fields| fields.len() == 1);
+    // A refusal of ours adds its hazards, which Docker's clients ignore.
+    let is_known = |field: &String| field == "message" || field == "Hazards" && answer.status == 409;
+    let alone = value.as_object().is_some_and(|fields| fields.keys().all(is_known));
     if method != "HEAD" && !(says && alone) {
         faults.push(format!("no error response: {}", String::from_utf8_lossy(answer.body)));
     }

@@ -34,7 +34,7 @@ async fn it_makes_changes_and_removes_services() {
     let create = ["service", "create", "-d", "--name", "web", "--replicas", "2", "-p", "8080:80", "--env", "A=1"];
     let more = [
         "--mount",
-        "type=volume,source=data,target=/data",
+        "type=volume,source=data,target=/cache",
         "--limit-memory",
         "64m",
         "--constraint",
@@ -74,7 +74,7 @@ services:
     networks: { front: { aliases: [w] } }
     secrets: [key]
     configs: [{ source: conf, target: /conf }]
-    volumes: ["data:/data"]
+    volumes: ["data:/cache"]
     healthcheck: { test: ["CMD", "true"], interval: 5s }
     logging: { driver: json-file, options: { max-size: 1m } }
     deploy:

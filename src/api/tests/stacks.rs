@@ -54,10 +54,10 @@ async fn a_stack_is_deployed_and_brought_back_as_a_whole() {
     let numbers: Vec<_> = stack.json()["Revisions"].as_array().unwrap().iter().map(|r| r["Revision"].clone()).collect();
     assert_eq!(numbers, [2, 1]);
 
-    let tried = world.post("/stacks/shop/rollback?dryRun=1&accept=secret-reverted", Value::Null).await.json();
+    let tried = world.post("/stacks/shop/rollback?dryRun=1", Value::Null).await.json();
     assert_eq!(actions(&tried), pairs(&[("update", "shop_key"), ("update", "shop_web")]));
     assert_eq!(image(&world).await, "web:2");
-    let told = world.post("/stacks/shop/rollback?accept=secret-reverted", json!({ "Author": "bob" })).await.json();
+    let told = world.post("/stacks/shop/rollback", json!({ "Author": "bob" })).await.json();
     assert_eq!((told["Revision"].as_u64(), told["Restores"].as_u64()), (Some(3), Some(1)));
     world.cluster.settle();
     assert_eq!(image(&world).await, "web:1");
@@ -123,7 +123,7 @@ async fn a_content_is_kept_for_as_long_as_a_revision_needs_it_and_no_longer() {
     deploy(&world, bare.clone()).await;
     assert!(world.cluster.view().services().next().is_none(), "no service remembers it");
     assert_eq!(kept(), [1]);
-    let back = world.post("/stacks/shop/rollback?to=1", Value::Null).await;
+    let back = world.post("/stacks/shop/rollback?to=1&accept=secret-reverted", Value::Null).await;
     assert_eq!(back.status, StatusCode::OK, "{}", back.text());
     world.cluster.settle();
     assert_eq!(image(&world).await, "web:1");
@@ -152,8 +152,11 @@ async fn a_hazard_is_refused_until_an_administrator_accepts_it_and_the_audit_log
     use http_body_util::BodyExt as _;
     let world = World::manager();
     let token = world.post("/tokens/create", json!({ "Name": "ci", "Stacks": ["shop"] })).await.json();
-    deploy(&world, body("web:1", "b25l")).await;
-    deploy(&world, body("web:2", "dHdv")).await;
+    for mut release in [body("web:1", "b25l"), body("web:2", "dHdv")] {
+        // No node runs its tasks, so only an update without any completes.
+        release["Services"][0]["Mode"] = json!({ "Replicated": { "Replicas": 0 } });
+        deploy(&world, release).await;
+    }
     for query in ["", "?dryRun=1", "?accept=guard-removed"] {
         let refused = world.post(&format!("/stacks/shop/rollback{query}"), json!({})).await;
         assert_eq!(refused.status, StatusCode::CONFLICT, "{query}");

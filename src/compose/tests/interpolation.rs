@@ -48,3 +48,27 @@ proptest! {
         let _ = decode(&bytes);
     }
 }
+
+#[test]
+fn the_source_report_names_the_variables_and_env_files_that_a_project_uses() {
+    let project = Project { files: &[("/project/web.env", "MODE=fast\n")], ..COMPOSE };
+    let text = "
+services:
+  web:
+    image: web:${TAG:-1}
+    environment: {A: '${HOME}', B: '${EMPTY_VAR}', FROM_CALLER: null, NOT_PASSED: null}
+    env_file: [web.env, {path: local.env, required: false}]
+    volumes: [/srv/media:/media]
+networks: {default: {internal: true}}
+x-mounts: {/srv/media: host}
+";
+    let Loaded { stack, warnings, .. } = project.load(&[text]);
+    let report = stack.source_report();
+    assert_eq!(warnings, []);
+    assert_eq!(report.source.variables, ["FROM_CALLER", "HOME"]);
+    assert_eq!(report.unset_variables, ["NOT_PASSED", "TAG"]);
+    let env_files =
+        Vec::from_iter(report.source.env_files.iter().map(|file| (file.path.as_str(), file.variables.concat())));
+    assert_eq!(env_files, [("/project/local.env", String::new()), ("/project/web.env", "MODE".to_owned())]);
+    assert_eq!([report.source.shared_paths, report.source.internal_networks], [["/srv/media"], ["shop_default"]]);
+}

@@ -54,8 +54,12 @@ pub(super) struct World(Store);
 
 impl World {
     pub(super) fn new(nodes: u128) -> Self {
+        Self::at_level(nodes, 2)
+    }
+
+    fn at_level(nodes: u128, feature_level: u32) -> Self {
         let cluster = Cluster::new(ClusterId(1), ClusterSpec::default(), ClusterCa::default());
-        let cluster = Object::Cluster(Arc::new(Cluster { feature_level: 2, ..cluster }));
+        let cluster = Object::Cluster(Arc::new(Cluster { feature_level, ..cluster }));
         Self(Store::restore(1, (1..=nodes).map(|id| node(id, NodeState::Ready)).chain([cluster])))
     }
 
@@ -301,8 +305,7 @@ fn a_fresh_upload_is_repaired_once_a_service_has_it() {
 
 #[test]
 fn a_stack_s_last_build_is_never_another_stack_s() {
-    let mut world = World::new(1);
-    world.commit(&Txn { changes: vec![Change::FeatureLevel { level: 5 }], ..Txn::default() }).unwrap();
+    let mut world = World::at_level(1, 5);
     let build = |world: &mut World, number, stack| {
         let staged = stage(&world.view(), upload("app:1", None, vec![content(number, "amd64", &[1])]), NOW);
         world.commit(&staged.unwrap()).unwrap();

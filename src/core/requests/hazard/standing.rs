@@ -5,7 +5,6 @@ use super::data::is_external;
 use super::{Data, Harm, Hazard, ProjectDeploy, Proposal, data_of};
 use crate::database::{self, Engine};
 use crate::guard::{self, Exposure};
-use crate::health::{Kind, Problem};
 use crate::model::*;
 use crate::store::View;
 use crate::{WallTime, scheduler, spec};
@@ -253,7 +252,7 @@ fn problem(hazard: Hazard, now: WallTime) -> Option<Problem> {
         Harm::NetworkOpen { network } => format!("its files declare network {network} as internal, and it is not"),
         _of_a_change => return None,
     };
-    let kind = if hazard.service.is_empty() { Kind::Stack } else { Kind::Service };
+    let kind = if hazard.service.is_empty() { ProblemKind::Stack } else { ProblemKind::Service };
     let problem = Problem::new(kind, hazard.object(), hazard.code().name(), now, message, hazard.harm.remedy());
     let is_critical = matches!(hazard.harm, Harm::SecondServer { .. });
     Some(Problem { stack: hazard.stack, ..problem }.critical_if(is_critical))

@@ -38,3 +38,39 @@ pub fn report(project: &Project, repository: &Repository) -> Result<SourceReport
     }
     Ok(report)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::super::location::Location;
+    use super::*;
+    use clap::Parser as _;
+
+    #[derive(clap::Parser)]
+    struct Line {
+        #[command(flatten)]
+        location: Location,
+    }
+
+    #[test]
+    fn files_that_other_clones_lack_are_local() {
+        let checkout = tempfile::tempdir().unwrap();
+        let script = "git init -q && mkdir app && cd app && echo 'services: {web: {image: x, env_file: [a.env, b.env]}}' > compose.yaml \
+            && touch a.env && git add . && git -c user.name=dev -c user.email=dev@example.com commit -qm first \
+            && echo B=1 > b.env && echo 'services: {}' > mine.yaml";
+        assert!(
+            std::process::Command::new("sh").args(["-c", script]).current_dir(&checkout).status().unwrap().success()
+        );
+        let directory = checkout.path().join("app");
+        let [first, second] = ["compose.yaml", "mine.yaml"].map(|name| directory.join(name).display().to_string());
+        let project =
+            Line::parse_from(["deploy", "-f", &first, "-f", &second]).location.open().unwrap().load().unwrap();
+
+        let SourceReport { source, is_stack_named, .. } = report(&project, &Repository::of(&directory)).unwrap();
+        let files = source.files.iter().map(|file| (file.path.as_str(), file.is_local));
+        let env_files = source.env_files.iter().map(|file| (file.path.as_str(), file.is_local));
+        let expected = [("compose.yaml", false), ("mine.yaml", true), ("a.env", false), ("b.env", true)];
+        assert_eq!(Vec::from_iter(files.chain(env_files)), expected);
+        let origin = source.origin.unwrap();
+        assert_eq!((origin.root_commit.len(), origin.directory.as_str(), is_stack_named), (40, "app", false));
+    }
+}

@@ -446,7 +446,8 @@ fn an_unchanged_deploy_of_a_stack_from_an_earlier_release_is_not_refused() {
     project.report.source.internal_networks = vec!["back".to_owned()];
     project.accept(&mut world);
     let recorded = Stack::clone(world.view().stack_by_name("shop").unwrap());
-    world.change(vec![crate::store::Change::Replace(Stack { source: None, ..recorded }.into())]);
+    let unrecorded = crate::store::Object::Stack(Stack { source: None, ..recorded }.into());
+    world.change(vec![crate::store::Change::Replace(unrecorded)]);
 
     let changed = Project { services: vec![server("web:2")], ..project.clone() };
     assert_eq!(changed.codes(&mut world), [Code::LocalOverride, Code::NetworkOpen]);
