@@ -276,6 +276,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
     ),
     ("controller", &["store"]),
     ("copies", &["feature", "location", "spec", "store", "volume"]),
+    ("database", &["store"]),
     ("database_files", &[]),
     ("dependency", &["plan", "store"]),
     ("dispatch", &["fabric", "feature", "lease", "store"]),
@@ -464,11 +465,11 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
             "volume_move",
         ],
     ),
-    ("store", &["audit_log", "constraint", "feature", "guard", "logging", "spec"]),
+    ("store", &["audit_log", "constraint", "database", "feature", "guard", "logging", "spec"]),
     ("template", &[]),
     ("trust", &["feature", "spec", "store"]),
     ("units", &[]),
-    ("volume", &["constraint", "group", "pod", "spec", "store", "template"]),
+    ("volume", &["constraint", "database", "group", "pod", "spec", "store", "template"]),
     (
         "volume_move",
         &[
