@@ -1693,6 +1693,7 @@ paths:
       parameters:
         - {$ref: "#/parameters/id"}
         - {name: node, in: query, type: string, required: true, description: The node's name or ID}
+        - {name: import, in: query, type: string, description: Fails unless the copy has this `UnusedImport`}
       responses:
         "204": {description: Deleted}
         default: {$ref: "#/responses/error"}
@@ -1729,6 +1730,7 @@ paths:
       parameters:
         - {$ref: "#/parameters/id"}
         - {$ref: "#/parameters/node"}
+        - {name: import, in: query, type: string, description: "An ID of your choice, which a manager stores as the copy's `UnusedImport`"}
         - {name: archive, in: body, required: true, schema: {type: string, format: binary}}
       responses:
         "204": {description: Imported}
@@ -2815,10 +2817,11 @@ definitions:
           properties:
             NodeID: {type: string}
             Node: {type: string}
-            State: {type: string, enum: [current, old copy, separate copy, not placed, missing, unreachable, outdated, replaced, newer copy]}
+            State: {type: string, enum: [current, old copy, separate copy, not placed, missing, unreachable, outdated, replaced, newer copy, equal copy, incoming copy, restored copy, given-up copy, unknown]}
             Generation: {type: integer, format: int64, x-nullable: true}
             Size: {type: integer, format: int64, description: -1 if unknown}
             Users: {type: array, items: {type: string}}
+            UnusedImport: {type: string, x-nullable: true, description: "The ID of the import that filled it, until a container is given the volume"}
 
   Info:
     type: object

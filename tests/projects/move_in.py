@@ -27,6 +27,8 @@ TESTS: dict[str, Callable[[Site], None]] = {
     "rejections": small.rejections,
     "source-tree": small.source_tree,
     "interruptions": small.interruptions,
+    "deployed-elsewhere": small.deployed_elsewhere,
+    "unreadable": small.unreadable,
     "stack": small.stack,
     "two-hosts": small.two_hosts,
 }

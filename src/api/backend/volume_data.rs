@@ -20,7 +20,10 @@ pub trait VolumeData: Send + Sync + 'static {
     fn export<'a>(&'a self, name: &'a str) -> Answer<'a, Archive>;
 
     /// Creates the volume from a tar archive, or fills an empty one that is not in use. All or nothing.
-    fn import<'a>(&'a self, name: &'a str, archive: Upload) -> Answer<'a, ()>;
+    fn import<'a>(&'a self, name: &'a str, archive: Upload, import_id: Option<&'a str>) -> Answer<'a, ()>;
+
+    /// Deletes the volume. `Conflict` unless the import with this ID filled it and no container has had it since.
+    fn remove_import<'a>(&'a self, name: &'a str, import_id: &'a str) -> Answer<'a, ()>;
 
     /// On the target: the index of its staged copy. `None` if this move has already installed the volume.
     fn begin_pass<'a>(&'a self, name: &'a str, arrival: &'a Arrival) -> Answer<'a, Option<Archive>>;

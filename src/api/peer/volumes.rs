@@ -96,9 +96,14 @@ impl VolumeData for Peer {
         Box::pin(async move { self.request(Method::GET, path, Body::empty()).await.map(download) })
     }
 
-    fn import<'a>(&'a self, name: &'a str, archive: Upload) -> Answer<'a, ()> {
-        let path = format!("/{}/archive", escape(name));
+    fn import<'a>(&'a self, name: &'a str, archive: Upload, import_id: Option<&'a str>) -> Answer<'a, ()> {
+        let path = format!("/{}/archive?import={}", escape(name), escape(import_id.unwrap_or_default()));
         Box::pin(async move { self.request(Method::PUT, path, Body::from_stream(archive)).await.map(drop) })
+    }
+
+    fn remove_import<'a>(&'a self, name: &'a str, import_id: &'a str) -> Answer<'a, ()> {
+        let path = format!("/{}?import={}", escape(name), escape(import_id));
+        Box::pin(async move { self.request(Method::DELETE, path, Body::empty()).await.map(drop) })
     }
 
     fn begin_pass<'a>(&'a self, name: &'a str, arrival: &'a Arrival) -> Answer<'a, Option<Archive>> {

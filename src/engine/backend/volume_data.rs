@@ -49,6 +49,9 @@ impl BoundVolumeData {
             Err(_) if is_one_of_all => None,
             held => held.map_err(|error| internal(&error))?,
         };
+        let name = volume.name.clone();
+        let volumes = self.engine.volumes.clone();
+        let unused_import = self.run(move |_| Ok(volumes.unused_import(&name))).await?;
         let size = match sizes && plain {
             true => self.run(move |_| Ok(usage::bytes(&volume.mountpoint))).await?,
             false => 0,
@@ -56,6 +59,7 @@ impl BoundVolumeData {
         Ok(VolumeCopy {
             plain,
             held,
+            unused_import,
             size_bytes: size.unsigned_abs(),
             in_use: !users.is_empty(),
             standalone_users: users.iter().filter_map(standalone).map(|spec| name_of(&spec)).collect(),
@@ -125,12 +129,21 @@ impl VolumeData for BoundVolumeData {
         self.run(move |transfers| transfers.export(&name))
     }
 
-    fn import<'a>(&'a self, name: &'a str, archive: Upload) -> Answer<'a, ()> {
+    fn import<'a>(&'a self, name: &'a str, archive: Upload, import_id: Option<&'a str>) -> Answer<'a, ()> {
         Box::pin(async move {
             let (owned, archive) = (name.to_owned(), reader(archive));
-            if self.run(move |transfers| transfers.import(&owned, archive)).await? {
+            let import_id = import_id.map(str::to_owned);
+            if self.run(move |transfers| transfers.import(&owned, archive, import_id.as_deref())).await? {
                 self.engine.events.tell("volume", "create", name, super::volumes::driver());
             }
+            Ok(())
+        })
+    }
+
+    fn remove_import<'a>(&'a self, name: &'a str, import_id: &'a str) -> Answer<'a, ()> {
+        Box::pin(async move {
+            self.engine.volumes.remove_import(name, import_id).await.map_err(|error| failure(error.into()))?;
+            self.engine.events.tell("volume", "destroy", name, super::volumes::driver());
             Ok(())
         })
     }

@@ -24,6 +24,7 @@ impl Volumes {
         check(holder)?;
         self.watches.mark_used(name);
         check(name)?;
+        self.clear_import_mark(name).await?;
         let volume = self.read(name)?;
         if volume.options.is_empty() {
             return Ok(volume);

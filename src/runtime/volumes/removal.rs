@@ -16,8 +16,14 @@ impl Volumes {
         if let Some(volume) = self.read(name).ok().filter(|volume| volume.plugin().is_some()) {
             self.remove_from_plugin(&volume).await?;
         }
+        self.remove_if(name, || Ok(())).await
+    }
+
+    /// Removes the volume's directory unless `may_remove` fails, which runs under the lock.
+    pub(super) async fn remove_if(&self, name: &str, may_remove: impl FnOnce() -> Result<()>) -> Result<()> {
         let guard = self.changing.clone().lock_owned().await;
         self.read_or_placeholder(name)?;
+        may_remove()?;
         let dir = self.dir.join(name);
         let this = self.clone();
         let name = name.to_owned();

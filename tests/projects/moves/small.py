@@ -2,6 +2,7 @@
 
 import json
 import shutil
+from pathlib import Path
 from urllib.request import ProxyHandler, build_opener
 
 from harness.deployment import eventually
@@ -153,6 +154,41 @@ def interruptions(site: Site) -> None:
     eventually(lambda: check("1 late" in report(site), "a write during the interruption is lost"), timeout=20)
     site.swarm("deploy", "--undo", "--yes")
     check("has these volumes already" in site.move(status=1), "a second move overwrites what the cluster has written")
+
+
+def deployed_elsewhere(site: Site) -> None:
+    """The move is interrupted before it learns that a copy is complete, and somebody else deploys on that copy."""
+    site.start_docker()
+    site.import_busybox()
+    db = SERVICE | {"volumes": MOUNTS[:1], "stop_grace_period": "1s"}
+    site.write("compose.yaml", json.dumps({"services": {"db": db}, "volumes": {"named": {}}}))
+    site.docker.compose(site.checkout, "up", "--detach")
+    site.move_until("Copied shop_named")
+    [path] = (site.work / ".swarm/projects").glob("**/moves/*.json")
+    journal = json.loads(path.read_text())
+    journal["phase"], journal["transfers"]["shop_named"]["stage"] = "Copying", "Sending"
+    path.write_text(json.dumps(journal))
+    site.swarm("stack", "deploy", "--detach=false", "-c", "compose.yaml", "shop")
+    site.swarm("service", "exec", "shop_db", "sh", "-c", "echo newer > /named/row")
+    site.swarm("stack", "rm", "--detach=false", "shop")
+
+    check("add --yes" in site.swarm("deploy", "--undo", status=1), "the old side starts without a question")
+    check("has these volumes already" in site.move(status=1), "the move replaces what the cluster has written")
+    check("Keeping volume shop_named" in site.swarm("deploy", "--undo", "--yes"), "the volume is not kept")
+    check("newer" in site.swarm("volume", "export", "shop_named"), "the cluster's write is lost")
+
+
+def unreadable(site: Site) -> None:
+    """Docker leaves files below a path of more than 4,096 bytes out of its archives."""
+    start(site, on_a_node=False)
+    before = state(site)
+    volume = Path(site.docker("volume", "inspect", "--format={{.Mountpoint}}", "shop_named").strip())
+    for place in (volume, site.checkout / "uploads"):
+        run("mkdir", "-p", place.joinpath("deep", *["d" * 200] * 22))
+        said = site.move(status=1)
+        check("Docker cannot send all of" in said and "Nothing was stopped" in said, said)
+        run("rm", "-r", place / "deep")
+    check_equal("Docker's side", state(site), before)
 
 
 def stack(site: Site) -> None:

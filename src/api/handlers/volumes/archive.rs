@@ -27,6 +27,11 @@ fn chosen_node(call: &Call, view: &View, name: &str) -> Result<Option<NodeId>, A
     }
 }
 
+/// The ID by which an importer can later delete its own copy, and no other.
+pub(super) fn import_id(call: &Call) -> Option<&str> {
+    Some(call.query.text("import")).filter(|id| !id.is_empty())
+}
+
 /// `GET`.
 pub async fn export(call: Call, name: &str) -> Outcome {
     let cluster = &call.ports.cluster;
@@ -51,14 +56,16 @@ pub async fn import(mut call: Call, name: &str) -> Outcome {
     let archive = upload(&mut call);
     let status = call.ports.cluster.status();
     if !status.manager && call.query.text("node").is_empty() {
-        call.ports.local.volume_data()?.import(name, archive).await?;
+        call.ports.local.volume_data()?.import(name, archive, None).await?;
         return empty(StatusCode::NO_CONTENT);
     }
     let view = call.view().await?;
     let node = chosen_node(&call, &view, name)?.or(status.node);
     let node = node.ok_or_else(|| ApiError::unavailable("this node has left the swarm"))?;
     check_holder(&view, name, node)?;
-    volumes_of(&call.ports, node)?.import(name, archive).await?;
+    // An earlier release would use the volume and leave the ID in place.
+    let id = import_id(&call).filter(|_| feature::level(&view) >= 5);
+    volumes_of(&call.ports, node)?.import(name, archive, id).await?;
     // The data is in place, and must not be left unrecorded.
     call.has_committed = true.into();
     let stamp = super::cluster::stamp_on(&call, &view, node, name).await.ok();

@@ -152,15 +152,17 @@ fn copies(
         json!({
             "NodeID": node.to_string(),
             "Node": view.node_name(node),
-            "State": state,
+            "State": state(node).as_str(),
             "Generation": stamp.map(|stamp| stamp.generation),
             "Size": copy.flatten().filter(|copy| copy.plain).map_or(json!(-1), |copy| json!(copy.size_bytes)),
             "Users": users,
+            "UnusedImport": copy.flatten().and_then(|copy| copy.unused_import.as_ref()),
         })
     };
     if let Some(volume) = record {
         warnings.extend(swarm_core::copies::problem(view, volume).filter(|_| volume.moving.is_none()));
-        let separate = others.iter().filter(|node| !volume.stale.contains(node)).map(|node| view.node_name(*node));
+        let is_separate = |node: &&NodeId| matches!(state(**node), CopyState::Separate | CopyState::GivenUp);
+        let separate = others.iter().filter(is_separate).map(|node| view.node_name(*node));
         let (separate, holder) = (separate.collect::<Vec<_>>().join(", "), view.node_name(volume.node));
         if !separate.is_empty() {
             warnings.push(format!("volume {name} is held by {holder}, and separate copies exist on {separate}"));
@@ -288,11 +290,14 @@ pub(super) async fn stamp_on(call: &Call, view: &View, node: NodeId, name: &str)
     })
 }
 
-/// Deletes the copy on `node`, with the containers of ended tasks that used it.
+/// Deletes the copy on `node`, with the containers of ended tasks that used it. With `import=ID`, the node deletes it only
+/// if that import filled it and no container has had it since.
 pub async fn remove_copy(call: Call, name: &str) -> Outcome {
     let view = call.view().await?;
     let node = lookup::node(&view, call.query.text("node"))?;
-    if feature::supported_by(node) < 3 {
+    let import_id = super::archive::import_id(&call);
+    // An earlier release would ignore the condition.
+    if feature::supported_by(node) < if import_id.is_some() { 5 } else { 3 } {
         let message = format!("node {} cannot remove volumes for a manager: upgrade it first", node.display_name());
         return Err(ApiError::new(StatusCode::CONFLICT, message));
     }
@@ -302,7 +307,11 @@ pub async fn remove_copy(call: Call, name: &str) -> Outcome {
             format!("volume {name} is being moved; wait, or cancel the move"),
         ));
     }
-    volumes_of(&call.ports, node.id)?.remove(name).await?;
+    let volumes = volumes_of(&call.ports, node.id)?;
+    match import_id {
+        Some(id) => volumes.remove_import(name, id).await?,
+        None => volumes.remove(name).await?,
+    }
     empty(StatusCode::NO_CONTENT)
 }
 

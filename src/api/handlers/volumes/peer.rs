@@ -2,6 +2,7 @@
 //!
 //! It is served only on connections that managers open to a node, never to API clients.
 
+use super::archive::import_id;
 use crate::backend::{Archive, Arrival, Failure, VolumeData};
 use crate::handlers::images::upload;
 use crate::peer::client::{from_json, to_json};
@@ -63,7 +64,8 @@ pub async fn export(mut call: Call, name: &str) -> Outcome {
 
 pub async fn import(mut call: Call, name: &str) -> Outcome {
     let local = accept(&mut call)?;
-    local.import(name, upload(&mut call)).await?;
+    let archive = upload(&mut call);
+    local.import(name, archive, import_id(&call)).await?;
     empty(StatusCode::NO_CONTENT)
 }
 
@@ -98,7 +100,11 @@ pub async fn seal(mut call: Call, name: &str) -> Outcome {
 }
 
 pub async fn remove(mut call: Call, name: &str) -> Outcome {
-    accept(&mut call)?.remove(name).await?;
+    let local = accept(&mut call)?;
+    match import_id(&call) {
+        Some(id) => local.remove_import(name, id).await?,
+        None => local.remove(name).await?,
+    }
     empty(StatusCode::NO_CONTENT)
 }
 

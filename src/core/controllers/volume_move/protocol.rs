@@ -20,6 +20,8 @@ pub struct VolumeCopy {
     pub standalone_users: Vec<String>,
     /// `None` from earlier releases, and for a volume that is not plain.
     pub held: Option<HeldCopy>,
+    /// The ID of the import that filled it, until a container is given the volume.
+    pub unused_import: Option<String>,
 }
 
 /// The named volumes of a node.

@@ -13,6 +13,7 @@ mod error;
 mod format;
 #[cfg(any(test, feature = "fuzzing"))]
 pub mod fuzzing;
+mod import_mark;
 mod index;
 mod inode;
 mod receive;
@@ -301,7 +302,8 @@ impl Transfers {
     }
 
     /// Fills an empty, unused volume from a tar archive, or creates it. All or nothing. Returns whether it is new.
-    pub fn import(&self, name: &str, archive: impl Read) -> Result<bool> {
+    /// With an `import_id`, [`Volumes::remove_import`] can take the copy back.
+    pub fn import(&self, name: &str, archive: impl Read, import_id: Option<&str>) -> Result<bool> {
         check(name)?;
         let watch = self.volumes.watches.watch(name);
         let existing = self.check_importable(name)?;
@@ -310,6 +312,7 @@ impl Transfers {
         let imported = staging::open_data(&staging).and_then(|root| {
             archive::import(archive, root.try_clone().map_err(at(b""))?)?;
             syncfs(root.as_raw_fd()).map_err(at(b""))?;
+            import_id.map_or(Ok(()), |id| import_mark::write(&staging, id))?;
             self.volumes.swap_in(&staging, &volume, "", None, &watch, || {
                 let filled = self.check_importable(name)?.and(self.volumes.held(name)?);
                 Ok(filled.map(|copy| match copy.stamp.origin {

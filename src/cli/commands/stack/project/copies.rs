@@ -34,6 +34,8 @@ pub struct NodeCopy {
     /// Negative if unknown.
     pub size: i64,
     pub users: Vec<String>,
+    /// The ID of the import that filled it, until a container is given the volume.
+    pub unused_import: Option<String>,
 }
 
 impl Inventory {
@@ -67,10 +69,19 @@ impl Volume {
 
     /// Deletes every copy, and the record that would make a task wait for them.
     pub async fn delete(&self, client: &Client) -> Result<()> {
+        self.delete_copies(client, None).await
+    }
+
+    /// As [`Self::delete`], but a node refuses unless its copy has only what this import delivered.
+    pub async fn delete_import(&self, client: &Client, import_id: &str) -> Result<()> {
+        self.delete_copies(client, Some(import_id)).await
+    }
+
+    async fn delete_copies(&self, client: &Client, import_id: Option<&str>) -> Result<()> {
         let path = format!("/cluster-volumes/{}", segment(&self.name));
         for copy in &self.copies {
             eprintln!("Removing volume {} on {}", self.name, copy.node);
-            client.delete(&format!("{path}/copy"), &[("node", Some(&copy.node_id))]).await?;
+            client.delete(&format!("{path}/copy"), &[("node", Some(&copy.node_id)), ("import", import_id)]).await?;
         }
         match client.post(&format!("{path}/release"), &[], None).await {
             Err(error) if !error.is_not_found() => Err(error),

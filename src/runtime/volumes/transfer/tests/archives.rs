@@ -22,7 +22,7 @@ fn an_export_keeps_everything_for_import_and_for_tar() {
     let (host, outside, unpacked) = (Host::new(), tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     fill(&host.create("v"), outside.path());
     let archive = host.collect(host.transfers.export("v").unwrap());
-    assert!(host.transfers.import("w", &archive[..]).unwrap());
+    assert!(host.transfers.import("w", &archive[..], None).unwrap());
     assert_eq!(describe(&host.data("w")), describe(&host.data("v")));
     assert_filled(&host.data("w"), outside.path());
 
@@ -40,11 +40,11 @@ fn an_import_needs_an_empty_unused_volume_and_keeps_its_labels() {
     let (host, archive) = (Host::new(), archive_of(&[("file", tar::EntryType::Regular, "")]));
     host.create("v");
     host.in_use.store(true, Ordering::SeqCst);
-    assert!(matches!(host.transfers.import("v", &archive[..]), Err(TransferError::InUse { .. })));
+    assert!(matches!(host.transfers.import("v", &archive[..], None), Err(TransferError::InUse { .. })));
     host.in_use.store(false, Ordering::SeqCst);
-    assert!(!host.transfers.import("v", &archive[..]).unwrap());
+    assert!(!host.transfers.import("v", &archive[..], None).unwrap());
     assert_eq!(host.volumes.read("v").unwrap().labels["team"], "shop");
-    assert!(matches!(host.transfers.import("v", &archive[..]), Err(TransferError::NotEmpty { .. })));
+    assert!(matches!(host.transfers.import("v", &archive[..], None), Err(TransferError::NotEmpty { .. })));
 }
 
 #[test]
@@ -52,7 +52,10 @@ fn a_truncated_archive_leaves_nothing_behind() {
     let host = Host::new();
     let archive = archive_of(&[("a", tar::EntryType::Regular, ""), ("b", tar::EntryType::Regular, "")]);
     for cut in [0, 100, 512, 1024] {
-        assert!(matches!(host.transfers.import("v", &archive[..cut]), Err(TransferError::Archive { .. })), "{cut}");
+        assert!(
+            matches!(host.transfers.import("v", &archive[..cut], None), Err(TransferError::Archive { .. })),
+            "{cut}"
+        );
         assert!(matches!(host.volumes.read("v"), Err(VolumeError::NotFound(_))));
         assert_eq!(entries(&host.volumes.scratch_dir()), [] as [PathBuf; 0]);
     }
@@ -70,7 +73,29 @@ fn an_archive_cannot_reach_outside_its_volume() {
         archive_of(&[("out", Symlink, path), ("mine", Link, "out/secret")]),
     ];
     for archive in archives {
-        assert!(host.transfers.import("v", &archive[..]).is_err());
+        assert!(host.transfers.import("v", &archive[..], None).is_err());
         assert_eq!(describe(outside.path()), before);
     }
+}
+
+#[test]
+fn an_import_is_taken_back_only_by_its_id_and_before_any_container_has_had_it() {
+    let host = Host::new();
+    let archive = archive_of(&[("file", tar::EntryType::Regular, "")]);
+    for (name, id) in [("own", Some("1")), ("used", Some("1")), ("other", Some("2")), ("unmarked", None)] {
+        host.transfers.import(name, &archive[..], id).unwrap();
+    }
+    host.mount("used");
+    let host = host.restart();
+    for name in ["used", "other", "unmarked"] {
+        let refused = host.runtime.block_on(host.volumes.remove_import(name, "1"));
+        assert!(matches!(refused, Err(VolumeError::UsedMeanwhile(_))), "{name}: {refused:?}");
+        assert!(host.data(name).join("file").exists());
+    }
+    assert_eq!(host.volumes.unused_import("own").as_deref(), Some("1"));
+    host.runtime.block_on(host.volumes.remove_import("own", "1")).unwrap();
+    assert!(matches!(host.volumes.read("own"), Err(VolumeError::NotFound(_))));
+    // The mark goes with the data, so a later volume of that name is not the import's.
+    host.create("own");
+    assert_eq!(host.volumes.unused_import("own"), None);
 }

@@ -169,7 +169,7 @@ impl Move<'_> {
         for (name, wanted) in &matched.copies {
             let (known, existing, nodes) = (self.journal.transfers.get(name), inventory.get(name), planned(wanted));
             existing.map_or(Ok(()), Volume::check_reachable)?;
-            if let Some(volume) = existing.filter(|volume| known.is_none_or(|known| !known.is_all_of(volume))) {
+            if let Some(volume) = existing.filter(|volume| !self.journal.owns_unused(volume)) {
                 let all = matched.copies.keys().filter(|name| inventory.get(name).is_some());
                 return Err(CliError::hinted(
                     format!(
@@ -194,13 +194,24 @@ impl Move<'_> {
                 Some(known) => known.bytes,
                 None => self.docker.measure(&wanted.source, &self.journal.before).await?,
             };
+            let owners = match known.and_then(|known| known.owners.clone()) {
+                Some(owners) => owners,
+                None => self.docker.owners(&wanted.source, &self.journal.before).await?,
+            };
             let node =
                 existing.map(|it| it.copies[0].node_id.as_str()).or(nodes.first().copied()).unwrap_or(usual).to_owned();
             if existing.is_none() {
                 *needed.entry(node.clone()).or_insert(RESERVE_BYTES) += bytes;
             }
 
-            let transfer = Transfer { source: wanted.source.clone(), file: wanted.file.clone(), bytes, node, stage };
+            let transfer = Transfer {
+                source: wanted.source.clone(),
+                file: wanted.file.clone(),
+                bytes,
+                owners: Some(owners),
+                node,
+                stage,
+            };
             self.journal.transfers.insert(name.clone(), transfer);
         }
         let Some((id, bytes)) =

@@ -1,13 +1,15 @@
-//! Measures Docker's data, and streams it into the cluster's volumes.
+//! Streams Docker's data into the cluster's volumes.
 //!
 //! It is read through a container of our own, which mounts it read-only and is never started. The project's containers
 //! would not do: Docker Swarm removes them, and their archives include the mounts below a path.
 
-use super::docker::{Docker, Source, Survey, containers, failed};
-use super::journal::Transfer;
+use super::archive::Rewriter;
+use super::docker::{Docker, Survey, containers, failed};
+use super::journal::{Journal, Transfer};
+use super::owners::Owners;
 use crate::client::{Client, segment};
 use crate::error::{CliError, Result};
-use crate::json::{list, object, text};
+use crate::json::{object, text};
 use crate::output::progress::Board;
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use serde_json::json;
@@ -25,42 +27,6 @@ pub fn size(bytes: u64) -> String {
 }
 
 impl Docker {
-    /// The disk space that a source takes. Docker knows that only for volumes, and finds it for all of them at once.
-    pub async fn measure(&self, source: &Source, survey: &Survey) -> Result<u64> {
-        let mounts = survey.containers.iter().flat_map(|it| it.mounts.iter().map(move |mount| (it, mount)));
-        let (client, mounts) =
-            (&self.hosts[source.host], Vec::from_iter(mounts.filter(|(_, mount)| mount.source == *source)));
-        for (container, mount) in &mounts {
-            let output = self.exec(container, &["du", "-skH", &mount.target]).await.unwrap_or_default();
-            if let Some(Ok(kibibytes)) =
-                String::from_utf8_lossy(&output).split_whitespace().next().map(str::parse::<u64>)
-            {
-                return Ok(kibibytes.saturating_mul(1024));
-            }
-        }
-        let failed = failed(client, &format!("measure {}", source.name));
-        if source.is_volume {
-            let usage = client
-                .get_with("/system/df", &[("type", Some("volume")), ("verbose", Some("1"))])
-                .await
-                .map_err(&failed)?;
-            let mut volumes = list(&usage, "/Volumes").iter().chain(list(&usage, "/VolumeUsage/Items"));
-            if let Some(bytes) =
-                volumes.find(|it| it["Name"] == source.name).and_then(|it| it["UsageData"]["Size"].as_u64())
-            {
-                return Ok(bytes);
-            }
-        }
-        let (container, mount) = mounts
-            .first()
-            .ok_or_else(|| CliError::usage(format!("Docker does not know the size of {}", source.name)))?;
-        let archive = client
-            .take(&format!("/containers/{}/archive", container.id), &[("path", Some(&mount.target))])
-            .await
-            .map_err(&failed)?;
-        archive.body.try_fold(0, async |sum, chunk| Ok(sum + chunk.len() as u64)).await.map_err(failed)
-    }
-
     /// Returns its ID. While it exists, Docker deletes no anonymous volume that it mounts.
     pub async fn create_reader(&self, transfer: &Transfer, survey: &Survey) -> Result<String> {
         let (source, client) = (&transfer.source, &self.hosts[transfer.source.host]);
@@ -113,11 +79,12 @@ impl Docker {
     pub async fn copy(
         &self,
         reader: &str,
-        transfer: &Transfer,
+        journal: &Journal,
         cluster: &Client,
         volume: &str,
         quiet: bool,
     ) -> Result<()> {
+        let transfer = &journal.transfers[volume];
         let client = &self.hosts[transfer.source.host];
         let path = format!("{ROOT}/{}", if transfer.file.is_empty() { "." } else { &transfer.file });
         let archive = client.take(&format!("/containers/{reader}/archive"), &[("path", Some(&path))]).await;
@@ -125,8 +92,13 @@ impl Docker {
         let (sent, began) = (Arc::new(AtomicU64::new(0)), Instant::now());
         let counter = Arc::clone(&sent);
         let body = archive.inspect_ok(move |chunk| _ = counter.fetch_add(chunk.len() as u64, Ordering::Relaxed));
-        let (route, query) =
-            (format!("/volumes/{}/archive", segment(volume)), [("node", Some(transfer.node.as_str()))]);
+        let mut rewriter = transfer.owners.clone().filter(|owners| *owners != Owners::default()).map(Rewriter::new);
+        let body = body.map_err(std::io::Error::other).map(move |chunk| match &mut rewriter {
+            Some(rewriter) => rewriter.push(&chunk?, drop).map(Into::into),
+            None => chunk,
+        });
+        let route = format!("/volumes/{}/archive", segment(volume));
+        let query = [("node", Some(transfer.node.as_str())), ("import", Some(journal.id.as_str()))];
         let mut board = Board::new();
         let watch = async {
             let (period, mut last) = (Duration::from_millis(if board.is_live() { 200 } else { 5000 }), (0, began));
@@ -142,7 +114,7 @@ impl Docker {
             }
         };
         let result = tokio::select! {
-            result = cluster.put(&route, &query, body.map_err(std::io::Error::other).boxed()) => result,
+            result = cluster.put(&route, &query, body.boxed()) => result,
             () = watch => Err(CliError::usage("no data has arrived for ten minutes")),
         };
         if result.is_ok() && !quiet {

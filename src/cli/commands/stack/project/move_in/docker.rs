@@ -54,6 +54,9 @@ pub struct Container {
     /// Docker's default; `None` if the user has set one.
     pub hostname: Option<String>,
     pub mounts: Vec<Mounted>,
+    /// It is exempt from the daemon's `userns-remap`.
+    #[serde(default)]
+    pub has_host_ids: bool,
     /// Written outside its mounts.
     pub layer_bytes: i64,
     /// It may hold passwords.
@@ -228,7 +231,24 @@ impl Docker {
 
     /// The standard output of a command that succeeds in a running container.
     pub async fn exec(&self, container: &Container, command: &[&str]) -> Result<Vec<u8>> {
-        let (client, mut output) = (&self.hosts[container.host], Vec::new());
+        let mut output = Vec::new();
+        let collect = |part: &[u8]| {
+            output.extend_from_slice(part);
+            output.len() <= OUTPUT_BYTES_MAX
+        };
+        self.exec_with(container, command, collect).await?;
+        Ok(output)
+    }
+
+    /// As [`Self::exec`], for output of any length. It fails as soon as `accept` rejects a part.
+    pub async fn exec_with(
+        &self,
+        container: &Container,
+        command: &[&str],
+        mut accept: impl FnMut(&[u8]) -> bool,
+    ) -> Result<()> {
+        let client = &self.hosts[container.host];
+        let failure = || CliError::usage(format!("{} failed in the container of {}", command[0], container.key));
         let request = json!({ "Cmd": command, "User": "0", "AttachStdout": true, "AttachStderr": true });
         let path = format!(
             "/exec/{}",
@@ -236,12 +256,14 @@ impl Docker {
         );
         let streams = client.streams(&format!("{path}/start"), &[], Some(&json!({}))).await?;
         let mut reader = Reader::new(streams.output, false);
-        while let Some(record) = reader.next().await?.filter(|_| output.len() <= OUTPUT_BYTES_MAX) {
-            output.extend(record.bytes.iter().filter(|_| record.output == Output::Stdout));
+        while let Some(record) = reader.next().await? {
+            if record.output == Output::Stdout && !accept(&record.bytes) {
+                return Err(failure());
+            }
         }
         match client.get(&format!("{path}/json")).await?["ExitCode"].as_i64() {
-            Some(0) if output.len() <= OUTPUT_BYTES_MAX => Ok(output),
-            _ => Err(CliError::usage(format!("{} failed in the container of {}", command[0], container.key))),
+            Some(0) => Ok(()),
+            _ => Err(failure()),
         }
     }
 }
@@ -266,6 +288,7 @@ async fn inspect(client: &Client, host: usize, id: &str) -> Result<Container> {
         image_id: text(&found, "/Image").to_owned(),
         hostname: Some(text(&found, "/Config/Hostname").to_owned()).filter(|it| it == crate::units::short_id(id)),
         mounts,
+        has_host_ids: found["HostConfig"]["UsernsMode"] == "host",
         layer_bytes: int(&found, "/SizeRw"),
         env: Some(texts(&found, "/Config/Env")),
         ..Container::default()
@@ -273,6 +296,12 @@ async fn inspect(client: &Client, host: usize, id: &str) -> Result<Container> {
 }
 
 impl Survey {
+    pub fn mounts_of<'a>(&'a self, source: &'a Source) -> impl Iterator<Item = (&'a Container, &'a Mounted)> {
+        let all =
+            self.containers.iter().flat_map(|container| container.mounts.iter().map(move |mount| (container, mount)));
+        all.filter(move |(_, mount)| mount.source == *source)
+    }
+
     /// Adds what an earlier attempt has hidden by stopping it: restart policies, replica counts and the containers of tasks.
     pub fn after(mut self, earlier: &Self) -> Self {
         for old in &earlier.containers {

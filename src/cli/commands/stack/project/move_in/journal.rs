@@ -1,8 +1,9 @@
 //! The record of a move on the client. Each step is written before it is taken, so a move can resume or be undone.
 
-use super::super::copies::Volume;
+use super::super::copies::{Inventory, Volume};
 use super::super::memory;
 use super::docker::{Source, Survey};
+use super::owners::Owners;
 use crate::client::Client;
 use crate::error::{CliError, Result};
 use crate::json::text;
@@ -31,6 +32,9 @@ pub enum Phase {
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Journal {
+    /// Random. A node stores it with each copy of this move, until a container is given that copy.
+    #[serde(default)]
+    pub id: String,
     pub from: Vec<String>,
     pub cluster: String,
     pub phase: Phase,
@@ -39,7 +43,7 @@ pub struct Journal {
     /// The keys of its services in the groups in which they stop.
     pub order: Vec<Vec<String>>,
     pub rest: Rest,
-    /// By volume. An entry is the only proof that a volume holds nothing but a copy of Docker's data.
+    /// By volume.
     pub transfers: BTreeMap<String, Transfer>,
     /// By an image's name and its ID under Docker, the reference that the cluster runs.
     pub images: BTreeMap<String, String>,
@@ -59,6 +63,8 @@ pub struct Transfer {
     /// If the source is a single file, its name in the volume.
     pub file: String,
     pub bytes: u64,
+    /// `None` in the journal of release 0.4.0.
+    pub owners: Option<Owners>,
     /// The ID of the node that gets it.
     pub node: String,
     pub stage: Stage,
@@ -85,15 +91,6 @@ impl Transfer {
     pub fn is_done(&self) -> bool {
         matches!(self.stage, Stage::Done(_))
     }
-
-    /// Whether no task has started on the volume since this has filled it.
-    pub fn is_all_of(&self, volume: &Volume) -> bool {
-        volume.idle_generation().is_some_and(|now| match self.stage {
-            Stage::Planned => false,
-            Stage::Sending => true,
-            Stage::Done(then) | Stage::Outdated(then) => then == now,
-        })
-    }
 }
 
 /// The journal's file, which this process alone may write.
@@ -111,7 +108,10 @@ impl Store {
         let file = created.map_err(|error| CliError::file("create", &lock, &error))?;
         file.try_lock()
             .map_err(|error| CliError::usage(format!("another command may be moving {project}: {error}")))?;
-        let journal = memory::read(&path)?.unwrap_or_else(|| Journal { from: from.to_vec(), ..Journal::default() });
+        let mut journal = memory::read(&path)?.unwrap_or_else(|| Journal { from: from.to_vec(), ..Journal::default() });
+        if journal.id.is_empty() {
+            journal.id = format!("{:032x}", rand::random::<u128>());
+        }
         Ok((Self { path, _lock: file }, journal))
     }
 
@@ -121,6 +121,28 @@ impl Store {
 }
 
 impl Journal {
+    /// Whether the volume's node says that it has only what this move sent. The journal cannot know that, because anybody
+    /// may have deployed the project since.
+    pub fn owns_unused(&self, volume: &Volume) -> bool {
+        let is_marked = volume.copies.iter().all(|copy| copy.unused_import.as_ref() == Some(&self.id));
+        let Some(generation) = volume.idle_generation().filter(|_| is_marked) else { return false };
+        self.transfers.get(&volume.name).is_some_and(|transfer| match transfer.stage {
+            Stage::Planned => false,
+            Stage::Sending => true,
+            Stage::Done(then) | Stage::Outdated(then) => then == generation,
+        })
+    }
+
+    /// Whether the cluster may have data that Docker lacks. `inventory` is `None` if the cluster cannot be asked.
+    pub fn may_have_newer_data(&self, inventory: Option<&Inventory>) -> bool {
+        // The stack and its volumes may have been renamed since, so their absence proves nothing.
+        let was_deployed = matches!(self.phase, Phase::Deploying | Phase::Starting | Phase::Done);
+        was_deployed
+            || self.transfers.keys().any(|name| {
+                inventory.is_none_or(|inventory| inventory.get(name).is_some_and(|volume| !self.owns_unused(volume)))
+            })
+    }
+
     pub fn remedy(&self) -> String {
         format!(
             "\"swarm deploy --from {}\" continues the move, and with --undo starts Docker's side again",
@@ -169,4 +191,50 @@ pub async fn check_none_unfinished(client: &Client, project: &str) -> Result<()>
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::{Value, json};
+
+    /// As release 0.4.0 wrote it, with an ID.
+    fn journal(phase: &str, stage: Value) -> Journal {
+        let source = json!({ "host": 0, "name": "data", "is_volume": true });
+        let transfer = json!({ "source": source, "file": "", "bytes": 1, "node": "n", "stage": stage });
+        let stored = json!({
+            "from": [], "cluster": "c", "phase": phase, "before": { "containers": [], "services": [] }, "order": [],
+            "rest": { "marks": [], "since": [] }, "transfers": { "data": transfer }, "images": {},
+        });
+        Journal { id: "ours".to_owned(), ..serde_json::from_value(stored).unwrap() }
+    }
+
+    fn inventory(generation: u64, unused_import: Option<&str>) -> Inventory {
+        let copy = json!({
+            "NodeID": "n", "Node": "host1", "State": "current", "Generation": generation, "Size": 1, "Users": [],
+            "UnusedImport": unused_import,
+        });
+        serde_json::from_value(json!({ "Volumes": [{ "Name": "data", "Copies": [copy] }] })).unwrap()
+    }
+
+    #[test]
+    fn an_interrupted_move_owns_only_a_copy_that_its_node_vouches_for() {
+        for stage in [json!("Sending"), json!({ "Done": 0 })] {
+            let journal = journal("Copying", stage);
+            for (found, is_own) in
+                [(inventory(0, Some("ours")), true), (inventory(0, Some("theirs")), false), (inventory(0, None), false)]
+            {
+                assert_eq!(journal.owns_unused(&found.volumes[0]), is_own, "{found:?}");
+                assert_eq!(journal.may_have_newer_data(Some(&found)), !is_own, "{found:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn the_cluster_may_have_newer_data_once_it_was_deployed_or_cannot_be_asked() {
+        let empty = Inventory { volumes: Vec::new(), free_bytes: BTreeMap::new() };
+        assert!(journal("Done", json!({ "Done": 0 })).may_have_newer_data(Some(&empty)));
+        assert!(journal("Copying", json!("Sending")).may_have_newer_data(None));
+        assert!(!journal("Copying", json!("Sending")).may_have_newer_data(Some(&empty)));
+    }
 }

@@ -2,15 +2,18 @@
 //!
 //! All that can be checked or copied while the project runs comes first. Then it is stopped, its data is copied, and it is
 //! deployed. Docker's data is only read, so the way back stays open. A copy counts only while Docker's side has not run
-//! since, and the only volumes that are ever replaced are this move's own copies that no task has used.
+//! since, and the only volumes that are ever replaced are this move's own copies that no container has had.
 
+mod archive;
 mod checks;
 mod data;
 mod docker;
 mod drift;
 mod journal;
 mod matching;
+mod measure;
 mod old_side;
+mod owners;
 mod supplies;
 mod undo;
 
@@ -268,13 +271,15 @@ impl Move<'_> {
         let inventory = Inventory::fetch(client, false).await?;
         let outdated =
             self.journal.transfers.iter().filter(|(name, it)| !it.is_done() || !matched.copies.contains_key(*name));
-        for volume in outdated.filter_map(|(name, it)| inventory.get(name).filter(|volume| it.is_all_of(volume))) {
-            volume.delete(client).await?;
+        for volume in
+            outdated.filter_map(|(name, _)| inventory.get(name).filter(|volume| self.journal.owns_unused(volume)))
+        {
+            volume.delete_import(client, &self.journal.id).await?;
         }
         readers.retain(|(name, _)| !self.journal.transfers[*name].is_done());
         for (name, reader) in readers {
             self.advance(name, Stage::Sending)?;
-            self.docker.copy(&reader, &self.journal.transfers[name], client, name, self.rollout.options.quiet).await?;
+            self.docker.copy(&reader, &self.journal, client, name, self.rollout.options.quiet).await?;
             let generation = Inventory::fetch(client, false).await?.get(name).and_then(Volume::idle_generation);
             let unconfirmed = || {
                 CliError::usage(format!("volume {name} was copied, but its node does not confirm that it is unused"))

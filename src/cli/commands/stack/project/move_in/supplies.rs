@@ -5,7 +5,6 @@ use super::matching::{secret_path, service_of};
 use crate::client::{Client, image_segment, registry_auth, segment};
 use crate::commands::build::process::scratch_directory;
 use crate::commands::image::cluster;
-use crate::commands::service::pin;
 use crate::commands::stack::deploy::DeployArgs;
 use crate::error::{CliError, Result};
 use crate::json::{list, text, texts};
@@ -13,9 +12,50 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use compose::Stack;
 use serde_json::json;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use swarm_core::Sensitive;
 use swarm_core::model::{ConfigSpec, LABEL_NAMESPACE, Labels, SecretSpec};
+
+/// The `driver-type` in Docker's `DriverStatus`.
+const CONTAINERD_STORE: &str = "io.containerd.snapshotter.v1";
+
+/// What a tag's registry says about it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum RegistryResponse {
+    Found,
+    NotFound,
+    /// Docker Hub says so both of a private repository and of a missing one.
+    Denied,
+    Failed,
+}
+
+async fn ask_registry(client: &Client, tag: &str) -> RegistryResponse {
+    // An expired login must not make a public image look like a missing one.
+    let headers = if is_official(tag) { Vec::new() } else { registry_auth::auth_header(tag).await };
+    match client.get_with_headers(&format!("/distribution/{}/json", image_segment(tag)), &headers).await {
+        Ok(_) => RegistryResponse::Found,
+        Err(CliError::Daemon { status: 404, .. }) => RegistryResponse::NotFound,
+        Err(CliError::Daemon { status: 401 | 403, .. }) => RegistryResponse::Denied,
+        Err(_) => RegistryResponse::Failed,
+    }
+}
+
+/// Whether the tag is in Docker Hub's `library`, which has no private repositories.
+fn is_official(tag: &str) -> bool {
+    !tag.contains('/')
+}
+
+/// Whether an upload may take the tag. A cluster image hides a registry's tag from all stacks and from
+/// `swarm deploy --pull`, so in doubt the service runs the upload by its digest and the tag stays the registry's.
+fn has_no_registry(tag: &str, response: RegistryResponse, was_never_pulled: bool) -> bool {
+    let names_registry = tag.split_once('/').is_some_and(|(host, _)| host.contains(['.', ':']) || host == "localhost");
+    match response {
+        RegistryResponse::Found => false,
+        RegistryResponse::NotFound => true,
+        RegistryResponse::Denied if is_official(tag) => true,
+        RegistryResponse::Denied | RegistryResponse::Failed => was_never_pulled && !names_registry,
+    }
+}
 
 fn tag_of(image: &str) -> String {
     compose::image_name(image.split('@').next().unwrap_or(image))
@@ -91,9 +131,15 @@ impl Docker {
         let (path, failed) = (format!("/images/{}", container.image_id), failed(host, &format!("read image {name}")));
         let is_built = stack.services.iter().any(|it| it.build.is_some() && it.spec.task.container.image == name);
         let digests = texts(&host.get(&format!("{path}/json")).await.map_err(&failed)?, "/RepoDigests");
+        let info = host.get("/info").await.map_err(&failed)?;
+        let has_containerd_store = list(&info, "/DriverStatus").iter().any(|pair| pair[1] == CONTAINERD_STORE);
+        // That store forgets where an image came from when its tag moves on, but the image's ID is its digest there.
+        let own_digest = has_containerd_store.then_some(container.image_id.as_str());
+        let recorded = digests.iter().filter_map(|name| name.split_once('@')).map(|(_, digest)| digest);
+        let candidates: BTreeSet<&str> = recorded.chain(own_digest).filter(|_| !is_built).collect();
         // Only with the credentials that the nodes will have.
         let headers = if options.with_registry_auth { registry_auth::auth_header(name).await } else { Vec::new() };
-        for (_, digest) in digests.iter().filter(|_| !is_built).filter_map(|it| it.split_once('@')) {
+        for digest in candidates {
             let reference = format!("{tag}@{digest}");
             if client
                 .get_with_headers(&format!("/distribution/{}/json", image_segment(&reference)), &headers)
@@ -112,13 +158,11 @@ impl Docker {
         )
         .await?;
         let uploaded = cluster::upload(client, &[archive], &tag, Some(&stack.name), |_| (), true).await?;
-        // A cluster image hides a registry's tag from all stacks, and from `swarm deploy --pull`.
-        let is_unknown = async || {
-            pin::resolve(client, &tag, false, "")
-                .await
-                .map(|it| matches!(it, Err(CliError::Daemon { status: 401 | 403 | 404, .. })))
-        };
-        if is_built || cluster::lookup(client, &tag).await?.is_none() && (digests.is_empty() || is_unknown().await?) {
+        let was_never_pulled = digests.is_empty() && !has_containerd_store;
+        if is_built
+            || cluster::lookup(client, &tag).await?.is_none()
+                && has_no_registry(&tag, ask_registry(client, &tag).await, was_never_pulled)
+        {
             cluster::publish(client, &uploaded).await?;
         }
         Ok(uploaded.reference)
@@ -182,5 +226,28 @@ impl Docker {
             });
         }
         Ok(contents)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RegistryResponse::{Denied, Failed, Found, NotFound};
+    use super::*;
+
+    #[test]
+    fn an_upload_takes_no_tag_that_a_registry_may_have() {
+        for (name, response, was_never_pulled, takes_tag) in [
+            ("postgres:17", Found, true, false),
+            ("postgres:17", Failed, false, false),
+            ("team/private:1", Denied, false, false),
+            ("registry.example/app:1", Denied, true, false),
+            ("localhost:5000/app:1", Failed, true, false),
+            ("registry.example/app:1", NotFound, false, true),
+            ("docker.io/library/handmade", Denied, false, true),
+            ("team/handmade:1", Denied, true, true),
+            ("handmade:1", Failed, true, true),
+        ] {
+            assert_eq!(has_no_registry(&tag_of(name), response, was_never_pulled), takes_tag, "{name} {response:?}");
+        }
     }
 }

@@ -12,6 +12,9 @@ use crate::error::{CliError, Result};
 use crate::output::prompt;
 use crate::output::table::write_out;
 
+const OLDER_DATA: &str =
+    "Docker has the data as it was before the move. What was written since stays in the cluster's volumes.";
+
 pub async fn undo(context: &Context, project: &str, args: &MoveArgs) -> Result<()> {
     let from = match (args.hosts(), &journal::all(project)?[..]) {
         (named, [only]) if named.is_empty() => only.from.clone(),
@@ -53,16 +56,21 @@ pub async fn undo(context: &Context, project: &str, args: &MoveArgs) -> Result<(
     };
     match &cluster {
         Ok(services) if !services.all.is_empty() => {
-            agree(
-                "Docker has the data as it was before the move. What was written since stays in the cluster's volumes."
-                    .to_owned(),
-            )?;
+            agree(OLDER_DATA.to_owned())?;
             down::remove_project(services).await?;
         }
-        Err(error) if matches!(journal.phase, Phase::Deploying | Phase::Starting | Phase::Done) => {
+        Ok(services) => {
+            let inventory = Inventory::fetch(&services.client, false).await.ok();
+            if journal.may_have_newer_data(inventory.as_ref()) {
+                agree(format!(
+                    "{OLDER_DATA}\nThe cluster has no stack {project}. If it runs under another name, both sides will run."
+                ))?;
+            }
+        }
+        Err(error) if journal.may_have_newer_data(None) => {
             agree(format!("The cluster's side cannot be stopped, so both sides may then run: {error}"))?;
         }
-        Ok(_) | Err(_) => {}
+        Err(_) => {}
     }
     journal.phase = Phase::Undoing;
     store.write(&journal)?;
@@ -80,8 +88,8 @@ pub async fn undo(context: &Context, project: &str, args: &MoveArgs) -> Result<(
 async fn remove_unused(client: &Client, journal: &Journal) -> Result<()> {
     let inventory = Inventory::fetch(client, false).await?;
     for volume in journal.transfers.keys().filter_map(|name| inventory.get(name)) {
-        if journal.transfers[&volume.name].is_all_of(volume) {
-            volume.delete(client).await?;
+        if journal.owns_unused(volume) {
+            volume.delete_import(client, &journal.id).await?;
         } else {
             eprintln!("Keeping volume {} on {}, because it may have newer data", volume.name, volume.copies[0].node);
         }
