@@ -116,7 +116,7 @@ def cut(cluster: PoweredCluster, deployment: Deployment, writer: Writer, party: 
 
     cluster.power_on(old.source)
     cluster.wait_until_state(old.source, "ready")
-    eventually(lambda: check_equal("the old source's separate copies", separate_copies(cluster, old.source), VOLUMES))
+    eventually(lambda: check_equal("the old source's given-up copies", given_up_copies(cluster, old.source), VOLUMES))
     for volume in VOLUMES:
         check_equal(f"the node of {volume}", deployment.node_of(volume), old.target)
         # The next case promotes on this node.
@@ -125,9 +125,9 @@ def cut(cluster: PoweredCluster, deployment: Deployment, writer: Writer, party: 
     return f"cut {into:.1f} ms into {hit}, {len(writer.writes)} rows kept, {given_up} given up"
 
 
-def separate_copies(cluster: PoweredCluster, node: str) -> list[str]:
+def given_up_copies(cluster: PoweredCluster, node: str) -> list[str]:
     copies = cluster.rows("volume", "ls", "--cluster")
-    return sorted(copy["Name"] for copy in copies if copy["Node"] == node and copy["Status"] == "separate copy")
+    return sorted(copy["Name"] for copy in copies if copy["Node"] == node and copy["Status"] == "given-up copy")
 
 
 def main() -> None:

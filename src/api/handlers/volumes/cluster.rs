@@ -14,7 +14,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use swarm_core::backup::{coverage, restore};
 use swarm_core::control::volume as control;
-use swarm_core::model::{CopyContent, CopyMismatch, CopyOrigin, CopyStamp, CurrentCopy, MovePhase, NodeState, Volume};
+use swarm_core::copies::CopyState;
+use swarm_core::model::{CopyContent, CopyStamp, MovePhase, NodeState, Volume};
 use swarm_core::store::View;
 use swarm_core::volume_move::plan;
 use swarm_core::{NodeId, VolumeId, feature, volume};
@@ -120,31 +121,15 @@ fn copies(
     let holder = record.map(|volume| volume.node);
     let others = inventories.iter().filter(|(node, found)| Some(**node) != holder && found.copies.contains_key(name));
     let others: Vec<NodeId> = others.map(|(node, _)| *node).collect();
+    let state = |node: NodeId| match (record, inventories.get(&node).map(|inventory| inventory.copies.get(name))) {
+        (_, None) => CopyState::Unreachable,
+        (_, Some(None)) => CopyState::Missing,
+        (None, Some(Some(_))) => CopyState::NotPlaced,
+        (Some(volume), Some(Some(copy))) => CopyState::of(view, volume, node, copy.held.as_ref()),
+    };
     let write = |node: NodeId| {
         let copy = inventories.get(&node).map(|inventory| inventory.copies.get(name));
         let stamp = copy.flatten().and_then(|copy| Some(&copy.held.as_ref()?.stamp));
-        let check =
-            |volume: &Volume| Some(volume.current.as_ref().filter(|_| volume.moving.is_none())?.check(Some(stamp?)));
-        let is_newer = |volume: &Volume| {
-            let is_ahead = |(current, stamp): (&CurrentCopy, &CopyStamp)| {
-                stamp.origin == CopyOrigin::Local && stamp.generation > current.generation
-            };
-            matches!(check(volume), Some(Ok(_))) && volume.current.as_ref().zip(stamp).is_some_and(is_ahead)
-        };
-        let state = match (record, copy) {
-            (_, None) => "unreachable",
-            (_, Some(None)) => "missing",
-            (None, Some(Some(_))) => "not placed",
-            (Some(volume), _) if volume.node == node => match check(volume) {
-                None | Some(Ok(_)) => "current",
-                Some(Err(CopyMismatch::Older { .. } | CopyMismatch::HandedOver { .. })) => "outdated",
-                Some(Err(CopyMismatch::Unrelated)) => "replaced",
-                Some(Err(CopyMismatch::Missing)) => "missing",
-            },
-            (Some(volume), _) if volume.moving.is_none() && is_newer(volume) => "newer copy",
-            (Some(volume), _) if volume.stale.contains(&node) => "old copy",
-            (Some(_), _) => "separate copy",
-        };
         let running = view.tasks_of_volume(VolumeId::of(name)).filter(|t| t.node == Some(node) && volume::is_live(t));
         let waiting = volume::users(view, name).filter(|_| holder == Some(node));
         let services = running.chain(waiting).map(|task| &task.service_name);

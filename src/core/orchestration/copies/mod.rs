@@ -4,11 +4,13 @@
 //! A report may be late, so this only chooses nodes and explains waits. Safety rests on the node, which
 //! [checks its copy](CurrentCopy::check) before a task starts, and on the handover that a move leaves on its source.
 
+mod listing;
 mod standing;
 #[cfg(test)]
 mod tests;
 mod verdict;
 
+pub use listing::CopyState;
 pub use standing::{Seen, Standing, disown, give_up, seen, standings};
 pub use verdict::{Doubt, Fault, Verdict, awaited, judge};
 

@@ -103,7 +103,7 @@ pub fn standings<'a>(view: &'a View, record: &'a Volume) -> impl Iterator<Item =
     existing.map(move |(node, copy)| (node, copy, standing(view, record, (node, copy))))
 }
 
-fn standing(view: &View, record: &Volume, (node, copy): Located<'_>) -> Standing {
+pub(super) fn standing(view: &View, record: &Volume, (node, copy): Located<'_>) -> Standing {
     if node == record.node {
         return Standing::Current;
     }

@@ -240,3 +240,22 @@ fn the_remedy_names_other_data_on_a_host_that_has_joined_again() {
         assert_eq!(problem.contains(&format!("swarm volume adopt data {}", NodeId(2))), is_named, "{has:?}: {problem}");
     }
 }
+
+#[test]
+fn the_list_of_copies_tells_each_standing_apart() {
+    let up = Some(NodeState::Ready);
+    for (has, expected) in [
+        (Recorded, CopyState::Equal),
+        (Newer, CopyState::Newer),
+        (Sealed, CopyState::Old),
+        (Snapshot, CopyState::Restored),
+        (Released, CopyState::GivenUp),
+        (Unrelated, CopyState::Separate),
+        (Unreadable, CopyState::Unknown),
+    ] {
+        let view = store([(up, Recorded), (up, has), (up, Nothing)]).view();
+        let record = view.volume_by_name(NAME).unwrap();
+        let state = |node: NodeId| CopyState::of(&view, record, node, view.disk(node).unwrap().copies.get(NAME));
+        assert_eq!([HOLDER, NodeId(2)].map(state), [CopyState::Current, expected], "{has:?}");
+    }
+}
