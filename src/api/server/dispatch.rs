@@ -90,10 +90,12 @@ async fn answer(server: &Server, request: Request, caller: Option<&Caller>, audi
         upgrade: parts.extensions.remove::<hyper::upgrade::OnUpgrade>(),
         uri: parts.uri.clone(),
     };
-    cutoff::run(call, entry.held, found.map(|(route, _)| route), daemon, |call| {
+    let is_read_only = call.scope.is_read_only();
+    let response = cutoff::run(call, entry.held, found.map(|(route, _)| route), daemon, |call| {
         handle(call, server, method, &path, found)
     })
-    .await
+    .await?;
+    Ok(if is_read_only { auth::redact::for_read_only(response) } else { response })
 }
 
 /// Passes an admitted request to its handler, or to another node.

@@ -23,6 +23,7 @@ mod limits;
 mod metrics;
 mod networks;
 mod recorded;
+mod redaction;
 mod reference;
 mod revocation;
 mod roundtrip;

@@ -214,7 +214,10 @@ fn describe_secret(secret: &Value) -> String {
 /// The text of docker's template for configs.
 fn describe_config(config: &Value) -> String {
     let at = |path: &str| go_time(text(config, path)).to_lowercase();
-    let data = STANDARD.decode(text(config, "/Spec/Data")).unwrap_or_default();
+    let data = match config["Spec"].get("Data") {
+        Some(Value::Null) => b"(hidden from a read-only token)".to_vec(),
+        _ => STANDARD.decode(text(config, "/Spec/Data")).unwrap_or_default(),
+    };
     format!(
         "ID:\t\t\t{}\nName:\t\t\t{}\n{}Created at:            \t{}\nUpdated at:            \t{}\nData:\n{}\n",
         text(config, "/ID"),

@@ -3,7 +3,8 @@
 //! A listener says who is at the other end ([`Caller`]); the request may show an access token besides. Whoever has shown
 //! one is held to its scope, also at the unix socket, which would let him do everything without. Then
 //! - [`rule`] checks the scope against the route's access rule: a request without a route needs full access,
-//! - [`scoped`] puts a cluster before the handler that has only what is of the scope and takes only what is, and
+//! - [`scoped`] puts a cluster before the handler that has only what is of the scope and takes only what is,
+//! - [`redact`] removes passwords from the responses to a read-only token, and
 //! - open requests end with the token ([`sessions`], [`super::cutoff`]), and [`commit`] checks it again.
 //!
 //! All this happens at the manager that was asked. What it carries to other nodes is asked in its own name, and they
@@ -14,6 +15,7 @@ mod caller;
 pub mod commit;
 mod limits;
 pub mod login;
+pub mod redact;
 mod rule;
 mod scoped;
 mod sessions;

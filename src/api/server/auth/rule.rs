@@ -6,7 +6,8 @@ use swarm_core::access::{Denied, Scope};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Access {
     /// Open to read-only tokens. It must reveal no more than `inspect` does: no credential such as a join token, and no
-    /// file of a container, since its secrets are files.
+    /// file of a container, since its secrets are files. [`super::redact`] hides variables, configs and arguments
+    /// by the names of their fields.
     Read(Level),
     /// Closed to read-only tokens.
     Write(Level),

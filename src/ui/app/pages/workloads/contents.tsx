@@ -25,7 +25,7 @@ import { useResource } from "../../state/resource";
 import { param } from "../../state/router";
 import { configs, secrets, services } from "../../state/store";
 import { inline, NotFound, ServiceLinks } from "./common";
-import { configText, type ConfigDetails } from "./config-text";
+import { configText, whyNoText, type ConfigDetails } from "./config-text";
 import { ChangeSecretDialog, CreateSecretDialog } from "./secret-forms";
 
 type Kind = "secret" | "config";
@@ -164,7 +164,7 @@ export function ConfigPage({ name }: { name: string }) {
           {(data) => {
             const text = configText(data);
             return text === undefined ? (
-              <Empty icon={FileText} title="The content is not text" />
+              <Empty icon={FileText} title={whyNoText(data)} />
             ) : (
               <pre class="config-text">{text}</pre>
             );

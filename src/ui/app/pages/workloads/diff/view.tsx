@@ -7,7 +7,7 @@ import { plural } from "../../../lib/format";
 import { sortBy } from "../../../lib/list";
 import { useResource } from "../../../state/resource";
 import { configs, networks } from "../../../state/store";
-import { configText, type ConfigDetails } from "../config-text";
+import { configText, whyNoText, type ConfigDetails } from "../config-text";
 import type { FieldChange, ObjectChange } from "./changes";
 import { fieldsOf, type Field } from "./fields";
 import { diffText } from "./text";
@@ -111,8 +111,10 @@ const DIFF_LINES_MAX = 2000;
 function ConfigDiff({ id, versions }: { id: string; versions: [number, number] }) {
   const before = useResource<ConfigDetails>(path`/configs/${id}?contentVersion=${versions[0]}`);
   const after = useResource<ConfigDetails>(path`/configs/${id}?contentVersion=${versions[1]}`);
-  const show = (old?: string, current?: string) => {
-    if (old === undefined || current === undefined) return <p class="text-diff">The content is not text.</p>;
+  const show = (oldConfig: ConfigDetails, currentConfig: ConfigDetails) => {
+    const old = configText(oldConfig);
+    const current = configText(currentConfig);
+    if (old === undefined || current === undefined) return <p class="text-diff">{whyNoText(currentConfig)}.</p>;
     const lines = diffText(old, current);
     return (
       <div class="text-diff">
@@ -125,8 +127,6 @@ function ConfigDiff({ id, versions }: { id: string; versions: [number, number] }
     );
   };
   return (
-    <Loaded resource={before}>
-      {(old) => <Loaded resource={after}>{(current) => show(configText(old), configText(current))}</Loaded>}
-    </Loaded>
+    <Loaded resource={before}>{(old) => <Loaded resource={after}>{(current) => show(old, current)}</Loaded>}</Loaded>
   );
 }
