@@ -4,6 +4,7 @@ use crate::client::filter;
 use crate::client::{Client, segment};
 use crate::error::{CliError, Result};
 use crate::json::text;
+use crate::output::escape;
 use crate::output::go_names::Object;
 use crate::output::table::{Output, write_out};
 use crate::output::template::Template;
@@ -69,7 +70,7 @@ impl InspectArgs {
     ) -> Result<()> {
         let (found, failures) = self.fetch(fetch).await?;
         for object in &found {
-            write_out(&words(object).await?);
+            write_out(&as_text(object, &words).await?);
         }
         tell(failures)
     }
@@ -92,6 +93,13 @@ impl InspectArgs {
     pub fn is_pretty(&self) -> bool {
         self.format.as_deref() == Some("pretty")
     }
+}
+
+/// The object in `words`. None of its strings can drive the terminal or add a line.
+async fn as_text(object: &Value, words: impl AsyncFn(&Value) -> Result<String>) -> Result<String> {
+    let described = words(&escape::strings(object)).await?;
+    // That may include text from elsewhere, such as the decoded content of a config.
+    Ok(escape::text(&described).into_owned())
 }
 
 /// Prints objects of one kind as docker's `inspect` does.
@@ -258,6 +266,14 @@ pub async fn own_node(client: &Client) -> Result<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn a_label_stays_on_its_line_and_decoded_content_cannot_drive_the_terminal() {
+        let object = serde_json::json!({ "Labels": { "a\x1b": "b\x1b[2J\nFAKE" } });
+        let words = async |object: &Value| Ok(format!("{}\nData:\n\x1b[2J\n", label_lines(object, "/Labels").concat()));
+        let shown = as_text(&object, words).await.unwrap();
+        assert_eq!(Vec::from_iter(shown.lines()), [r"a\u001b=b\u001b[2J\nFAKE", "Data:", r"\u001b[2J"]);
+    }
 
     #[test]
     fn names_sort_as_people_count() {

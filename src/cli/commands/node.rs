@@ -305,7 +305,8 @@ fn describe(node: &Value) -> String {
     let tls = |field: &str| text(node, &format!("/Description/TLSInfo/{field}"));
     if !tls("TrustRoot").is_empty() {
         line("TLS Info:", "");
-        line(" TrustRoot:\n", tls("TrustRoot"));
+        // The line breaks of a PEM block are layout, and were escaped with all others.
+        line(" TrustRoot:\n", &tls("TrustRoot").replace("\\n", "\n"));
         line(" Issuer Subject:\t", tls("CertIssuerSubject"));
         line(" Issuer Public Key:\t", tls("CertIssuerPublicKey"));
     }
