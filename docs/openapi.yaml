@@ -2036,6 +2036,7 @@ definitions:
           properties:
             Args: {type: array, items: {type: string}, description: "The arguments of `swarm`"}
             GivesUpData: {type: boolean}
+      Caution: {type: string, description: Names the commands that can give up data. Show it beside the remedy.}
       Runbook: {type: string, description: "Its section of runbook.md, KIND/CODE"}
       Recovering: {type: boolean, description: "The cause is gone, but not for long enough"}
       MutedUntil: {type: string}
@@ -2341,6 +2342,7 @@ definitions:
       Severity: {type: string}
       Since: {type: integer, description: Absent if it has only just been found}
       Remedy: {type: string}
+      Caution: {type: string}
       Runbook: {type: string}
       Recovering: {type: boolean}
       MutedUntil: {type: integer}

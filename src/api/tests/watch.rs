@@ -156,6 +156,7 @@ async fn a_stack_token_sees_its_stack_until_it_is_removed_and_also_without_a_quo
     assert_eq!(mirror.column("Cluster", "Quorum"), [false]);
     assert_eq!(mirror.column("Services", "Name"), ["shop_web"]);
     assert!(mirror.column("Problems", "Kind").contains(&json!("quorum")));
+    assert!(mirror.column("Problems", "Caution").contains(&json!("can give up data: init --force-new-cluster")));
     let status = async |token: &str, path| world.open_as(Some(token), Method::GET, path, Vec::new()).await.status();
     assert_eq!(status(&tokens[0], "/watch").await, StatusCode::UNAUTHORIZED);
     assert_eq!(World::outside().get("/watch").await.status, StatusCode::SERVICE_UNAVAILABLE);

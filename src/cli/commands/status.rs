@@ -11,6 +11,7 @@ use clap::{Args, Subcommand, ValueEnum};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use swarm_core::model::RemedyCommand;
+use swarm_core::notify::format::caution;
 use swarm_core::units::rough_duration;
 use time::OffsetDateTime;
 
@@ -171,9 +172,7 @@ fn render(status: &Value) -> Result<String> {
 
 fn remedy(problem: &Value) -> String {
     let commands: Vec<RemedyCommand> = serde_json::from_value(problem["Commands"].clone()).unwrap_or_default();
-    let risky = commands.iter().filter(|command| command.gives_up_data);
-    let names: Vec<String> = risky.map(|it| it.args[..it.args.len().min(2)].join(" ")).collect();
-    let caution = if names.is_empty() { String::new() } else { format!(" (can give up data: {})", names.join(", ")) };
+    let caution = caution(&commands).map(|caution| format!(" ({caution})")).unwrap_or_default();
     format!("{}: {}{caution}", object(problem), text(problem, "/Remedy"))
 }
 

@@ -13,6 +13,7 @@ use std::time::Duration;
 use swarm_core::access::{Scope, visible};
 use swarm_core::health::{Measurements, assess};
 use swarm_core::model::{Service, stack_of};
+use swarm_core::notify::format::caution;
 use swarm_core::store::{Delta, View};
 use swarm_core::{ServiceId, WallTime, certificate, route};
 
@@ -188,6 +189,7 @@ fn render_health(view: &View, inputs: &Inputs, scope: &Scope, group: &mut Group<
                 // One that has just been found starts now, which would change its row each time.
                 .opt("Since", (problem.since != inputs.now).then_some(problem.since.0))
                 .set("Remedy", &problem.remedy)
+                .opt("Caution", caution(&problem.commands))
                 .set("Runbook", problem.runbook())
                 .filled("Recovering", problem.is_recovering)
                 .opt("MutedUntil", muted_until)

@@ -1,7 +1,7 @@
 //! Renders a [`Message`] for each kind of channel. Names and errors come from users, and stay plain text in all.
 
 use super::Message;
-use crate::model::{ChannelKind, Notice, NoticeEvent, Problem, Severity};
+use crate::model::{ChannelKind, Notice, NoticeEvent, Problem, RemedyCommand, Severity};
 use base64::Engine as _;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -56,13 +56,20 @@ pub fn render(message: &Message, sender: &str) -> Rendered {
     }
 }
 
+/// What every client shows beside a remedy with these commands, such as `can give up data: volume release`.
+pub fn caution(commands: &[RemedyCommand]) -> Option<String> {
+    let risky = commands.iter().filter(|command| command.gives_up_data);
+    let names: Vec<String> = risky.map(|command| command.args[..command.args.len().min(2)].join(" ")).collect();
+    (!names.is_empty()).then(|| format!("can give up data: {}", names.join(", ")))
+}
+
 /// As the API and webhooks show a problem.
 pub fn problem(problem: &Problem) -> Value {
     json!({
         "ID": problem.id(), "Kind": problem.kind.as_str(), "Name": problem.name, "Stack": problem.stack,
         "Severity": problem.severity.as_str(), "Since": problem.since.rfc3339(), "Message": problem.message,
         "Remedy": problem.remedy, "Commands": problem.commands, "Recovering": problem.is_recovering,
-        "Runbook": problem.runbook(),
+        "Runbook": problem.runbook(), "Caution": caution(&problem.commands).unwrap_or_default(),
     })
 }
 
@@ -139,7 +146,10 @@ fn details(notice: &Notice) -> String {
         text += &format!("and {} more; see \"swarm status\"\n", notice.omitted);
     }
     if let Some(first) = notice.problems.first().filter(|_| notice.event != NoticeEvent::Resolved) {
-        text += &format!("Since {}. Remedy: {}\n", first.since.rfc3339(), line(&first.remedy));
+        // Before the remedy, because a long message loses its end.
+        let caution = caution(&first.commands).map(|caution| format!(" ({})", line(&caution)));
+        let caution = caution.unwrap_or_default();
+        text += &format!("Since {}. Remedy{caution}: {}\n", first.since.rfc3339(), line(&first.remedy));
         text += &format!("Runbook: swarm status explain {}\n", line(&first.runbook()));
     }
     text

@@ -2,7 +2,7 @@ use super::format::{Rendered, render};
 use super::*;
 use crate::controller::testing::Harness;
 use crate::controller::{Controller, Driver};
-use crate::model::{Problem, ProblemKind};
+use crate::model::{Advice, Problem, ProblemKind};
 use crate::{control, monitor};
 use serde_json::json;
 
@@ -229,4 +229,19 @@ fn a_manager_that_has_lost_its_store_says_so_and_a_demoted_one_does_not() {
     assert_eq!([events(6, true, false), events(600, false, true)].concat(), []);
     assert_eq!(events(20, true, false), [NoticeEvent::Resolved]);
     assert_eq!([events(60, false, false), events(60, false, true)].concat(), []);
+}
+
+#[test]
+fn every_format_says_that_a_remedy_can_give_up_data() {
+    let mut harness = with_channel(Notifier::default(), ChannelKind::Webhook);
+    open(&mut harness, [1]);
+    let mut message = attempts(&mut harness, 5, true).remove(0);
+    for (remedy, is_risky) in [(Advice::volume_release("data"), true), (Advice::volume_ls(), false)] {
+        message.notices[0].problems[0] = incident(1, "web").first.with_remedy(remedy);
+        for kind in ChannelKind::ALL.into_iter().filter(|kind| *kind != ChannelKind::Heartbeat) {
+            message.channel.kind = kind;
+            let text = format!("{:?}", render(&message, "host1"));
+            assert_eq!(text.contains("can give up data"), is_risky, "{text}");
+        }
+    }
 }

@@ -27,6 +27,8 @@ export interface Problem extends Row {
   Since?: number;
   Message: string;
   Remedy: string;
+  /** Present if a command of the remedy can give up data. */
+  Caution?: string;
   /** Its section of the runbook. */
   Runbook?: string;
   /** The cause is gone, but not for long enough. */

@@ -44,7 +44,7 @@ function objectUrl(problem: Problem): string | undefined {
 }
 
 export function ProblemItem({ problem }: { problem: Problem }) {
-  const { Kind, Name, Severity, Since, Message, Remedy, Runbook, Recovering, MutedUntil } = problem;
+  const { Kind, Name, Severity, Since, Message, Remedy, Caution, Runbook, Recovering, MutedUntil } = problem;
   const [url, tone] = [objectUrl(problem), MutedUntil ? "neutral" : problemTone(problem)];
   const name = (
     <>
@@ -64,6 +64,7 @@ export function ProblemItem({ problem }: { problem: Problem }) {
     <Item icon={ICONS[Kind] ?? TriangleAlert} tone={tone} name={name} aside={aside}>
       <span class="problem-cause">{Recovering ? `was: ${Message}` : Message}</span>
       {Remedy && !Recovering && <span class="problem-line">Remedy: {Remedy}</span>}
+      {Caution && !Recovering && <strong class="problem-line">Caution: this {Caution}</strong>}
       {Runbook && !Recovering && (
         <span class="problem-line">
           Runbook: <code>swarm status explain {Runbook}</code>
