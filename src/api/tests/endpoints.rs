@@ -86,7 +86,7 @@ async fn the_engine_version_is_docker_s_and_ours_is_a_component() {
     let ours = crate::backend::Host::info(&*world.local).await.unwrap().version;
     assert_eq!(
         version["Components"][1],
-        json!({ "Name": "swarm", "Version": ours, "Details": { "FeatureLevel": "4" } })
+        json!({ "Name": "swarm", "Version": ours, "Details": { "FeatureLevel": "5" } })
     );
     assert_eq!(info["Swarm"]["Version"], ours);
 }
