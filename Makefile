@@ -50,7 +50,7 @@ SEED ?=
 DURATION ?=
 
 # The commits of the releases, oldest first, as in tests/cluster/release/mod.rs.
-RELEASES := 85e9bac 110a421 7992c45
+RELEASES := 85e9bac 110a421 7992c45 7be6b3da
 # $(call ignored,PROFILE): runs the ignored tests that a profile of .config/nextest.toml selects.
 # scripts/check-test-plan.sh looks for these options in the commands of `make test-release`.
 ignored = $(CARGO) nextest run --locked --workspace --run-ignored only --profile $(1)
@@ -299,10 +299,10 @@ test-upgrade: ## upgrade a cluster from each release under load, host by host an
 	for commit in $(RELEASES); do scripts/build-release.sh $$commit; done
 	$(call ignored,upgrade) --no-capture
 
-release-fixture: ## write the data directory of the last release, which `make test-all` opens
+release-fixture: ## write the data directory and the backups of the last release, which `make test-all` opens
 	scripts/setup.sh test-quick test-upgrade
 	scripts/build-release.sh $(lastword $(RELEASES))
-	$(call ignored,cluster) --no-capture release::fixture::write_the_fixture
+	$(call ignored,cluster) --no-capture write_the_fixture
 
 # CI=true: without PostgreSQL this fails instead of being skipped.
 chaos: ## PostgreSQL, then status and notifications, under random faults; SEED=n, DURATION=seconds

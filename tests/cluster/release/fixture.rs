@@ -6,7 +6,9 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::{LATEST, Release, V0_1, V0_2, V0_3, objects, state};
+use serde_json::Value;
+
+use super::{LATEST, Release, V0_1, V0_2, V0_3, V0_4, objects, state};
 use crate::harness::{Cluster, Probe as _, SOON, assert_success, wait_until};
 
 /// Containers record absolute paths, so the data is restored where it was written.
@@ -15,7 +17,7 @@ const ARCHIVE: &str = "data.tar.gz";
 /// What the API of the release showed for the archived data.
 const STATE: &str = "state.json";
 
-fn fixture(release: Release, name: &str) -> PathBuf {
+pub fn fixture(release: Release, name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/cluster/release/testdata").join(release.commit).join(name)
 }
 
@@ -26,10 +28,19 @@ fn lock_name() -> File {
     file
 }
 
-fn tar(release: Release, action: &str, dir: &Path) {
+pub fn read_json(release: Release, name: &str) -> Value {
+    let stored = std::fs::read(fixture(release, name)).expect("the fixture is readable");
+    serde_json::from_slice(&stored).expect("the fixture is JSON")
+}
+
+pub fn write_json(release: Release, name: &str, value: &Value) {
+    std::fs::write(fixture(release, name), format!("{value:#}\n")).expect("the fixture is writable");
+}
+
+pub fn tar(archive: &Path, action: &str, dir: &Path) {
     let mut command = Command::new("tar");
     command.args([action, "--gzip", "--sparse", "--numeric-owner", "--xattrs", "--xattrs-include=*", "--file"]);
-    let output = command.arg(fixture(release, ARCHIVE)).arg("-C").arg(dir).arg(".").output().expect("tar runs");
+    let output = command.arg(archive).arg("-C").arg(dir).arg(".").output().expect("tar runs");
     assert_success("tar", &output);
 }
 
@@ -50,18 +61,23 @@ fn the_data_directory_of_0_3_opens_with_everything_in_it() {
     assert_opens(V0_3);
 }
 
+#[test]
+fn the_data_directory_of_0_4_opens_with_everything_in_it() {
+    prereq::require!("curl");
+    assert_opens(V0_4);
+}
+
 fn assert_opens(release: Release) {
     let _lock = lock_name();
     let cluster = Cluster::make(NAME.to_owned(), 1, &["--no-join"]);
     cluster.power_off(1);
     let data = &cluster.host(1).data;
     std::fs::remove_dir_all(data).and_then(|()| std::fs::create_dir(data)).expect("the data directory is replaced");
-    tar(release, "--extract", data);
+    tar(&fixture(release, ARCHIVE), "--extract", data);
     cluster.dev(&["start", "1"]);
     cluster.wait_all_ready(1);
 
-    let stored = std::fs::read(fixture(release, STATE)).expect("the fixture is readable");
-    state::assert_intact(&cluster, release, &serde_json::from_slice(&stored).expect("the fixture is JSON"));
+    state::assert_intact(&cluster, release, &read_json(release, STATE));
     // All but `attached`, which has no restart policy.
     let expected = objects::running_containers(&cluster, release) - 1;
     // The store still lists the tasks from before the power loss as running, until the node reports them.
@@ -80,16 +96,14 @@ fn assert_opens(release: Release) {
 #[ignore = "rewrites the fixture with the released binary: `make release-fixture` runs it"]
 fn write_the_fixture() {
     let _lock = lock_name();
-    let cluster = Cluster::make(NAME.to_owned(), 1, &["--no-join", "--swarm", &LATEST.binary().display().to_string()]);
-    // An address that every host has, and certificates that outlast the fixture.
-    LATEST.cli(&cluster, 1, "init --advertise-addr 127.0.0.1 --cert-expiry 170000h");
+    let cluster = LATEST.single_host(NAME.to_owned());
     objects::create(&cluster, LATEST);
     // This writes a snapshot, so that the store holds one, and log entries after it.
     LATEST.cli(&cluster, 1, "init --force-new-cluster --advertise-addr 127.0.0.1");
     LATEST.cli(&cluster, 1, "config create after-the-snapshot motd");
-    let stored = serde_json::to_string_pretty(&state::read(&cluster, LATEST)).expect("JSON");
+    let stored = state::read(&cluster, LATEST);
     cluster.power_off(1);
     std::fs::create_dir_all(fixture(LATEST, "")).expect("the fixture is writable");
-    std::fs::write(fixture(LATEST, STATE), stored + "\n").expect("the fixture is writable");
-    tar(LATEST, "--create", &cluster.host(1).data);
+    write_json(LATEST, STATE, &stored);
+    tar(&fixture(LATEST, ARCHIVE), "--create", &cluster.host(1).data);
 }

@@ -1,5 +1,6 @@
-//! Compatibility with every release: its stored data opens, and a running cluster upgrades to this build.
+//! Compatibility with every release: its stored data opens, its backups restore, and a running cluster upgrades to this build.
 
+mod backups;
 mod fixture;
 mod objects;
 mod state;
@@ -20,7 +21,8 @@ struct Release {
 const V0_1: Release = Release { commit: "85e9bac", feature_level: 1 };
 const V0_2: Release = Release { commit: "110a421", feature_level: 2 };
 const V0_3: Release = Release { commit: "7992c45", feature_level: 3 };
-const LATEST: Release = V0_3;
+const V0_4: Release = Release { commit: "7be6b3da", feature_level: 4 };
+const LATEST: Release = V0_4;
 
 pub fn latest_binary() -> PathBuf {
     LATEST.binary()
@@ -32,6 +34,13 @@ impl Release {
         let found = std::fs::canonicalize(&path);
         found
             .unwrap_or_else(|error| panic!("{}: {error}; run scripts/build-release.sh {}", path.display(), self.commit))
+    }
+
+    /// A cluster for a fixture. Its address is one that every host has, and its certificates outlast the fixture.
+    fn single_host(self, name: String) -> Cluster {
+        let cluster = Cluster::make(name, 1, &["--no-join", "--swarm", &self.binary().display().to_string()]);
+        self.cli(&cluster, 1, "init --advertise-addr 127.0.0.1 --cert-expiry 170000h");
+        cluster
     }
 
     /// Runs a command of the released CLI against a host. `line` is split at spaces.

@@ -80,6 +80,19 @@ services:
     x-routes: [{host: wiki.test, port: 8080, tls: 'off', allow: [192.0.2.0/24], rate_limit: 10/s}]
 ";
 
+/// Compose's meaning for tasks, a secret as a variable, and a service that will be stopped.
+const LEVEL_4_PROJECT: &str = "
+x-common: &common
+  image: site:1
+  command: [busybox, httpd, -f, -p, '8080', -h, /www]
+  volumes: ['/usr:/usr:ro']
+  stop_grace_period: 1s
+services:
+  api: {<<: *common, secrets: [{source: key, x-env: KEY}]}
+  idle: {<<: *common}
+secrets: {key: {file: ./key}}
+";
+
 /// Fills a cluster, and returns once everything runs. Objects of a single host are on host 1.
 pub fn create(cluster: &Cluster, release: Release) {
     let cli = |line: &str| release.cli(cluster, 1, line);
@@ -133,11 +146,18 @@ pub fn create(cluster: &Cluster, release: Release) {
         cli("stack quota set --tasks 17 wiki");
         cli("notify add hook http://127.0.0.1:9/hook");
     }
+    if release.feature_level >= 4 {
+        write("desk.yml", LEVEL_4_PROJECT);
+        cli("deploy -f desk.yml -p desk");
+        cli("compose -f desk.yml -p desk stop idle");
+        cli("notify settings --cluster-name production");
+    }
 }
 
 /// How many containers run after [`create`].
 pub fn running_containers(cluster: &Cluster, release: Release) -> usize {
-    6 + cluster.hosts.len() + usize::from(release.feature_level >= 2) + usize::from(release.feature_level >= 3)
+    // Each level after the first adds one.
+    5 + cluster.hosts.len() + release.feature_level as usize
 }
 
 /// Waits until host 1 serves the route with a certificate of the route CA.
@@ -182,9 +202,14 @@ pub fn assert_contents(cluster: &Cluster, release: Release) {
         assert_eq!(cli("service exec wiki_app busybox cat /motd /key /pages/first"), format!("hellosesame 2{PAGE}"));
         assert!(cli("stack quota ls").contains("17") && cli("notify ls").contains("hook"));
     }
+    if release.feature_level >= 4 {
+        cluster.wait_running(1, "desk_api", 1, SOON);
+        assert!(cli("service exec desk_api busybox env").lines().any(|line| line == "KEY=sesame 2"));
+        assert!(cluster.running(1, "desk_idle").is_empty(), "a stopped service has started");
+    }
 }
 
-fn build_image(cluster: &Cluster) {
+pub fn build_image(cluster: &Cluster) {
     let root = cluster.dir.path().join("tiny");
     for dir in ["www", "usr"] {
         std::fs::create_dir_all(root.join(dir)).expect("the directory is writable");

@@ -40,10 +40,26 @@ const LEVEL_2_STORED: &[(&str, &[&str])] = &[
 const LEVEL_3_STORED: &[(&str, &[&str])] =
     &[("/cluster-volumes/wiki_dir-pages", &["Name", "NodeID"]), ("/stacks/wiki", &[])];
 
+/// And of feature level 4.
+const LEVEL_4_STORED: &[(&str, &[&str])] = &[("/stacks/desk", &[]), ("/notification-settings", &[])];
+
+/// The beginnings of the paths that show what a host stores for itself. The list of networks includes the host's own.
+const OF_THE_HOST: [&str; 4] = ["/networks", "/images/", "/volumes/", "/containers/"];
+
 /// The stored state as host 1 shows it, by path.
 pub fn read(cluster: &Cluster, release: Release) -> Value {
-    let levels = [STORED, LEVEL_2_STORED, LEVEL_3_STORED].into_iter().take(release.feature_level as usize);
-    levels.flatten().map(|(path, fields)| (*path, select(cluster.api(1, path), fields))).collect()
+    read_paths(cluster, release, |_| true)
+}
+
+/// The part of [`read`] that a backup file has.
+pub fn read_restorable(cluster: &Cluster, release: Release) -> Value {
+    read_paths(cluster, release, |path| !OF_THE_HOST.iter().any(|start| path.starts_with(start)))
+}
+
+fn read_paths(cluster: &Cluster, release: Release, is_wanted: fn(&str) -> bool) -> Value {
+    let levels = [STORED, LEVEL_2_STORED, LEVEL_3_STORED, LEVEL_4_STORED];
+    let paths = levels.into_iter().take(release.feature_level as usize).flatten().filter(|(path, _)| is_wanted(path));
+    paths.map(|(path, fields)| (*path, select(cluster.api(1, path), fields))).collect()
 }
 
 /// Keeps `fields` of an object. A list of objects with ids becomes a map by id, as its order is not defined.
@@ -63,7 +79,13 @@ fn select(value: Value, fields: &[&str]) -> Value {
 /// Fails unless host 1 shows every value of `before`. It may show more fields and objects.
 #[track_caller]
 pub fn assert_intact(cluster: &Cluster, release: Release, before: &Value) {
-    let lost = differences("", before, &read(cluster, release));
+    assert_shown(before, &read(cluster, release));
+}
+
+/// Fails unless `after` has every value of `before`.
+#[track_caller]
+pub fn assert_shown(before: &Value, after: &Value) {
+    let lost = differences("", before, after);
     assert!(lost.is_empty(), "stored state has changed:\n{}", lost.join("\n"));
 }
 

@@ -10,7 +10,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::objects::{self, PAGE, PROGRAMS};
-use super::{Release, V0_1, V0_2, V0_3, state};
+use super::{Release, V0_1, V0_2, V0_3, V0_4, state};
 use crate::harness::background::Background;
 use crate::harness::daemon::start_time;
 use crate::harness::http::get;
@@ -54,6 +54,18 @@ fn from_0_3_host_by_host() {
 #[ignore = "needs the released binary: `make test-upgrade` runs it"]
 fn from_0_3_with_swarm_upgrade() {
     with_swarm_upgrade(V0_3);
+}
+
+#[test]
+#[ignore = "needs the released binary: `make test-upgrade` runs it"]
+fn from_0_4_host_by_host() {
+    host_by_host(V0_4);
+}
+
+#[test]
+#[ignore = "needs the released binary: `make test-upgrade` runs it"]
+fn from_0_4_with_swarm_upgrade() {
+    with_swarm_upgrade(V0_4);
 }
 
 /// The release deploys them and backs them up. After each event, an unchanged deploy must restart nothing.
@@ -180,8 +192,8 @@ impl Scene {
             println!("host {}: {succeeded} requests succeeded, {} failed", host.index, failed.len());
             assert!(failed.is_empty() && succeeded > 0, "requests to host {}: {failed:?}", host.index);
         }
-        wait_until("the feature level rises to 4", SOON, || {
-            cluster.hosts.iter().any(|host| host.log().contains("feature level rose to 4"))
+        wait_until("the feature level rises to 5", SOON, || {
+            cluster.hosts.iter().any(|host| host.log().contains("feature level rose to 5"))
         });
         objects::assert_contents(&cluster, release);
         the_existing_volume_is_adopted_and_moves(&cluster);
@@ -198,6 +210,9 @@ impl Scene {
         }
         if release.feature_level >= 3 {
             cluster.swarm(3, &["stack", "rm", "wiki"]);
+        }
+        if release.feature_level >= 4 {
+            cluster.swarm(3, &["stack", "rm", "desk"]);
         }
         wait_until("all containers exit", SOON, || processes.values().all(|(pid, _)| start_time(*pid).is_none()));
     }
