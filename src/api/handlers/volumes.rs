@@ -12,7 +12,8 @@ use crate::server::error::ApiError;
 use crate::server::filters::Filters;
 use crate::server::request::{Call, Outcome, created, empty, ok};
 use axum::http::StatusCode;
-use swarm_core::model::is_plugin_driver;
+use swarm_core::model::{LABEL_PROJECT_PATH, is_plugin_driver};
+use swarm_core::store::{ObjectRef, View};
 
 const FILTERS: [&str; 4] = ["dangling", "driver", "label", "name"];
 const PRUNE_FILTERS: [&str; 3] = ["all", "label", "label!"];
@@ -33,10 +34,14 @@ pub fn write_volume(volume: &VolumeRecord) -> Fields {
         .set("Options", (!volume.options.is_empty()).then(|| strings(&volume.options)))
 }
 
-/// `Status.Reserved`: a service of the cluster needs this copy, so pruning keeps it.
+/// `Status.Reserved`: a service of the cluster needs this copy, so pruning keeps it. `Status.ProjectData`: it
+/// stands for a path of a project, which has the same effect.
 fn with_status(call: &Call, volume: &VolumeRecord) -> Fields {
     let is_reserved = call.ports.local.is_volume_reserved(&volume.name);
-    write_volume(volume).opt("Status", is_reserved.then(|| Fields::new().set("Reserved", true)))
+    let is_project_data = call.ports.local.is_project_data(volume);
+    let path = || Fields::new().opt("Path", volume.labels.get(LABEL_PROJECT_PATH).map(String::as_str));
+    let status = || Fields::new().filled("Reserved", is_reserved).opt("ProjectData", is_project_data.then(path));
+    write_volume(volume).opt("Status", (is_reserved || is_project_data).then(status))
 }
 
 pub async fn list(call: Call) -> Outcome {
@@ -74,7 +79,8 @@ pub async fn create(mut call: Call) -> Outcome {
 }
 
 /// Removes what no container uses: volumes without a name of their own, and with the filter `all` the others, too.
-/// Before 1.42 that was so without it. The current copy of a volume that a service needs is kept.
+/// Before 1.42 that was so without it. The current copy of a volume that a service needs is kept, and so is a
+/// volume that stands for a path of a project.
 pub async fn prune(call: Call) -> Outcome {
     let filters = Filters::read(&call.query, &PRUNE_FILTERS)?;
     let all = filters.flag("all")?.unwrap_or(false) || !call.version.has(42);
@@ -85,6 +91,7 @@ pub async fn prune(call: Call) -> Outcome {
         volume.users == 0
             && !is_plugin_driver(&volume.driver)
             && !local.is_volume_reserved(&volume.name)
+            && !local.is_project_data(volume)
             && (all || volume.labels.contains_key(ANONYMOUS_LABEL))
             && filters.labels("label", &volume.labels)
             && filters.no_labels("label!", &volume.labels)
@@ -117,12 +124,44 @@ pub async fn remove(call: Call, name: &str) -> Outcome {
     let force = call.query.flag("force");
     if !force {
         check_plugin_volume(&call, name).await?;
+        check_unprotected(&call, name).await?;
     }
     match call.ports.local.remove_volume(name, force).await {
         Ok(()) => empty(StatusCode::NO_CONTENT),
         Err(Failure::NotFound(_)) if force => empty(StatusCode::NO_CONTENT),
         Err(failure) => Err(failure.into()),
     }
+}
+
+/// Under Compose, a stopped container keeps its volumes from being removed, and a mounted directory is no volume at all.
+async fn check_unprotected(call: &Call, name: &str) -> Result<(), ApiError> {
+    let local = &call.ports.local;
+    let Some(volume) = local.volume(name).await? else { return Ok(()) };
+    if !local.is_volume_reserved(name) {
+        return refuse_if_protected(name, None, local.is_project_data(&volume));
+    }
+    // The node's list lags behind the removal of a stack, so a manager asks the store.
+    let user = match call.unscoped.cluster.read().await {
+        Ok(view) => needed_by(&view, name).map(|service| format!("service {service}")),
+        Err(_) => Some("a service of the cluster".to_owned()),
+    };
+    refuse_if_protected(name, user, local.is_project_data(&volume))
+}
+
+/// A service that needs the volume, even if it is stopped or has no replicas.
+fn needed_by<'a>(view: &'a View, name: &str) -> Option<&'a str> {
+    let owner = view.volume_by_name(name).and_then(|record| view.service_by_name(&record.owner));
+    let mut users = view.users(ObjectRef::Volume(swarm_core::VolumeId::of(name))).chain(owner);
+    users.find(|service| !service.removing).map(|service| service.spec.name.as_str())
+}
+
+fn refuse_if_protected(name: &str, user: Option<String>, is_project_data: bool) -> Result<(), ApiError> {
+    let why = match user {
+        Some(user) => format!("is in use by {user}"),
+        None if is_project_data => "holds a mounted path of a project, such as ./data".to_owned(),
+        None => return Ok(()),
+    };
+    Err(Failure::Conflict(format!("volume {name} {why}, and was not removed: pass --force to delete its data")).into())
 }
 
 /// A plugin may delete data that tasks on other nodes use.

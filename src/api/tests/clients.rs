@@ -259,3 +259,21 @@ async fn volumes_without_a_name_are_pruned_and_others_when_that_is_asked() {
     let pruned = world.post("/v1.41/volumes/prune", Value::Null).await.json();
     assert_eq!(pruned["VolumesDeleted"], json!(["old"]));
 }
+
+#[tokio::test]
+async fn the_volume_of_a_project_s_path_goes_only_by_name_and_with_force() {
+    let world = World::outside();
+    let volume = json!({ "Name": "shop_dir-data", "Labels": { "swarm.project-path": "./data" } });
+    world.post("/volumes/create", volume).await;
+    let all = filters(r#"{"all":["true"]}"#);
+    for prune in [format!("/volumes/prune?filters={all}"), "/v1.41/volumes/prune".to_owned()] {
+        assert_eq!(world.post(&prune, Value::Null).await.json()["VolumesDeleted"], json!([]));
+    }
+    assert_eq!(world.delete("/volumes/shop_dir-data").await.status, StatusCode::CONFLICT);
+    assert_eq!(
+        world.get("/volumes/shop_dir-data").await.json()["Status"],
+        json!({ "ProjectData": { "Path": "./data" } })
+    );
+    assert_eq!(world.delete("/volumes/shop_dir-data?force=1").await.status, StatusCode::NO_CONTENT);
+    assert_eq!(world.get("/volumes/shop_dir-data").await.status, StatusCode::NOT_FOUND);
+}

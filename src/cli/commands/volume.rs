@@ -107,7 +107,7 @@ pub struct CreateArgs {
 
 #[derive(Debug, Args)]
 pub struct RemoveArgs {
-    /// Ignore volumes that do not exist, and skip the confirmation prompt
+    /// Ignore volumes that do not exist, and delete a service's or a project's data without asking
     #[arg(short, long)]
     force: bool,
     /// Remove the copy on this node, with the containers of ended tasks that used it
@@ -158,26 +158,41 @@ pub async fn run(context: &Context, command: VolumeCommand) -> Result<()> {
 
 async fn remove(client: &Client, name: &str, args: &RemoveArgs) -> Result<()> {
     let path = format!("/volumes/{}", segment(name));
+    let mut is_confirmed = args.force;
     if !args.force && std::io::stdin().is_terminal() {
         let question = match &args.node {
             Some(node) => Some(cluster::removal_question(client, name, node).await),
-            None => client.get(&path).await.is_ok_and(|volume| flag(&volume, "/Status/Reserved")).then(|| {
-                format!("A service of the cluster needs volume {name}, and this may be its only copy. Delete its data?")
-            }),
+            None => client.get(&path).await.ok().and_then(|volume| removal_question(name, &volume)),
         };
-        if !question.map_or(Ok(true), |question| confirm(&question))? {
-            return Err(CliError::usage(format!("volume {name} was not removed")));
+        if let Some(question) = question {
+            is_confirmed = confirm(&question)?;
+            if !is_confirmed {
+                return Err(CliError::usage(format!("volume {name} was not removed")));
+            }
         }
     }
+    let force = ("force", is_confirmed.then_some("1"));
     let Some(node) = args.node.as_deref() else {
-        return client.delete(&path, &[("force", args.force.then_some("1"))]).await.map(drop);
+        return client.delete(&path, &[force]).await.map(drop);
     };
     // So that --force does not hide a mistyped node.
     client.get(&format!("/nodes/{}", segment(node))).await?;
-    match client.delete(&format!("/cluster-volumes/{}/copy", segment(name)), &[("node", Some(node))]).await {
+    match client.delete(&format!("/cluster-volumes/{}/copy", segment(name)), &[("node", Some(node)), force]).await {
         Err(error) if !(args.force && error.is_not_found()) => Err(error),
         _ => Ok(()),
     }
+}
+
+/// `None` for a volume that the daemon removes without a confirmation.
+fn removal_question(name: &str, volume: &Value) -> Option<String> {
+    let fact = if flag(volume, "/Status/Reserved") {
+        format!("A service of the cluster needs volume {name}")
+    } else if volume["Status"]["ProjectData"].is_object() {
+        format!("Volume {name} holds a mounted path of a project")
+    } else {
+        return None;
+    };
+    Some(format!("{fact}, and this may be its only copy. Delete its data?"))
 }
 
 async fn ls(client: &Client, args: ListArgs) -> Result<()> {

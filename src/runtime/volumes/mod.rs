@@ -218,8 +218,7 @@ impl Volumes {
         }
         std::fs::DirBuilder::new().recursive(true).mode(0o755).create(&volume.mountpoint)?;
         // Last, because a volume is there when this file is.
-        let (meta, text) = (dir.join(META), serde_json::to_vec(&volume)?);
-        fsutil::replace(&meta, &meta.with_extension("tmp"), &text, fsutil::DEFAULT_MODE, Fsync::FileAndDirectory)?;
+        self.write_record(&volume)?;
         std::fs::File::open(&self.dir)?.sync_all()?;
         if is_new && volume.owner.is_none() && volume.options.is_empty() {
             self.first_stamp(&volume, origin).map_err(io::Error::other)?;
@@ -227,6 +226,12 @@ impl Volumes {
             self.changed.send_replace(());
         }
         Ok(volume)
+    }
+
+    fn write_record(&self, volume: &Volume) -> io::Result<()> {
+        let meta = self.dir.join(&volume.name).join(META);
+        let text = serde_json::to_vec(volume)?;
+        fsutil::replace(&meta, &meta.with_extension("tmp"), &text, fsutil::DEFAULT_MODE, Fsync::FileAndDirectory)
     }
 
     /// The source of a bind mount. On a host without Docker, its volume directory means this one, as for Portainer's agent.

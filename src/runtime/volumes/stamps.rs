@@ -12,7 +12,7 @@ use std::io;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
-use swarm_core::model::{CopyContent, CopyOrigin, CopyStamp, CurrentCopy, HeldCopy};
+use swarm_core::model::{CopyContent, CopyOrigin, CopyStamp, CurrentCopy, HeldCopy, LABEL_PROJECT_PATH};
 use swarm_core::volume_move::Seal;
 use tokio::sync::watch;
 
@@ -67,7 +67,14 @@ impl Volumes {
         self.verdict(name, found.as_ref(), current)?;
         // Placement and access rules know only what the service says.
         let names_no_driver = options.is_empty();
+        let project_path = labels.get(LABEL_PROJECT_PATH).cloned();
         let volume = self.make(name, labels, options, None, CopyOrigin::Image).await?;
+        // A full disk must not keep the task from starting.
+        if let Some(path) = project_path.filter(|_| !volume.labels.contains_key(LABEL_PROJECT_PATH))
+            && let Err(error) = self.label_project_path(name, path).await
+        {
+            tracing::warn!(volume = name, %error, "failed to label the volume of a project's path");
+        }
         match volume.plugin().filter(|_| names_no_driver) {
             Some(plugin) => Err(VolumeError::Plugin {
                 name: name.to_owned(),
@@ -76,6 +83,17 @@ impl Volumes {
             }),
             None => Ok(volume),
         }
+    }
+
+    /// The label protects the volume from a prune, and one that was imported or restored does not have it yet.
+    async fn label_project_path(&self, name: &str, path: String) -> Result<()> {
+        let name = name.to_owned();
+        self.locked(move |this| {
+            let mut volume = this.read(&name)?;
+            volume.labels.insert(LABEL_PROJECT_PATH.to_owned(), path);
+            this.write_record(&volume).map_err(failed("label", &this.dir.join(name)))
+        })
+        .await
     }
 
     /// Checks the volume again, and durably raises its generation. Called just before a task's container starts.
@@ -377,6 +395,15 @@ mod tests {
         start(&volumes, Some(&current)).await.unwrap();
         volumes.remove("db").await.unwrap();
         create(":/new").await.unwrap();
+        start(&volumes, Some(&current)).await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn an_imported_volume_gets_the_label_of_the_project_path_that_a_task_mounts_it_for() {
+        let (_dir, volumes, current) = used().await;
+        let labels = BTreeMap::from([(LABEL_PROJECT_PATH.to_owned(), "./data".to_owned())]);
+        volumes.create_for_task("db", labels.clone(), BTreeMap::new(), Some(&current)).await.unwrap();
+        assert_eq!(volumes.inspect("db").await.unwrap().labels, labels);
         start(&volumes, Some(&current)).await.unwrap();
     }
 

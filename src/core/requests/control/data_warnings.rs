@@ -77,7 +77,7 @@ pub fn conflict_warning(task: &Task) -> Option<String> {
     let paths = Some(&task.status.conflicts).filter(|paths| !paths.is_empty())?;
     Some(format!(
         "{} differs between the project and the container, and the container's version was kept; copy it into the \
-         project with \"swarm cp\", or, to discard it, make it an empty file in the container and run \"swarm service update --force {}\"",
+         project with \"swarm cp\", or, if it holds no data that you need, make it an empty file in the container and run \"swarm service update --force {}\"",
         paths.join(", "),
         task.service_name
     ))

@@ -3,6 +3,7 @@
 use super::attributes::{Attributes, Baseline, Style};
 use super::ignored::Repository;
 use crate::client::Client;
+use crate::client::endpoint::Host;
 use crate::commands::build::process::scratch_file;
 use crate::commands::image::cluster;
 use crate::error::{CliError, Result};
@@ -142,6 +143,11 @@ impl Checkout {
             is_moving_in: false,
             is_on_server: false,
         }
+    }
+
+    /// A preview is meant to start without data, wherever it is deployed from.
+    pub fn note_destination(&mut self, client: &Client, is_preview: bool) {
+        self.is_on_server = matches!(client.selected_host(), Host::Unix(_)) && !is_preview;
     }
 
     /// Whether a fresh clone has files to upload in this directory, although here it is ignored or holds a database.

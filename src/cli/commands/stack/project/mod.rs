@@ -103,6 +103,7 @@ pub async fn run(context: &Context, args: ProjectArgs) -> Result<()> {
     if !rollout.options.build_options.pulls() {
         rollout.recall_images()?;
     }
+    rollout.checkout.note_destination(client, args.ttl.is_some());
     rollout.adapt(!args.dry_run.dry_run)?;
     interruptible(async {
         rollout.describe(args.verbose)?;

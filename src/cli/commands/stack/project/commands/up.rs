@@ -86,6 +86,7 @@ impl StartOptions {
         if !pulls {
             rollout.recall_images()?;
         }
+        rollout.checkout.note_destination(client, rollout.options.ttl.is_some());
         rollout.adapt(true)?;
         Ok(rollout)
     }
