@@ -1694,6 +1694,7 @@ paths:
         - {$ref: "#/parameters/id"}
         - {name: node, in: query, type: string, required: true, description: The node's name or ID}
         - {name: import, in: query, type: string, description: Fails unless the copy has this `UnusedImport`}
+        - {name: force, in: query, type: boolean, description: "Needed for the current copy of a volume that a service uses, or that holds a project's path"}
       responses:
         "204": {description: Deleted}
         default: {$ref: "#/responses/error"}

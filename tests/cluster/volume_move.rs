@@ -120,7 +120,7 @@ fn a_drain_moves_volumes_only_when_asked_and_nothing_else_deletes_them() {
     cluster.swarm(target, &["volume", "create", "shop_wal"]);
     fs::write(data(&cluster, target, "shop_wal").join("file"), "other data").expect("the volume exists");
     assert!(fails(&["volume", "move", "shop_data"]).contains("has a separate volume named shop_wal"));
-    cluster.swarm(target, &["volume", "rm", "shop_wal"]);
+    cluster.swarm(target, &["volume", "rm", "--force", "shop_wal"]);
 
     let refusal = fails(&["node", "update", "--availability", "drain", &node]);
     assert!(refusal.contains("shop_db.1 (volume shop_data)") && refusal.contains("--move-volumes"), "{refusal}");

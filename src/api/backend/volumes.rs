@@ -55,7 +55,7 @@ pub trait Volumes: Send + Sync + 'static {
     /// Whether the leader last said that this volume must not be pruned.
     fn is_volume_reserved(&self, name: &str) -> bool;
 
-    /// Whether the volume is protected because it stands for a path of a project, such as `./data`.
+    /// Whether the volume is [protected](swarm_core::volume_move::project_data) because it stands for a path of a project, such as `./data`.
     fn is_project_data(&self, volume: &VolumeRecord) -> bool {
         volume.labels.contains_key(swarm_core::model::LABEL_PROJECT_PATH)
     }

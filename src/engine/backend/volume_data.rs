@@ -44,6 +44,7 @@ impl BoundVolumeData {
         let users = live_users(containers, &volume.mountpoint).await.map_err(|error| internal(&error))?;
         let standalone = |id: &String| containers.spec(id).ok().filter(|spec| task_of(id, spec).is_none());
         let plain = volume.options.is_empty();
+        let is_project_data = self.transfers.is_project_data(&volume.name, &volume.labels);
         let held = match self.engine.volumes.copy(&volume.name).await {
             // It must not hide the other volumes. A copy without a stamp is taken to have data.
             Err(_) if is_one_of_all => None,
@@ -59,6 +60,7 @@ impl BoundVolumeData {
         Ok(VolumeCopy {
             plain,
             held,
+            is_project_data,
             unused_import,
             size_bytes: size.unsigned_abs(),
             in_use: !users.is_empty(),

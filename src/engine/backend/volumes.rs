@@ -96,6 +96,10 @@ impl Volumes for BoundLocal {
     fn is_volume_reserved(&self, name: &str) -> bool {
         self.volume_data.transfers.is_reserved(name)
     }
+
+    fn is_project_data(&self, volume: &VolumeRecord) -> bool {
+        self.volume_data.transfers.is_project_data(&volume.name, &volume.labels)
+    }
 }
 
 pub(super) async fn remove_unused(engine: &LocalEngine, name: &str) -> Result<(), Failure> {

@@ -276,7 +276,8 @@ pub(super) async fn stamp_on(call: &Call, view: &View, node: NodeId, name: &str)
 }
 
 /// Deletes the copy on `node`, with the containers of ended tasks that used it. With `import=ID`, the node deletes it only
-/// if that import filled it and no container has had it since.
+/// if that import filled it and no container has had it since. Otherwise the current copy of a protected volume
+/// needs `force=1`.
 pub async fn remove_copy(call: Call, name: &str) -> Outcome {
     let view = call.view().await?;
     let node = lookup::node(&view, call.query.text("node"))?;
@@ -293,6 +294,15 @@ pub async fn remove_copy(call: Call, name: &str) -> Outcome {
         ));
     }
     let volumes = volumes_of(&call.ports, node.id)?;
+    let is_other_copy = view.volume_by_name(name).is_some_and(|volume| volume.node != node.id);
+    if !call.query.flag("force")
+        && import_id.is_none()
+        && !is_other_copy
+        && let Some(copy) = volumes.inventory(Some(name), false).await?.copies.get(name)
+    {
+        let user = super::needed_by(&view, name).map(|service| format!("service {service}"));
+        super::refuse_if_protected(name, user, copy.is_project_data)?;
+    }
     match import_id {
         Some(id) => volumes.remove_import(name, id).await?,
         None => volumes.remove(name).await?,

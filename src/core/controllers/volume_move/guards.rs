@@ -1,5 +1,6 @@
 //! The rules by which a node protects its volumes from late requests. The runtime and the simulator share them.
 
+use super::project_data::{self, Retentions};
 use super::{Expected, ListVersion};
 use std::collections::BTreeSet;
 
@@ -46,6 +47,8 @@ impl<T> TicketSlot<T> {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Reservations {
     pub names: BTreeSet<String>,
+    /// An entry stays for as long as its volume exists.
+    pub project_data: Retentions,
     /// Of the newest list.
     pub version: Option<ListVersion>,
 }
@@ -63,8 +66,12 @@ impl Reservations {
     pub fn update(&mut self, list: Expected, exists: impl Fn(&str) -> bool) {
         if !self.is_outdated(&list) {
             self.names.retain(|name| !exists(name));
+            self.project_data.retain(|name, _| exists(name));
             self.version = list.version;
         }
         self.names.extend(list.reserved);
+        for (name, retention) in list.project_data {
+            project_data::extend(&mut self.project_data, name, retention);
+        }
     }
 }

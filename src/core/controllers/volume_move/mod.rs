@@ -3,6 +3,7 @@
 mod guards;
 pub mod mover;
 pub mod plan;
+pub mod project_data;
 mod protocol;
 pub mod reserver;
 #[cfg(test)]

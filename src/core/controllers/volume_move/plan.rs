@@ -270,6 +270,12 @@ pub fn expected(view: &View) -> BTreeMap<NodeId, Expected> {
     for group in crate::standby::groups(view) {
         nodes.entry(group.node).or_default().shadows.extend(group.names);
     }
+    for (name, retention) in super::project_data::retentions(view) {
+        let recorded = view.volume_by_name(&name).map(|record| record.node);
+        for node in view.copies(&name).map(|(node, _)| node).chain(recorded) {
+            nodes.entry(node).or_default().project_data.insert(name.clone(), retention);
+        }
+    }
     // Data that a service will be bound to when its next task starts, or that one of its replicas has written.
     let named = view.services().flat_map(|service| spec::placed_sources(&service.spec.task.container));
     for name in named.filter(|name| view.volume_by_name(name).is_none()) {

@@ -1,5 +1,6 @@
 //! The messages about volumes that the leader and a node exchange.
 
+use super::project_data::Retentions;
 use crate::model::{CopyContent, CopyStamp, HeldCopy};
 use crate::store::View;
 use crate::{ClusterId, NodeId, Sensitive, feature};
@@ -20,6 +21,8 @@ pub struct VolumeCopy {
     pub standalone_users: Vec<String>,
     /// `None` from earlier releases, and for a volume that is not plain.
     pub held: Option<HeldCopy>,
+    /// See [`super::project_data`].
+    pub is_project_data: bool,
     /// The ID of the import that filled it, until a container is given the volume.
     pub unused_import: Option<String>,
 }
@@ -45,6 +48,9 @@ pub struct Expected {
     /// Backed up from a shadow copy. Those of all others are deleted.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub shadows: BTreeSet<String>,
+    /// Protected even after they have left the list. Nodes of earlier releases ignore it.
+    #[serde(skip_serializing_if = "Retentions::is_empty")]
+    pub project_data: Retentions,
     /// From feature level 3.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<ListVersion>,

@@ -148,7 +148,7 @@ fn a_late_list_releases_nothing() {
 
 #[test]
 fn a_volume_whose_disk_is_away_stays_reserved() {
-    let mut reservations = Reservations { names: ["away".into(), "here".into()].into(), version: None };
+    let mut reservations = Reservations { names: ["away".into(), "here".into()].into(), ..Reservations::default() };
     reservations.update(Expected::default(), |name| name == "here");
     assert_eq!(reservations.names, ["away".into()].into());
 }

@@ -48,13 +48,16 @@ use std::os::fd::{AsRawFd, OwnedFd};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use swarm_core::WallTime;
 use swarm_core::model::{CopyOrigin, CopyStamp};
-use swarm_core::volume_move::{Arrival, Expected, Reservations, TicketError, TicketSlot};
+use swarm_core::volume_move::{Arrival, Expected, Reservations, TicketError, TicketSlot, project_data};
 
 /// The names of the volumes that pruning must keep, as JSON.
 const RESERVED: &str = "reserved.json";
 /// The version of that list, from feature level 3.
 const VERSION: &str = "reserved-version.json";
+/// The retentions of the volumes that stand for paths of projects.
+const PROJECT_DATA: &str = "project-data.json";
 
 /// Whether a container that has not exited mounts this directory. It may block, and answers true when in doubt.
 pub type InUse = Box<dyn Fn(&Path) -> bool + Send + Sync>;
@@ -110,12 +113,14 @@ impl Transfers {
     pub fn new(volumes: Volumes, in_use: InUse) -> Self {
         staging::delete_in_background(entries(&volumes.scratch_dir()));
         let dir = volumes.transfer_dir();
-        let read = read_json(&dir.join(RESERVED))
-            .and_then(|names| Ok(Reservations { names, version: read_json(&dir.join(VERSION))? }));
+        let read = read_json(&dir.join(RESERVED)).and_then(|names| {
+            let version = read_json(&dir.join(VERSION))?;
+            Ok(Reservations { names, version, project_data: read_json(&dir.join(PROJECT_DATA))? })
+        });
         let reserved = read.unwrap_or_else(|error| {
             tracing::error!(%error, dir = %dir.display(), "cannot read which volumes are reserved; none is pruned until the leader sends its list");
             let name = |path: &PathBuf| Some(path.file_name()?.to_str()?.to_owned());
-            Reservations { names: entries(&volumes.dir).iter().filter_map(name).collect(), version: None }
+            Reservations { names: entries(&volumes.dir).iter().filter_map(name).collect(), ..Reservations::default() }
         });
         Self {
             volumes,
@@ -262,6 +267,12 @@ impl Transfers {
         lock(&self.reserved).names.contains(name)
     }
 
+    /// Whether the volume stands for a path of a project, and is [protected](project_data) for that reason.
+    pub fn is_project_data(&self, name: &str, labels: &BTreeMap<String, String>) -> bool {
+        let now = WallTime((now_ns() / 1_000_000).cast_signed());
+        project_data::is_protected(labels, lock(&self.reserved).project_data.get(name).copied(), now)
+    }
+
     /// Replaces the list of reserved volumes. If it cannot be stored, it still applies until the daemon exits.
     pub fn reserve(&self, names: BTreeSet<String>) -> Result<()> {
         self.update_reserved(Expected { reserved: names, ..Expected::default() }, |_| true)
@@ -283,6 +294,7 @@ impl Transfers {
         let mut reserved = lock(&self.reserved);
         reserved.update(list, exists);
         let dir = self.volumes.transfer_dir();
+        write_json(&dir, PROJECT_DATA, &reserved.project_data)?;
         write_json(&dir, RESERVED, &reserved.names)?;
         // With nothing reserved, a late list has nothing to release.
         if reserved.names.is_empty() { Ok(()) } else { write_json(&dir, VERSION, &reserved.version) }

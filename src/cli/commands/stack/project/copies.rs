@@ -81,7 +81,12 @@ impl Volume {
         let path = format!("/cluster-volumes/{}", segment(&self.name));
         for copy in &self.copies {
             eprintln!("Removing volume {} on {}", self.name, copy.node);
-            client.delete(&format!("{path}/copy"), &[("node", Some(&copy.node_id)), ("import", import_id)]).await?;
+            client
+                .delete(
+                    &format!("{path}/copy"),
+                    &[("node", Some(&copy.node_id)), ("import", import_id), ("force", Some("1"))],
+                )
+                .await?;
         }
         match client.post(&format!("{path}/release"), &[], None).await {
             Err(error) if !error.is_not_found() => Err(error),
