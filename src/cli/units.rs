@@ -2,9 +2,9 @@
 
 use crate::error::{CliError, Result};
 use swarm_core::units;
-use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 use time::macros::format_description;
+use time::{OffsetDateTime, UtcOffset};
 
 /// Reads a number of things.
 pub fn parse_count(text: &str) -> std::result::Result<u64, String> {
@@ -167,7 +167,21 @@ pub fn parse_cpus(text: &str) -> std::result::Result<i64, String> {
 }
 
 /// A time as `--since` and `--until` take it: a date, or a duration before now. What the API takes: seconds.
+/// A time without a zone is local time, as for Docker.
 pub fn parse_moment(text: &str, now: OffsetDateTime) -> Result<String> {
+    parse_moment_in(text, now, |seconds| crate::platform::time_zone(seconds).map_or(UtcOffset::UTC, |zone| zone.0))
+}
+
+/// The instant at which a zone's clocks show the date and time of `shown`. Where a change of the offset repeats or skips
+/// that time, it is the earlier reading, so that a restore never takes a backup from after the time that was meant.
+fn local_instant(shown: OffsetDateTime, offset_at: impl Fn(i64) -> UtcOffset) -> OffsetDateTime {
+    const DAY: i64 = 24 * 3600;
+    let [before, after] = [-DAY, DAY].map(|step| shown.replace_offset(offset_at(shown.unix_timestamp() + step)));
+    let valid = [before, after].into_iter().filter(|at| offset_at(at.unix_timestamp()) == at.offset());
+    valid.min().unwrap_or(before.min(after))
+}
+
+fn parse_moment_in(text: &str, now: OffsetDateTime, offset_at: impl Fn(i64) -> UtcOffset) -> Result<String> {
     let seconds = |at: OffsetDateTime| {
         let ns = at.unix_timestamp_nanos();
         format!("{}.{:09}", ns.div_euclid(1_000_000_000), ns.rem_euclid(1_000_000_000))
@@ -188,7 +202,7 @@ pub fn parse_moment(text: &str, now: OffsetDateTime) -> Result<String> {
         _ => clock.to_owned(),
     };
     match OffsetDateTime::parse(&format!("{date}T{clock}{zone}"), &Rfc3339) {
-        Ok(at) => Ok(seconds(at)),
+        Ok(at) => Ok(seconds(if has_zone { at } else { local_instant(at, offset_at) })),
         Err(_) => Err(CliError::hinted(
             format!("invalid value for time: \"{text}\""),
             "use a duration such as 10m, or a time such as 2024-01-02T13:23:37Z",
@@ -301,7 +315,23 @@ mod tests {
         let now = OffsetDateTime::UNIX_EPOCH + time::Duration::seconds(1000);
         assert_eq!(parse_moment("10s", now).ok().as_deref(), Some("990.000000000"));
         assert_eq!(parse_moment("1970-01-01T00:01:00Z", now).ok().as_deref(), Some("60.000000000"));
-        assert_eq!(parse_moment("1970-01-02", now).ok().as_deref(), Some("86400.000000000"));
         assert!(parse_moment("yesterday", now).is_err());
+    }
+
+    #[test]
+    fn a_time_without_a_zone_is_local_and_the_earlier_one_if_the_clocks_change() {
+        // Summer time lasts from 01:00 UTC on the third day to 01:00 UTC on the seventh.
+        let zone = |at: i64| UtcOffset::from_hms(1 + i8::from((49 * 3600..145 * 3600).contains(&at)), 0, 0).unwrap();
+        for (text, minutes) in [
+            ("1970-01-02", 23 * 60),
+            ("1970-01-02T00:00:00Z", 24 * 60),
+            ("1970-01-05 12:00", 106 * 60),
+            ("1970-01-03 02:30", 48 * 60 + 30),
+            ("1970-01-07 02:30", 144 * 60 + 30),
+            ("1970-01-07 03:30", 146 * 60 + 30),
+        ] {
+            let parsed = parse_moment_in(text, OffsetDateTime::UNIX_EPOCH, zone).ok();
+            assert_eq!(parsed, Some(format!("{}.000000000", minutes * 60)), "{text}");
+        }
     }
 }
