@@ -7,6 +7,7 @@ use super::stack::StackService;
 use super::units;
 use super::value::Node;
 use std::collections::BTreeSet;
+use swarm_core::group::replicas;
 use swarm_core::model::{
     LABEL_PLACEMENT, MountSource, PLACEMENT_REPLACEABLE, ServiceSpec, StandbyPolicy, kept_volume_path,
 };
@@ -83,7 +84,7 @@ impl Standbys {
                 None if is_mounted => {
                     return Err(format!(
                         "volume {name} has no single copy to keep a standby of; it must be a local volume without driver \
-                         options or x-placement: any, and belong to a service with one replica or to one slot"
+                         options or x-placement: any, and belong to one slot, or to a service whose replicas stay on one node"
                     ));
                 }
                 None => warnings.push(format!("no service mounts volume {name}, so it has no standby")),
@@ -132,7 +133,7 @@ impl Standbys {
 
 fn owns(spec: &ServiceSpec, name: &str) -> bool {
     let is_stopped = spec.mode == swarm_core::model::ServiceMode::Replicated { replicas: 0 };
-    swarm_core::volume::owned_sources(spec).any(|own| own == name)
+    swarm_core::volume::owned_sources(spec).chain(replicas::shared_sources(spec)).any(|own| own == name)
         || is_stopped && spec::is_opted_out(&spec.task.container, name) == Some(false)
         || spec.task.container.keep_data && kept_volume_path(&spec.name, &name.replace("{{.Task.Slot}}", "1")).is_some()
 }

@@ -1,6 +1,8 @@
 //! Placement groups: the services of a Compose project that share something on a disk, directly or through others.
 //! Under Compose they have one host, and here they need one node.
 
+pub mod replicas;
+
 use crate::NodeId;
 use crate::model::*;
 use crate::spec::{host_paths, is_singleton, placed_sources, volume_ids};
@@ -10,11 +12,16 @@ use std::sync::Arc;
 
 /// Whether it is placed with its project. One that asks to be spread has storage that its nodes share, or no need of it.
 pub fn can_join(service: &Service) -> bool {
-    let (spec, placement) = (&service.spec, &service.spec.task.placement);
+    !service.removing && stays_together(&service.spec)
+}
+
+/// [`can_join`], for a spec that need not be stored.
+pub fn stays_together(spec: &ServiceSpec) -> bool {
+    let placement = &spec.task.placement;
     let has_host_port = spec.endpoint.ports.iter().any(|port| port.mode == PublishMode::Host);
     let is_spread =
         !is_singleton(spec) && (has_host_port || placement.max_replicas_per_node > 0 || !placement.spread.is_empty());
-    spec.compose.is_some() && !service.removing && !spec.mode.is_global() && !is_spread
+    spec.compose.is_some() && !spec.mode.is_global() && !is_spread
 }
 
 /// The nodes of [`Service::path_nodes`] for the paths that it mounts now.
@@ -55,13 +62,7 @@ pub fn is_bound(service: &Service) -> bool {
 /// The data volumes that all of its several replicas write to. Those are one directory only on one node.
 pub fn replica_volumes(service: &Service) -> impl Iterator<Item = &str> {
     let container = &service.spec.task.container;
-    let applies = can_join(service) && container.keep_data && !is_singleton(&service.spec);
-    let is_written = move |volume: &str| {
-        let mut written = container.mounts.iter().filter(|mount| !mount.read_only);
-        written.any(|mount| matches!(&mount.source, MountSource::Volume { name, .. } if name == volume))
-    };
-    placed_sources(container)
-        .filter(move |name| applies && !name.contains("{{") && !container.has_files_in(name) && is_written(name))
+    replicas::shared_sources(&service.spec).filter(move |name| !service.removing && !container.has_files_in(name))
 }
 
 /// Whether `user` must run where `owner` keeps its data.

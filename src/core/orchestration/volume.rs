@@ -1,7 +1,8 @@
 //! Volume placement: which local named volumes bind a task, and to which node.
 //!
-//! A service *owns* a volume if it has one replica, or if the volume is named per slot. Its tasks, and the tasks of
-//! other replicated services that mount the same volume, run only on the volume's *home*: the node in the volume's
+//! A service *owns* a volume if it has one replica, if the volume is named per slot, or if the volume
+//! [binds its replicas](replicas::binds). Its tasks, and the tasks of other replicated services that mount the same volume,
+//! run only on the volume's *home*: the node in the volume's
 //! record. Until there is a record, the home is the node where a task last used the volume. So data is protected from
 //! the moment a task is assigned, also at feature level 1, where no record can be written. A task that never started
 //! binds nothing once it has ended.
@@ -9,6 +10,7 @@
 //! `plan::volumes` writes the records, [`crate::copies`] compares them with the disks, and `scheduler::volumes` places tasks by them.
 
 use crate::constraint::Constraint;
+use crate::group::replicas;
 use crate::model::{
     Availability, Mount, MountSource, Node, NodeState, Placement, Service, ServiceSpec, Task, TaskState, Volume,
 };
@@ -73,10 +75,14 @@ fn claim(view: &View, service: &Service, task: &Task, volume: LocalVolume<'_>) -
         return None;
     }
     // A service that is scaled to 0 before its volume is recorded must not lose it.
-    let is_owner = volume.per_slot || is_singleton(&service.spec) || service.wanted_replicas() == Some(0);
+    let is_owner = volume.per_slot
+        || is_singleton(&service.spec)
+        || service.wanted_replicas() == Some(0)
+        || replicas::binds(view, service, &volume.name);
     let has_owner = is_owner
         || view.volume(volume.id).is_some_and(|record| record.owner != service.spec.name)
-        || view.users(ObjectRef::Volume(volume.id)).any(|user| is_singleton(&user.spec));
+        || view.users(ObjectRef::Volume(volume.id)).any(|user| is_singleton(&user.spec))
+        || replicas::binds_any(view, &volume.name);
     has_owner.then_some(Claim { id: volume.id, name: volume.name, per_slot: volume.per_slot, is_owner })
 }
 
@@ -136,7 +142,7 @@ pub fn anchor(view: &View, task: &Task) -> Option<Claim> {
 
 /// The node that the task must return to, because its one-replica service has written to a host directory there, or
 /// another of its project has to one that it mounts, or no other node has that directory. `None` if the task's
-/// constraints rule the node out. Without `keep_data`, also if the node is lost or drained.
+/// constraints rule the node out. Also if the node is lost or drained, unless the task [waits](waits_for_host) for it.
 pub fn host_node(view: &View, task: &Task) -> Option<NodeId> {
     let service = view.service(task.service).filter(|_| !task.spec.container.mounts.is_empty())?;
     let own = recorded_host(service).filter(|_| spec::writes_host_directory(&task.spec.container));
@@ -147,7 +153,7 @@ pub fn host_node(view: &View, task: &Task) -> Option<NodeId> {
     // A migration belongs where its database is now, wherever it ran last.
     let (id, is_bound) = match task.spec.container.keep_data {
         true => (own.or_else(shared)?, true),
-        false => shared().map(|id| (id, true)).or(own.map(|id| (id, false)))?,
+        false => shared().map(|id| (id, true)).or(own.map(|id| (id, waits_for_host(view, task))))?,
     };
     let Some(node) = view.node(id) else {
         let names_a_node = |constraint: &String| {
@@ -157,6 +163,16 @@ pub fn host_node(view: &View, task: &Task) -> Option<NodeId> {
     };
     let is_available = node.status.state != NodeState::Down && node.spec.availability != Availability::Drain;
     ((is_available || is_bound) && meets_constraints(task, node)).then_some(id)
+}
+
+/// Whether the task stays down while the node of its host directory is lost.
+///
+/// Under `stack deploy` it is replaced elsewhere, as in Docker, unless it also has a volume. That volume reaches another
+/// node only by a restore, which must not pass for a recovery of all its data. With a standby, the user has chosen to go
+/// on without the host.
+pub fn waits_for_host(view: &View, task: &Task) -> bool {
+    let is_recorded = |claim: &Claim| view.volume(claim.id).is_some_and(|record| record.promoted.is_none());
+    task.spec.container.keep_data || claims(view, task).iter().any(is_recorded)
 }
 
 fn recorded_host(service: &Service) -> Option<NodeId> {
@@ -180,7 +196,7 @@ pub fn host_anchor(view: &View, task: &Task) -> Option<NodeId> {
 
 /// The node that is down or removed, and whose host directory the service's tasks wait for or run with.
 pub fn lost_host(view: &View, service: &Service) -> Option<NodeId> {
-    let mut tasks = view.tasks_of_service(service.id).filter(|task| task.is_wanted() && task.spec.container.keep_data);
+    let mut tasks = view.tasks_of_service(service.id).filter(|task| task.is_wanted() && waits_for_host(view, task));
     tasks.find_map(|task| host_node(view, task).filter(|node| view.is_node_lost(*node)))
 }
 

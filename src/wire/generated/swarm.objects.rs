@@ -1911,6 +1911,9 @@ pub struct Volume {
     pub promoted: ::core::option::Option<Promotion>,
     #[prost(message, repeated, tag = "18")]
     pub replaced: ::prost::alloc::vec::Vec<ReplacedCopy>,
+    /// Feature level 5.
+    #[prost(bool, tag = "30")]
+    pub binds_replicas: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReplacedCopy {

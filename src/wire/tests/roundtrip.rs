@@ -543,6 +543,7 @@ fn changes(text: &str, number: u64) -> Vec<Change> {
                 reason: GiveUpReason::Unwritten,
             }],
             is_given_up: true,
+            binds_replicas: true,
             ..Volume::new(text, NodeId(1))
         })),
         Change::Create(

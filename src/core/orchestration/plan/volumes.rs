@@ -6,6 +6,7 @@
 
 use super::Plan;
 use crate::copies::{self, Discovery};
+use crate::group::replicas;
 use crate::model::{CurrentCopy, Service, Task, TaskState, Volume};
 use crate::store::{Change, Delta, ObjectRef, View};
 use crate::volume::{self, Claim};
@@ -36,6 +37,14 @@ pub(super) fn record(view: &View, service: &Service, plan: &mut Plan) {
         }
         for id in abandoned(view, service, task).filter(|id| written.insert(*id)) {
             plan.add(vec![Change::Delete(ObjectRef::Volume(id))]);
+        }
+    }
+    for name in replicas::shared_sources(&service.spec) {
+        if let Some(record) = view.volume_by_name(name).filter(|record| !record.binds_replicas)
+            && replicas::binds(view, service, name)
+            && written.insert(record.id)
+        {
+            plan.add(vec![Change::Replace(Volume { binds_replicas: true, ..(**record).clone() }.into())]);
         }
     }
 }

@@ -109,7 +109,8 @@ impl NewHomes {
             ));
         }
         // The task would start with an empty host directory.
-        if let Some(host) = volume::host_node(view, task).filter(|it| *it != node && task.spec.container.keep_data)
+        if let Some(host) =
+            volume::host_node(view, task).filter(|host| *host != node && volume::waits_for_host(view, task))
             && let Some(obstacle) = volume::obstacle(view, host).filter(|_| view.is_node_lost(host))
             && feature::level(view) >= 4
         {

@@ -41,7 +41,7 @@ pub(super) fn split_volume(view: &View, service: &Service) -> Option<Problem> {
         let message = format!("a replica on {here} does not see what is written to volume {name} on {there}");
         let remedy = format!(
             "copy what you need of that volume from {here} to {there}, then give the service the constraint \
-             node.hostname=={there}; if each node may have its own copy, mute this problem"
+             node.hostname=={there}; if each node may have its own copy, give the volume x-placement: any"
         );
         let is_meant = !service.spec.task.placement.constraints.is_empty()
             && running(view, service).all(|other| other.node == task.node);

@@ -72,8 +72,8 @@ pub struct Volume {
     pub name: String,
     /// The node that holds the current data.
     pub node: NodeId,
-    /// The service that the volume was recorded for; empty for an imported one. This service alone may be scaled to
-    /// several replicas with a copy each: all others that mount the volume go to its node.
+    /// The service that the volume was recorded for; empty for an imported one. Outside a project, this service alone may
+    /// be scaled to several replicas with a copy each: all others that mount the volume go to its node.
     pub owner: String,
     /// Nodes with a copy that a move left behind. Only these may be overwritten by another move.
     pub stale: Vec<NodeId>,
@@ -109,6 +109,9 @@ pub struct Volume {
     /// Only of a volume that has had a standby. Feature level 4.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub replaced: Vec<super::ReplacedCopy>,
+    /// The replicas that share it have been on its node together, and follow it from then on. Feature level 5.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub binds_replicas: bool,
 }
 
 impl Volume {
@@ -133,6 +136,7 @@ impl Volume {
             standby: None,
             promoted: None,
             replaced: Vec::new(),
+            binds_replicas: false,
         }
     }
 

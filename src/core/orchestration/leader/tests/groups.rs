@@ -14,7 +14,7 @@ use std::time::Duration;
 const MINUTE: Duration = Duration::from_secs(60);
 
 /// `mounts` are volumes and absolute paths, each with `:ro` if it is only read.
-fn mounting(name: &str, replicas: u64, mounts: &[&str]) -> ServiceSpec {
+pub(super) fn mounting(name: &str, replicas: u64, mounts: &[&str]) -> ServiceSpec {
     let mut spec = service(&format!("{name}:1"), ServiceRole::Server);
     (spec.mode, spec.task.container.keep_data) = (ServiceMode::Replicated { replicas }, true);
     for (at, text) in mounts.iter().enumerate() {
@@ -227,15 +227,78 @@ fn a_writer_that_cannot_follow_its_new_path_is_named() {
 }
 
 #[test]
-fn replicas_that_write_one_volume_start_together_and_a_split_is_reported() {
+fn replicas_stay_with_a_volume_that_they_share_however_they_came_to_be() {
+    for first in [1, 3] {
+        let mut world = World::upgraded(3);
+        let [web, cdn] =
+            deploy(&mut world, [mounting("web", first, &["uploads"]), mounting("cdn", 2, &["uploads:ro"])]);
+        let home = nodes(&mut world, &[web, cdn]);
+        world.update(web, |spec| spec.mode = ServiceMode::Replicated { replicas: 4 });
+        assert_eq!((nodes(&mut world, &[web, cdn]), world.running(web).len()), (home.clone(), 4));
+        assert_eq!((home.len(), problems(&world)), (1, vec![]));
+
+        world.edit_node(home[0], |node| node.spec.availability = Availability::Drain);
+        assert_eq!(nodes(&mut world, &[web, cdn]), home);
+        world.edit_node(home[0], |node| node.spec.availability = Availability::Active);
+        world.node_state(home[0], NodeState::Down);
+        world.pass(10 * MINUTE);
+        assert!(world.tasks(web).iter().all(|task| task.node.is_none_or(|node| node.0 == home[0])));
+
+        // As after a restore, while the tasks on the lost node still count as running.
+        let other = home[0] % 3 + 1;
+        let restored = Volume { node: NodeId(other), ..Volume::clone(world.view().volume_by_name("uploads").unwrap()) };
+        world.change(vec![crate::store::Change::Replace(restored.into())]);
+        world.pass(MINUTE);
+        let up = world.tasks(web).into_iter().filter(|task| task.is_wanted() && task.is_up());
+        assert_eq!(Vec::from_iter(up.map(|task| task.node)), [Some(NodeId(other)); 4]);
+    }
+}
+
+#[test]
+fn replicas_with_a_cache_or_only_project_files_go_anywhere() {
+    let mut cached = mounting("web", 3, &["cache"]);
+    if let MountSource::Volume { labels, .. } = &mut cached.task.container.mounts[0].source {
+        labels.insert(LABEL_PLACEMENT.to_owned(), PLACEMENT_ANY.to_owned());
+    }
     let mut world = World::upgraded(3);
-    let [web] = deploy(&mut world, [mounting("web", 3, &["uploads"])]);
-    let home = nodes(&mut world, &[web]);
-    assert_eq!((home.len(), problems(&world)), (1, vec![]));
-    world.edit_node(home[0], |node| node.spec.availability = Availability::Pause);
-    deploy(&mut world, [mounting("web", 4, &["uploads"])]);
-    world.pass(MINUTE);
-    assert!(problems(&world).concat().contains("does not see what is written to volume uploads"));
+    let [web] = deploy(&mut world, [cached]);
+    assert_eq!(nodes(&mut world, &[web]).len(), 3);
+
+    for (content, count) in [(CopyContent::Empty, 3), (CopyContent::Data, 1)] {
+        let mut world = World::upgraded(3);
+        let mut spec = mounting("web", 1, &[]);
+        spec.task.container = with_files("web").task.container;
+        let [web] = deploy(&mut world, [spec]);
+        let home = nodes(&mut world, &[web])[0];
+        report(&mut world, home, "files", content);
+        world.update(web, |spec| spec.mode = ServiceMode::Replicated { replicas: 3 });
+        assert_eq!(nodes(&mut world, &[web]).len(), count, "{content:?}");
+    }
+}
+
+#[test]
+fn replicas_that_are_split_already_are_reported_and_left_alone_until_they_are_together() {
+    for first in [1, 2] {
+        let mut world = World::upgraded(2);
+        // Outside a project they spread, as all replicas did before feature level 5.
+        let [web] = deploy(&mut world, [ServiceSpec { compose: None, ..mounting("web", first, &["uploads"]) }]);
+        world.pass(MINUTE);
+        world.update(web, |spec| spec.mode = ServiceMode::Replicated { replicas: 2 });
+        assert_eq!(nodes(&mut world, &[web]), [1, 2]);
+        [1, 2].into_iter().for_each(|node| report(&mut world, node, "uploads", CopyContent::Data));
+        let before = Vec::from_iter(world.running(web).iter().map(|task| task.id));
+        deploy(&mut world, [mounting("web", 2, &["uploads"])]);
+        world.pass(MINUTE);
+        assert_eq!(Vec::from_iter(world.running(web).iter().map(|task| task.id)), before);
+        assert!(problems(&world).concat().contains("does not see what is written to volume uploads"));
+        world.update(web, |spec| spec.task.force_update += 1);
+        assert_eq!(nodes(&mut world, &[web]), [1, 2]);
+
+        let home = world.view().volume_by_name("uploads").map_or(1, |record| record.node.0);
+        world.edit_node(3 - home, |node| node.spec.availability = Availability::Drain);
+        assert_eq!(nodes(&mut world, &[web]), [home]);
+        assert!(world.view().volume_by_name("uploads").unwrap().binds_replicas);
+    }
 }
 
 #[test]

@@ -1,0 +1,48 @@
+//! Keeps the replicas of a project's service on the node of a volume that they share, as Compose's single host does.
+//!
+//! Earlier releases let such replicas spread, each node with a copy of its own. Gathering those would hide data, so they
+//! stay unbound until all of them are on one node. From then on [`Volume::binds_replicas`] holds, whatever the tasks do.
+
+use crate::model::{Service, ServiceSpec, Task, TaskState, Volume};
+use crate::store::{ObjectRef, View};
+use crate::{NodeId, VolumeId, copies, feature, group, spec, template, volume};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The volumes that all of the service's replicas write to, by their names in the spec. None if it has one replica, or
+/// asks to be spread.
+pub fn shared_sources(spec: &ServiceSpec) -> impl Iterator<Item = &str> {
+    let applies = group::stays_together(spec) && spec.task.container.keep_data && !spec::is_singleton(spec);
+    spec::written_sources(&spec.task.container).filter(move |name| applies && !template::task::is_template(name))
+}
+
+/// Whether the volume keeps the service's replicas on its node.
+pub fn binds(view: &View, service: &Service, name: &str) -> bool {
+    if feature::level(view) < 5 || !shared_sources(&service.spec).any(|shared| shared == name) {
+        return false;
+    }
+    let record = view.volume_by_name(name).map(|record| &**record);
+    // Every node can get the project's files, so only what was written beside them is a reason to stay.
+    let has_data = !service.spec.task.container.has_files_in(name)
+        || record.is_some_and(|record| !copies::is_unwritten(view, record));
+    has_data && (record.is_some_and(|record| record.binds_replicas) || !is_split(view, VolumeId::of(name), record))
+}
+
+/// Whether the volume keeps the replicas of any service on its node.
+pub fn binds_any(view: &View, name: &str) -> bool {
+    view.users(ObjectRef::Volume(VolumeId::of(name))).any(|user| binds(view, user, name))
+}
+
+/// Whether several replicas have used the volume, and its users are not all on the node of its data.
+fn is_split(view: &View, id: VolumeId, record: Option<&Volume>) -> bool {
+    let released = view.released_volume(id).map_or(&[][..], |old| &old.released);
+    let has_used = |task: &Task| !released.contains(&task.id) && (volume::is_live(task) || volume::has_started(task));
+    // A slot counts where its last task was, so that an update or a reboot does not look like the end of the split.
+    let mut tasks: Vec<_> = view.tasks_of_volume(id).filter(|task| task.slot != 0 && has_used(task)).collect();
+    tasks.retain(|task| task.job_iteration.is_none() && task.desired < TaskState::Remove);
+    tasks.sort_by_key(|task| task.meta.created.index);
+    let slots: BTreeMap<_, NodeId> =
+        tasks.iter().filter_map(|task| Some(((task.service, task.slot), task.node?))).collect();
+    let services: BTreeSet<_> = slots.keys().map(|(service, _)| service).collect();
+    let nodes: BTreeSet<NodeId> = slots.values().copied().chain(record.map(|record| record.node)).collect();
+    slots.len() > services.len() && nodes.len() > 1
+}
