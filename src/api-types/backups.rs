@@ -16,7 +16,7 @@ pub struct Unprotected {
 }
 
 impl From<coverage::Unprotected> for Unprotected {
-    fn from(coverage::Unprotected { stack, name, is_host_directory, service }: coverage::Unprotected) -> Self {
+    fn from(coverage::Unprotected { stack, name, is_host_directory, service, .. }: coverage::Unprotected) -> Self {
         Self { stack, service, name, is_host_directory }
     }
 }
@@ -29,8 +29,14 @@ pub struct StackSnapshot {
     pub id: String,
     /// RFC 3339, as all times here.
     pub time: String,
+    /// Of the volume with the oldest data. A volume that was not due keeps its snapshot from an earlier backup.
+    #[serde(default)]
+    pub oldest_time: String,
     pub size: u64,
     pub revision: u64,
+    /// Of that volume too.
+    #[serde(default)]
+    pub oldest_revision: u64,
     pub target: String,
     pub cluster: String,
     /// Whether a restore takes it without naming its cluster.
@@ -38,6 +44,13 @@ pub struct StackSnapshot {
     pub volumes: Vec<String>,
     /// Those of them whose snapshot has been deleted. A restore passes over such a backup.
     pub missing: Vec<String>,
+}
+
+/// The body of `POST /backup-targets/{name}/passphrase`.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", deny_unknown_fields)]
+pub struct PassphraseChange {
+    pub passphrase: String,
 }
 
 /// The body of `POST /restores` and `POST /restores/plan`.
@@ -48,6 +61,9 @@ pub struct RestoreRequest {
     pub stack: String,
     #[serde(rename = "As")]
     pub copy: String,
+    /// The copy's containers may connect to the outside.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub allow_outbound: bool,
     pub target: String,
     pub at: String,
     pub from_cluster: String,

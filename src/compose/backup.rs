@@ -9,7 +9,7 @@ use super::stack::StackService;
 use super::value::Node;
 use std::collections::BTreeSet;
 use swarm_core::control::backup::check_schedules;
-use swarm_core::model::{BackupMode, BackupPolicy, MountSource, Retention, ServiceSpec};
+use swarm_core::model::{BackupMode, BackupPolicy, MountSource, Retention, ServiceSpec, clean_path, kept_volume_path};
 use swarm_core::spec;
 
 /// The `x-backup` of a volume.
@@ -54,12 +54,12 @@ impl VolumeBackup {
     }
 }
 
-/// The top-level `x-backup`.
+/// The top-level `x-backup`, and the data that is to have no backup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProjectBackup {
     /// Its policy names no volume.
-    default: VolumeBackup,
-    /// Names as in mounts.
+    default: Option<VolumeBackup>,
+    /// As in [`ServiceSpec::no_backup`].
     except: BTreeSet<String>,
 }
 
@@ -67,21 +67,27 @@ impl ProjectBackup {
     /// Gives the policy to each volume that has none and has one copy to back up. With `has_image_volumes`, also to the
     /// volumes that images declare.
     pub fn attach(&self, services: &mut [StackService], has_image_volumes: bool) {
+        for spec in services.iter_mut().map(|service| &mut service.spec) {
+            spec.no_backup = self.except.iter().filter(|name| has_data(spec, name)).cloned().collect();
+        }
+        let Some(default) = &self.default else { return };
         let specs = || services.iter().map(|service| &service.spec);
         let is_written = |name: &&str| specs().any(|spec| mounts(spec, name).any(|is_read_only| !is_read_only));
         let has_policy = |name: &&str| specs().flat_map(|spec| &spec.backups).any(|policy| policy.volume == *name);
+        // A project's volume is covered whatever the count of its replicas, which `service scale` may change.
+        let of_project = specs().filter(|spec| spec.compose.is_some() && !spec.mode.is_global());
+        let shared = of_project.flat_map(|spec| spec::written_sources(&spec.task.container));
         let owned =
-            specs().flat_map(swarm_core::volume::owned_sources).filter(|name| is_written(name) && !has_policy(name));
+            specs().flat_map(swarm_core::volume::owned_sources).chain(shared.filter(|name| !name.contains("{{")));
+        let owned = owned.filter(|name| is_written(name) && !has_policy(name));
         let owned: BTreeSet<String> = owned.map(str::to_owned).collect();
         for volume in owned.difference(&self.except).cloned() {
-            let backup =
-                VolumeBackup { policy: BackupPolicy { volume, ..self.default.policy.clone() }, ..self.default.clone() };
+            let backup = VolumeBackup { policy: BackupPolicy { volume, ..default.policy.clone() }, ..default.clone() };
             // Such as a volume that a global service writes to as well. The deploy lists it as data without a backup.
             drop(backup.attach(services));
         }
         for spec in services.iter_mut().map(|service| &mut service.spec).filter(|_| has_image_volumes) {
-            let policy =
-                BackupPolicy { volume: BackupPolicy::image_volumes(&spec.name), ..self.default.policy.clone() };
+            let policy = BackupPolicy { volume: BackupPolicy::image_volumes(&spec.name), ..default.policy.clone() };
             if spec.schedule.is_none() && spec::backup_policy(spec, &policy).is_ok() {
                 spec.backups.push(policy);
             }
@@ -89,9 +95,28 @@ impl ProjectBackup {
     }
 }
 
+/// Whether an entry of [`ServiceSpec::no_backup`] concerns the service.
+fn has_data(spec: &ServiceSpec, name: &str) -> bool {
+    name == ServiceSpec::ALL_DATA
+        || mounts(spec, name).next().is_some()
+        || kept_volume_path(&spec.name, &name.replace("{{.Task.Slot}}", "1")).is_some()
+        || spec::host_paths(&spec.task.container).any(|(_, path)| path == name)
+}
+
+/// Whether this `x-backup` asks for no backup. A variable gives the word as text.
+pub(crate) fn is_off(node: &Node) -> bool {
+    node.as_bool() == Some(false) || node.as_text() == Some("false")
+}
+
 /// Removes a top-level `x-backup` that is not a project's policy. Files keep fragments for anchors under such keys.
 pub(crate) fn remove_fragment(root: &mut Node, report: &mut Report) {
-    let Some(node) = root.get("x-backup").filter(|node| !node.is_reset()) else { return };
+    let Some(node) = root.get("x-backup").filter(|node| !node.is_reset() && !is_off(node)) else { return };
+    let is_key = |name: &str| super::schema::PROJECT_BACKUP.iter().any(|key| key.name == name);
+    let has_only_settings = !node.entries().is_empty() && node.entries().iter().all(|entry| is_key(&entry.key));
+    // It is meant as a policy, and is rejected later if it names no target.
+    if has_only_settings || node.as_bool() == Some(true) {
+        return;
+    }
     let of_one_volume =
         ["service", "command", "before", "after", "verify"].into_iter().find(|key| node.get(key).is_some());
     let is_name = |text: &str| text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte));
@@ -105,24 +130,32 @@ pub(crate) fn remove_fragment(root: &mut Node, report: &mut Report) {
 }
 
 pub(crate) fn of_project(context: &mut Context<'_>) -> Option<ProjectBackup> {
-    let node = context.root.get("x-backup")?;
+    let root = context.root;
+    let name = |key: &str| match key.starts_with('/') {
+        true => clean_path(key),
+        false => context.full_name("volumes", key).replace(".SLOT-", ".{{.Task.Slot}}-"),
+    };
+    let volumes = root.get("volumes").map_or(&[][..], Node::entries).iter();
+    let declined = volumes.filter(|entry| entry.node.get("x-backup").is_some_and(is_off));
+    let mut except: BTreeSet<String> = declined.map(|entry| name(&entry.key)).collect();
+    let node = root.get("x-backup");
+    except.extend(node.filter(|node| is_off(node)).map(|_| ServiceSpec::ALL_DATA.to_owned()));
+    let Some(node) = node.filter(|node| !is_off(node)) else {
+        return (!except.is_empty()).then_some(ProjectBackup { default: None, except });
+    };
+    except.extend(texts(node, "except").iter().map(|key| name(key)));
     let policy = policy(context, node, "x-backup", "");
     let checked = spec::backup_terms(&policy).and(check_schedules(&policy).map_err(|refusal| refusal.to_string()));
     checked.map_err(|why| context.report.error(node.pos, "x-backup", why)).ok()?;
-    let except = texts(node, "except");
-    let except =
-        except.iter().map(|key| context.full_name("volumes", key).replace(".SLOT-", ".{{.Task.Slot}}-")).collect();
-    Some(ProjectBackup {
-        default: VolumeBackup { policy, service: None, place: context.report.place(node.pos) },
-        except,
-    })
+    let default = VolumeBackup { policy, service: None, place: context.report.place(node.pos) };
+    Some(ProjectBackup { default: Some(default), except })
 }
 
 /// Attaches each volume's policy. Returns those that may be meant for a volume that `swarm deploy` creates.
 pub(crate) fn attach(context: &mut Context<'_>, services: &mut [StackService]) -> Vec<VolumeBackup> {
     let mut unattached = Vec::new();
     for entry in context.root.get("volumes").map_or(&[][..], Node::entries) {
-        let Some(node) = entry.node.get("x-backup") else { continue };
+        let Some(node) = entry.node.get("x-backup").filter(|node| !is_off(node)) else { continue };
         let (path, name) = (join(&join("volumes", &entry.key), "x-backup"), context.full_name("volumes", &entry.key));
         let named = text(node, "service");
         let backup = VolumeBackup {
@@ -158,14 +191,6 @@ fn policy(context: &mut Context<'_>, node: &Node, path: &str, volume: &str) -> B
     let kept = |keep: &Node| {
         Retention::NAMES.map(|name| u32::try_from(count(Some(keep), name).unwrap_or(0)).unwrap_or(u32::MAX))
     };
-    if let [line] = &texts(node, "command")[..]
-        && line.replace("||", "").contains('|')
-        && !line.contains("pipefail")
-    {
-        let message =
-            "a pipeline hides the failure of its first command; leave it out, as backups are compressed anyway";
-        context.report.warn(node.get("command").map_or(node.pos, |it| it.pos), &join(path, "command"), message);
-    }
     let dump = command(node, "command");
     BackupPolicy {
         schedule: or("schedule", default.schedule),

@@ -334,8 +334,9 @@ fn volume(
     labels.extend(stateful::placement_label(context, Some(&declared), &join("volumes", source)));
     let is_scratch = flag(&declared, "x-scratch");
     labels.extend(is_scratch.then(|| (swarm_core::model::LABEL_SCRATCH.to_owned(), source.to_owned())));
-    if let Some(key) =
-        ["external", "x-backup", "x-standby"].into_iter().find(|key| is_scratch && declared.get(key).is_some())
+    if let Some(key) = ["external", "x-backup", "x-standby"]
+        .into_iter()
+        .find(|key| is_scratch && declared.get(key).is_some_and(|node| !super::backup::is_off(node)))
     {
         let message = format!("a scratch volume ends with its pod, so it cannot have {key}");
         context.report.error(declared.pos, &join("volumes", source), message);

@@ -157,6 +157,7 @@ fn value(dialect: Dialect, kind: &Kind, how: Merge, mut base: Node, over: Node) 
         | Kind::Tls
         | Kind::Switch
         | Kind::TextOr(_)
+        | Kind::Backup(_)
         | Kind::TextOrList(_)
         | Kind::Anything => over,
     }

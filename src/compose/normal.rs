@@ -54,8 +54,12 @@ impl Normal<'_> {
             Kind::Options => self.options(node, path),
             Kind::Hosts => self.hosts(node, path),
             Kind::Object(keys) => self.object(keys, node, path),
-            Kind::TextOr(_) if node.as_text().is_some() => Some(node),
-            Kind::TextOr(keys) => self.object(keys, node, path),
+            Kind::Backup(_) if node.as_bool() == Some(false) => Some(node),
+            Kind::Backup(_) if node.as_bool().is_some() => {
+                self.wrong(&node, path, "a target's name, a mapping or false")
+            }
+            Kind::TextOr(_) | Kind::Backup(_) if node.as_text().is_some() => Some(node),
+            Kind::TextOr(keys) | Kind::Backup(keys) => self.object(keys, node, path),
             Kind::TextOrList(_) if node.as_text().is_some() => Some(node),
             Kind::TextOrList(keys) => self.list(&Kind::Object(keys), node, path),
             Kind::ObjectOrNull(_) if node.is_null() => Some(node),

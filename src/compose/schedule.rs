@@ -17,6 +17,7 @@ pub(crate) fn schedule(context: &mut Context<'_>, deploy: Option<&Node>, at: &st
         timezone: text(node, "timezone"),
         overlap: word(context, node.get("overlap"), &join(&path, "overlap"), &Overlap::NAMES),
         catch_up: node.get("catch_up").and_then(|node| catch_up(context, node, &join(&path, "catch_up"))),
+        in_previews: node.get("in_previews").and_then(Node::as_bool) == Some(true),
     })
 }
 

@@ -122,6 +122,8 @@ pub(crate) enum Kind {
     Object(&'static [Key]),
     /// A string, or a mapping that says the same in parts.
     TextOr(&'static [Key]),
+    /// As `TextOr`, or `false`.
+    Backup(&'static [Key]),
     ObjectOrNull(&'static [Key]),
     /// A string, or a list of these mappings.
     TextOrList(&'static [Key]),
@@ -151,8 +153,8 @@ pub(crate) enum Kind {
 }
 
 use Kind::*;
-pub(crate) use objects::TLS_SECRETS;
-use objects::{CONFIG, NETWORK, PROJECT_BACKUP, SECRET, VOLUME};
+use objects::{CONFIG, NETWORK, SECRET, VOLUME};
+pub(crate) use objects::{PROJECT_BACKUP, TLS_SECRETS};
 
 const fn merged(name: &'static str, kind: Kind, merge: Merge) -> Key {
     Key { name, kind, standing: Standing::Honoured, in_compose: None, merge, keep: false, fine: &[] }
@@ -196,7 +198,7 @@ pub(crate) static TOP: &[Key] = &[
     key("configs", Members(&Object(CONFIG))),
     key("include", Anything),
     key("x-mounts", MountChoices),
-    kept("x-backup", TextOr(PROJECT_BACKUP)),
+    kept("x-backup", Backup(PROJECT_BACKUP)),
     kept("x-standby", Object(objects::PROJECT_STANDBY)),
     refused("models", "remove it"),
 ];
@@ -388,8 +390,13 @@ static AUTOSCALE: &[Key] = &[
     key("idle", Duration),
 ];
 
-static SCHEDULE: &[Key] =
-    &[kept("cron", Text), key("timezone", Text), key("overlap", Text), kept("catch_up", Anything)];
+static SCHEDULE: &[Key] = &[
+    kept("cron", Text),
+    key("timezone", Text),
+    key("overlap", Text),
+    kept("catch_up", Anything),
+    key("in_previews", Bool),
+];
 
 static UPDATE: &[Key] = &[
     kept("parallelism", Count),

@@ -101,6 +101,7 @@ pub(crate) fn service(context: &mut Context<'_>, entry: &Entry) -> StackService 
         autoscale: deploy.and_then(|deploy| deploy.get("x-autoscale")).map(autoscale),
         schedule: super::schedule::schedule(context, deploy, &at),
         backups: Vec::new(),
+        no_backup: Vec::new(),
         min_available: count(deploy, "x-min-available").filter(|count| *count > 0),
         deadline: duration(deploy, "x-deadline").filter(|time| !time.is_zero()),
         compose: compose_service(context, entry, &at).map(Into::into),

@@ -164,6 +164,7 @@ fn cluster(asks: Asks) -> Cluster {
         quotas: Vec::new(),
         epochs: Vec::new(),
         drill: None,
+        is_isolated: false,
         restores: Vec::new(),
         held: Vec::new(),
         feature_level: if asks.volumes || asks.elected { feature::LEVEL } else { 0 },

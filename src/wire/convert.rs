@@ -162,6 +162,7 @@ impl<T: Wire + ListItem> Wire for Vec<T> {
 /// Marks what a list may hold; `u8` is not among them.
 pub trait ListItem {}
 impl ListItem for String {}
+impl ListItem for Sensitive<String> {}
 impl ListItem for u64 {}
 /// Digests.
 impl ListItem for [u8; 32] {}

@@ -25,7 +25,7 @@ message!(AccessScope => pb::AccessScope { read_only, stacks, scheduler });
 message!(AccessToken => pb::AccessToken { id, name, digest, created, expires; scope });
 message!(Cluster => pb::Cluster {
     id, gossip_keys, access_tokens, single_use_tokens, sealed_unlock_key, ca_rotation, feature_level, quotas,
-    epochs, drill, restores, held;
+    epochs, drill, is_isolated, restores, held;
     meta, spec, ca, worker_secret, manager_secret; image_policy, alerting
 });
 
@@ -240,7 +240,8 @@ message!(Autoscale => pb::Autoscale {
     min, max, cpu_percent, memory_percent, requests_per_second, window, scale_down_delay, idle
 });
 message!(ServiceSpec => pb::ServiceSpec {
-    name, labels, update, rollback, depends_on, autoscale, schedule, backups, min_available, compose, deadline;
+    name, labels, update, rollback, depends_on, autoscale, schedule, backups, min_available, compose, deadline,
+    no_backup;
     task, mode, endpoint
 });
 message!(VirtualIp => pb::VirtualIp { network, addr, addr6 });
@@ -258,7 +259,7 @@ message!(JobStatus => pb::JobStatus { iteration, last_execution });
 message!(SpecRecord => pb::SpecRecord { spec_version, revision; spec, written });
 message!(Scaled => pb::Scaled { replicas, at, reason, node });
 enumeration!(Overlap => pb::Overlap { Forbid, Allow, Replace });
-message!(Schedule => pb::Schedule { cron, timezone, overlap, catch_up });
+message!(Schedule => pb::Schedule { cron, timezone, overlap, catch_up, in_previews });
 enumeration!(RunState => pb::RunState { Running, Succeeded, Failed, Replaced });
 message!(Run => pb::Run { iteration, due, started, ended, state, error });
 message!(SkippedRun => pb::SkippedRun { due, reason });
@@ -355,9 +356,11 @@ message!(CopyStamp => pb::CopyStamp { lineage, parent, generation, origin, hando
 message!(HeldCopy => pb::HeldCopy { content, disowned; stamp });
 message!(Disk => pb::Disk { node, is_outdated, copies, owners, removed_services, id, unreadable; meta });
 
-message!(TargetAccess => pb::TargetAccess { address, passphrase, access_key, secret_key, region, ca, image, session_token });
+message!(TargetAccess => pb::TargetAccess {
+    address, passphrase, earlier_passphrases, access_key, secret_key, region, ca, image, session_token
+});
 message!(Retention => pb::Retention { last, hourly, daily, weekly, monthly, yearly });
-message!(BackupTarget => pb::BackupTarget { id, name, schedule, paused; meta, access, keep });
+message!(BackupTarget => pb::BackupTarget { id, name, schedule, paused, default_policy, has_old_keys; meta, access, keep });
 enumeration!(BackupMode => pb::BackupMode { Freeze, Command, Live });
 message!(BackupPolicy => pb::BackupPolicy {
     volume, target, schedule, timezone, mode, command, before, after, max_freeze, timeout, verify, verify_schedule; keep

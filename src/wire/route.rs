@@ -17,7 +17,7 @@ message!(RouteOptions => pb::RouteOptions {
     response_headers, redirect, strip_prefix, compress, https, maintenance, check
 });
 message!(ProxySettings => pb::ProxySettings { trusted_proxies, health_path, ready_path, http_port, https_port, nodes });
-message!(NodeProxy => crate::pb::dispatch::NodeProxy { is_excluded, is_leaving; settings });
+message!(NodeProxy => crate::pb::dispatch::NodeProxy { is_excluded, is_leaving, is_isolated; settings });
 message!(CanaryAnalysis => pb::CanaryAnalysis { steps, interval, max_error_rate, max_latency });
 impl ListItem for ipnet::IpNet {}
 impl ListItem for u32 {}

@@ -1,6 +1,7 @@
 //! Restores of whole stacks: `swarm stack restore`, and `swarm backup restore` with a real database.
 
-use crate::harness::{Cluster, SOON, assert_success, wait_until};
+use crate::harness::http::get;
+use crate::harness::{Cluster, Probe as _, SOON, assert_success, wait_until};
 use crate::project::{Laptop, upload_images};
 
 const PROJECT: &str = "
@@ -45,7 +46,9 @@ fn a_project_goes_back_to_its_backup_in_place_and_as_a_copy_although_its_leader_
     let exec = |service: &str, script: &str| laptop.sh(&format!("swarm service exec {service} sh -ec '{script}'"));
     let rows = |stack: &str| exec(&format!("{stack}_db"), "cat /data/rows /var/store/rows");
     assert!(laptop.sh("V=1 swarm deploy").contains("No backup:    shop_cache\n"));
-    assert!(laptop.sh("swarm backup ls").contains("Data without a backup:\n  shop_cache (service shop_db)\nA top"));
+    assert!(
+        laptop.sh("swarm backup ls").contains("Data without a backup:\n  shop_cache (service shop_db)\nThe default")
+    );
     exec("shop_db", "echo old | tee /data/rows /var/store/rows");
     laptop.sh("swarm stack backup shop");
     assert_eq!(laptop.sh("swarm stack snapshots --format '{{.Volumes}}' shop"), "shop_db.1-var-store, shop_dir-data");
@@ -53,7 +56,7 @@ fn a_project_goes_back_to_its_backup_in_place_and_as_a_copy_although_its_leader_
     exec("shop_db", "echo new | tee /data/rows /var/store/rows");
 
     laptop.sh("swarm stack restore --as check shop");
-    assert_eq!([rows("check"), rows("shop"), exec("check_web", "cat /tmp/seen")], ["old\nold", "new\nnew", "2"]);
+    assert_eq!([rows("check"), rows("shop"), exec("check_web", "cat /tmp/seen")], ["old\nold", "new\nnew", "1"]);
     assert_eq!(laptop.sh("swarm stack services --format '{{.Ports}}' check"), "");
 
     let plan = laptop.sh("swarm stack restore --detach shop");
@@ -78,6 +81,59 @@ fn a_project_goes_back_to_its_backup_in_place_and_as_a_copy_although_its_leader_
     assert!(laptop.sh("swarm backup ls | grep shop_dir-data").contains("fail"));
     std::fs::remove_dir_all(target.join("volumes/shop_dir-data")).expect("the repository exists");
     assert!(laptop.sh("swarm stack snapshots shop").ends_with("shop_db.1-var-store, shop_dir-data (deleted)"));
+}
+
+#[test]
+fn a_new_passphrase_opens_all_backups_and_a_drill_from_them_cannot_connect_to_the_outside() {
+    prereq::require!("restic");
+    let cluster = Cluster::apart("rekey", 2);
+    cluster.form(1, 1);
+    [1, 2].into_iter().for_each(|host| cluster.load_app(host));
+    let target = create_target(&cluster).display().to_string();
+    let stack = "
+services:
+  app: {image: 'app:1', command: [httpd, -f, -p, '8080', -h, /data], ports: ['8080:8080'], volumes: ['data:/data']}
+volumes: {data: {}}
+";
+    cluster.deploy(1, "s", stack);
+    cluster.wait_running(1, "s_app", 1, SOON);
+    cluster.swarm(1, &["service", "exec", "s_app", "sh", "-c", "echo saved > /data/index.html"]);
+    cluster.swarm(1, &["backup", "run", "offsite"]);
+    let before = cluster.swarm(1, &["stack", "snapshots", "-q", "s"]);
+
+    std::thread::sleep(std::time::Duration::from_secs(1));
+    let at = (std::time::UNIX_EPOCH.elapsed().expect("it is after 1970").as_secs() - 1).to_string();
+
+    let key = cluster.dir.path().join("new.key").display().to_string();
+    std::fs::write(&key, "the second passphrase").expect("the directory is writable");
+    let change = ["backup", "target", "update", "--new-passphrase-file", &key, "offsite"];
+    let keys = |repository: &str| std::fs::read_dir(format!("{target}/{repository}/keys")).map_or(0, Iterator::count);
+    // It is interrupted while it adds the new keys.
+    let mut first = cluster.swarm_command(1).args(change).spawn().expect("swarm runs");
+    wait_until("a repository has both keys", SOON * 2, || keys("cluster") > 1);
+    first.kill().and_then(|()| first.wait()).expect("our child");
+    assert_eq!(cluster.swarm(1, &["stack", "snapshots", "-q", "s"]), before);
+    cluster.swarm(1, &change);
+    assert_eq!(["cluster", "volumes/s_data", "stacks/s"].map(keys), [1; 3]);
+
+    cluster.dev(&["kill", "1"]);
+    let address = cluster.host(2).address.to_string();
+    let restore = ["init", "--advertise-addr", &address, "--trial", "--at", &at, "--restore-from", &target];
+    assert!(String::from_utf8_lossy(&cluster.with_keys(2, &restore, &[]).stderr).contains("wrong passphrase"));
+    assert_success("init", &cluster.with_keys(2, &[&restore[..], &["--passphrase-file", &key]].concat(), &[]));
+    let exec = |script: &str| cluster.try_swarm(2, &["service", "exec", "s_app", "sh", "-c", script]);
+    assert_eq!(exec("cat /data/index.html").stdout, b"saved\n");
+    assert_eq!(get(cluster.host(2).address, 8080, "/").expect("the port answers").text().trim(), "saved");
+
+    let outside = cluster.within(1, || std::net::TcpListener::bind("0.0.0.0:8099")).expect("the port is free");
+    outside.set_nonblocking(true).expect("it is a socket");
+    let connects = || {
+        exec(&format!("timeout 2 nc {} 8099", cluster.host(1).address));
+        outside.accept().is_ok()
+    };
+    assert!(!connects());
+    cluster.swarm(2, &["backup", "end-drill"]);
+    wait_until("the cluster reaches the outside", SOON, connects);
 }
 
 mod long {

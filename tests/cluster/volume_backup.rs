@@ -138,9 +138,15 @@ fn a_failed_backup_says_why_and_leaves_no_snapshot_and_the_service_running() {
     let task = cluster.wait_running(1, "s_app", 1, SOON).remove(0);
     assert_fails(&backup(), "s_data on offsite: failed: the backup command exited with 3: out of tea");
     wait_until("the after command has run", SOON, || file(&cluster, 1, "s_data", "after").exists());
+    cluster.deploy(1, "s", &stack("command: 'cat /data/absent | gzip'"));
+    assert_fails(&backup(), "the backup command exited with 1: cat:");
     assert!(snapshots(&cluster).is_empty());
 
-    cluster.deploy(1, "s", &stack("command: 'echo whole', verify: 'grep -q whole /backup/dump', keep: {last: 1}"));
+    cluster.deploy(
+        1,
+        "s",
+        &stack("command: 'echo whole | cat', verify: 'grep -q whole /backup/dump', keep: {last: 1}"),
+    );
     assert_success("volume backup", &backup());
     cluster.swarm(1, &["volume", "verify", "s_data"]);
     let kept = snapshots(&cluster);

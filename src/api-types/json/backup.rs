@@ -83,6 +83,7 @@ pub fn merge_target_access(object: &mut Object, old: TargetAccess) -> Read<Targe
     Ok(TargetAccess {
         address: object.opt_string("Address")?.map_or(old.address, address),
         passphrase: object.opt_string("Passphrase")?.map_or(old.passphrase, Sensitive::new),
+        earlier_passphrases: old.earlier_passphrases,
         access_key: object.opt_string("AccessKey")?.unwrap_or(old.access_key),
         secret_key: secret_key.map_or(old.secret_key, Sensitive::new),
         session_token: object.opt_string("SessionToken")?.map_or(old_token, Sensitive::new),
@@ -94,13 +95,16 @@ pub fn merge_target_access(object: &mut Object, old: TargetAccess) -> Read<Targe
 
 /// Sets the fields that `object` has.
 pub fn merge_backup_target(mut object: Object, old: BackupTarget) -> Read<BackupTarget> {
-    let target = BackupTarget {
+    let mut target = BackupTarget {
         access: merge_target_access(&mut object, old.access)?,
         schedule: object.opt_string("Schedule")?.unwrap_or(old.schedule),
         keep: read_keep(&mut object)?.unwrap_or(old.keep),
         paused: object.opt_bool("Paused")?.unwrap_or(old.paused),
         ..old
     };
+    if let Some(is_default) = object.opt_bool("Default")? {
+        target.set_default(is_default);
+    }
     object.finish().map(|()| target)
 }
 
@@ -114,6 +118,7 @@ pub fn write_backup_target(target: &BackupTarget) -> Value {
         .set("Schedule", target.schedule.as_str())
         .set("Keep", write_keep(target.keep))
         .set("Paused", target.paused)
+        .set("Default", target.default_policy.is_some())
         .into()
 }
 

@@ -15,7 +15,7 @@ pub struct RestoreRequest {
     /// Go ahead although containers that are newer than the backup will be stopped.
     pub discard_newer: bool,
     /// See [`swarm_core::model::Cluster::drill`].
-    pub is_drill: bool,
+    pub drill: Option<swarm_core::model::Outbound>,
     /// The plaintext of the backup.
     pub state: Sensitive<Vec<u8>>,
 }

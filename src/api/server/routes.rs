@@ -321,6 +321,7 @@ pub static ROUTES: &[Route] = routes! { |call, server, name|
     GET    "backup-targets"            Read(Cluster),  Never     => backup::targets::list(call);
     POST   "backup-targets/*/create"   Full,           Never     => backup::targets::create(call, name);
     POST   "backup-targets/*/update"   Full,           Never     => backup::targets::update(call, name);
+    POST   "backup-targets/*/passphrase" Full,         Never     => backup::passphrase::change(call, name);
     DELETE "backup-targets/*"          Full,           Never     => backup::targets::remove(call, name);
     POST   "backup-targets/*/run"      Full,           Never     => backup::targets::run_all(call, name);
     GET    "backup-targets/*/snapshots" Read(Cluster), Never     => backup::restore::list_of_cluster(call, name);

@@ -173,6 +173,7 @@ impl FakeCluster {
             quotas: Vec::new(),
             epochs: Vec::new(),
             drill: None,
+            is_isolated: false,
             restores: Vec::new(),
             held: Vec::new(),
             feature_level: swarm_core::feature::LEVEL,

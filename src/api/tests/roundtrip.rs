@@ -468,6 +468,7 @@ fn spec() -> impl Strategy<Value = ServiceSpec> {
             autoscale: None,
             schedule: None,
             backups: Vec::new(),
+            no_backup: Vec::new(),
             min_available: None,
             deadline: None,
             compose: None,

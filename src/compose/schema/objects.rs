@@ -75,7 +75,7 @@ pub(super) static VOLUME: &[Key] = &[
     key("labels", Pairs { nulls: false }),
     key("x-placement", Text),
     key("x-scratch", Bool),
-    kept("x-backup", TextOr(BACKUP)),
+    kept("x-backup", Backup(BACKUP)),
     kept("x-standby", Object(STANDBY)),
     ignored("x-cluster-spec", Object(CLUSTER_SPEC), "ignored; cluster volumes are not supported"),
 ];
@@ -96,7 +96,7 @@ static BACKUP: &[Key] = &[
     key("verify_schedule", Text),
 ];
 
-pub(super) static PROJECT_BACKUP: &[Key] = &[
+pub(crate) static PROJECT_BACKUP: &[Key] = &[
     key("target", Text),
     key("schedule", Text),
     key("timezone", Text),

@@ -47,7 +47,6 @@ fn a_policy_that_would_back_up_nothing_is_rejected() {
         let errors = errors(&file(backup));
         assert!(errors.iter().any(|error| error.contains(words)), "{backup}: {errors:?}");
     }
-    assert!(warnings(&file("{target: s3, command: 'pg_dump | gzip'}"))[0].contains("a pipeline hides the failure"));
 }
 
 #[test]
@@ -68,5 +67,49 @@ fn a_fragment_under_the_top_level_key_stays_a_fragment() {
         let loaded = loaded(&[&format!("x-backup: {fragment}{rest}")]);
         assert!(loaded.stack.services[0].spec.backups.is_empty(), "{fragment}");
         assert!(format!("{:?}", loaded.warnings).contains("does not back up the project"), "{fragment}");
+    }
+}
+
+#[test]
+fn a_top_level_policy_without_a_target_is_rejected() {
+    for policy in ["{schedule: '@hourly'}", "{except: [data]}", "true"] {
+        let errors = errors(&format!("x-backup: {policy}\nservices: {{db: {{image: db}}}}\n")).concat();
+        assert!(errors.contains("x-backup") && errors.contains("target"), "{policy}: {errors}");
+    }
+}
+
+#[test]
+fn data_that_opts_out_is_named_in_the_services_that_have_it() {
+    for (top, cache, expected, policies) in [
+        ("", "", &[][..], 0),
+        ("", ", x-backup: false", &["cache"], 0),
+        ("x-backup: s3", ", x-backup: false", &["cache"], 1),
+        ("x-backup: {target: s3, except: [cache, /srv/tmp/, /other]}", "", &["/srv/tmp", "cache"], 1),
+        ("x-backup: false", "", &["*"], 0),
+        ("x-backup: false", ", x-backup: s3", &["*"], 1),
+    ] {
+        let text = format!(
+            "{top}\nservices: {{db: {{image: db, volumes: ['data:/a', 'cache:/b', '/srv/tmp:/c']}}}}\n\
+             volumes: {{data: {{name: rows}}, cache: {{name: cache{cache}}}}}\n"
+        );
+        for text in [canonical(&[&text]), text] {
+            let spec = loaded(&[&text]).stack.services.remove(0).spec;
+            assert_eq!(spec.no_backup, expected, "{text}");
+            assert_eq!(spec.backups.len(), policies, "{text}");
+        }
+    }
+}
+
+#[test]
+fn a_project_s_backups_and_standbys_do_not_depend_on_its_replicas() {
+    for replicas in [0, 1, 2] {
+        let text = format!(
+            "x-backup: s3\nx-standby: {{every: 1m}}\nvolumes: {{uploads: {{name: uploads}}}}\n\
+             services: {{web: {{image: web, volumes: ['uploads:/a'], deploy: {{replicas: {replicas}}}}}}}\n"
+        );
+        let mut stack = COMPOSE.load(&[&text]).stack;
+        assert_eq!(crate::defaults::complete(&mut stack, false), Ok(Vec::new()));
+        let spec = &stack.services[0].spec;
+        assert!(spec.backups == [BackupPolicy::new("uploads", "s3")] && spec.task.standby.is_some(), "{replicas}");
     }
 }

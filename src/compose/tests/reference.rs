@@ -77,7 +77,10 @@ const EXTENSIONS: &[(&str, &str)] = &[
     ("secrets[].x-env", "Also delivers the secret [as this variable](secrets.md#a-secret-as-a-variable)."),
     ("<secret>.x-command", "Takes the secret [from a program](secrets.md#a-secret-from-a-program)."),
     ("x-policy", "[Network policy](networking.md#policies): which connections the service accepts."),
-    ("<file>.x-backup", "[Backs up](backups.md#choose-the-volumes) every volume that has no `x-backup` of its own."),
+    (
+        "<file>.x-backup",
+        "[Backs up](backups.md#choose-the-volumes) every volume that has no `x-backup` of its own; `false` backs up none of those.",
+    ),
     (
         "<file>.x-mounts",
         "Overrides what a [mount from the project](from-compose.md#mounts) becomes: `files`, `volume` or `host`.",
@@ -86,7 +89,7 @@ const EXTENSIONS: &[(&str, &str)] = &[
     ("<network>.x-policy", "[Network policy](networking.md#policies) for every service on the network."),
     (
         "<volume>.x-backup",
-        "[Backs the volume up](backups.md#choose-the-volumes) on a schedule: a target's name, or a mapping.",
+        "[Backs the volume up](backups.md#choose-the-volumes) on a schedule: a target's name, a mapping, or `false` for no backup.",
     ),
     ("<volume>.x-placement", "Like `deploy.x-placement`, for one volume."),
     ("<volume>.x-standby", "Keeps a [recent copy](standby.md) of the volume on another node."),
@@ -147,7 +150,7 @@ const CPU_LIMIT: &str = "Set the CPU limit, unless `cpus` does: the quota divide
 /// The keys of the mappings inside a value, and what their path adds to the value's.
 pub(super) fn nested(kind: &Kind) -> Option<(String, &'static [Key])> {
     let (suffix, keys) = match kind {
-        Kind::Object(keys) | Kind::TextOr(keys) | Kind::ObjectOrNull(keys) => ("", *keys),
+        Kind::Object(keys) | Kind::TextOr(keys) | Kind::Backup(keys) | Kind::ObjectOrNull(keys) => ("", *keys),
         Kind::TextOrList(keys) => ("[]", *keys),
         Kind::List(item) => ("[]", nested(item)?.1),
         Kind::Members(member) => (".<name>", nested(member)?.1),

@@ -21,7 +21,7 @@ impl Host {
             data_path: advertise,
             availability,
             discard_newer,
-            is_drill: false,
+            drill: None,
             backup,
         };
         match self.node().restore(request).await {

@@ -91,6 +91,7 @@ impl Member {
             quotas: Vec::new(),
             epochs: Vec::new(),
             drill: None,
+            is_isolated: false,
             restores: Vec::new(),
             held: Vec::new(),
         };

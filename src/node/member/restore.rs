@@ -63,8 +63,8 @@ impl Member {
             return Err(RestoreError::NewerTasks { displaced: restored.displaced }.into());
         }
         // Part of the first state, so that the copy never acts as the original.
-        if request.is_drill {
-            let drill = swarm_core::control::backup::set_drill(&restored.store.view(), true, now)
+        if request.drill.is_some() {
+            let drill = swarm_core::control::backup::set_drill(&restored.store.view(), request.drill, now)
                 .map_err(|_| RestoreError::NoCluster)?;
             restored.store.apply(restored.store.view().index() + 1, 0, &drill).map_err(RestoreError::Inconsistent)?;
         }

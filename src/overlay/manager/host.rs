@@ -38,7 +38,10 @@ impl Manager {
             let routed = routed.map(|subnet| subnet.net).collect();
             let (own, apart) = (self.own_addr(family), forwarding::apart(&self.names, family));
             let errors = if family == Family::V4 { &mut *errors } else { &mut *minor };
-            errors.extend(self.write_host(family, HostContent { own, ports, links, inside, routed, apart }).err());
+            let isolated = self.networks.keys().filter(|_| self.catalog.state().proxy.is_isolated);
+            let isolated = isolated.map(|overlay_id| self.names.uplink(*overlay_id)).collect();
+            let content = HostContent { own, ports, links, inside, routed, apart, isolated };
+            errors.extend(self.write_host(family, content).err());
         }
     }
 

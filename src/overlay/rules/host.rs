@@ -31,6 +31,8 @@ pub(crate) struct HostContent {
     pub routed: BTreeSet<IpNet>,
     /// Links of the host that nothing passes between.
     pub apart: BTreeSet<String>,
+    /// Uplinks whose containers answer the outside, but cannot connect to it.
+    pub isolated: BTreeSet<String>,
 }
 
 impl HostContent {
@@ -57,6 +59,7 @@ impl HostContent {
         self.inside.iter().for_each(|(link, net)| put("inside", &[Field::Addr(*link), Field::Net(*net)], Value::None));
         self.routed.iter().for_each(|net| put("routed", &[Field::Net(*net)], Value::None));
         self.apart.iter().for_each(|name| put("apart", &[Field::Interface(name.clone())], Value::None));
+        self.isolated.iter().for_each(|name| put("isolated", &[Field::Interface(name.clone())], Value::None));
         all
     }
 }
@@ -71,6 +74,7 @@ pub(crate) fn base(family: Family, table: &str, link_prefix: &str, own: Option<I
     line!(s, "set inside {{ type {addr} . {addr}; flags interval; }}");
     line!(s, "set routed {{ type {addr}; flags interval; }}");
     line!(s, "set apart {{ type ifname; }}");
+    line!(s, "set isolated {{ type ifname; }}");
     line!(s, "set {STAMP} {{ type mark; }}");
     line!(s, "chain publish {{");
     if family == Family::V6 {
@@ -108,6 +112,7 @@ pub(crate) fn base(family: Family, table: &str, link_prefix: &str, own: Option<I
     line!(s, "oifname \"{link_prefix}*\" ct state established,related accept");
     line!(s, "oifname \"{link_prefix}*\" ct status dnat accept");
     line!(s, "oifname \"{link_prefix}*\" drop");
+    line!(s, "iifname @isolated ct direction original {ip} daddr != @routed drop");
     line!(s, "{KEEP_APART}\n}}\n}}");
     s
 }

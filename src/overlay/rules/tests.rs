@@ -158,6 +158,7 @@ fn netlink_and_nft_agree_on_the_tables_of_a_host_whether_its_address_is_known_or
                 inside,
                 apart,
                 routed: Default::default(),
+                isolated: ["swt-7".to_owned()].into(),
             }
             .elements(family);
             let (mut table, none) = (Table::default(), Elements::default());

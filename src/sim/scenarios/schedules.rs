@@ -12,7 +12,13 @@ const HOUR: i64 = 3600;
 
 fn job(cron: &str, timezone: &str) -> Step {
     let (cron, timezone) = (cron.to_owned(), timezone.to_owned());
-    let schedule = Schedule { cron, timezone, overlap: Overlap::Allow, catch_up: Some(Duration::from_secs(3600)) };
+    let schedule = Schedule {
+        cron,
+        timezone,
+        overlap: Overlap::Allow,
+        catch_up: Some(Duration::from_secs(3600)),
+        in_previews: false,
+    };
     let mode = ServiceMode::ReplicatedJob { max_concurrent: 1, total_completions: 1 };
     create(ServiceSpec { schedule: Some(schedule), ..web(mode, "completes:1") })
 }

@@ -508,6 +508,8 @@ pub struct NodeProxy {
     pub is_excluded: bool,
     #[prost(bool, tag = "3")]
     pub is_leaving: bool,
+    #[prost(bool, tag = "4")]
+    pub is_isolated: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct FabricService {

@@ -199,6 +199,9 @@ pub struct Cluster {
     pub restores: ::prost::alloc::vec::Vec<RestoreRun>,
     #[prost(bytes = "vec", repeated, tag = "163")]
     pub held: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+    /// Format version 5.
+    #[prost(bool, tag = "180")]
+    pub is_isolated: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct NodeSpec {
@@ -1261,6 +1264,9 @@ pub struct ServiceSpec {
     /// Feature level 4.
     #[prost(uint64, optional, tag = "161")]
     pub deadline: ::core::option::Option<u64>,
+    /// Feature level 5.
+    #[prost(string, repeated, tag = "180")]
+    pub no_backup: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct VirtualIp {
@@ -1381,6 +1387,9 @@ pub struct Schedule {
     pub overlap: i32,
     #[prost(uint64, optional, tag = "4")]
     pub catch_up: ::core::option::Option<u64>,
+    /// Feature level 5.
+    #[prost(bool, tag = "5")]
+    pub in_previews: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Run {
@@ -2446,6 +2455,9 @@ pub struct TargetAccess {
     /// Feature level 4.
     #[prost(string, tag = "8")]
     pub session_token: ::prost::alloc::string::String,
+    /// Feature level 5.
+    #[prost(string, repeated, tag = "9")]
+    pub earlier_passphrases: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Retention {
@@ -2478,6 +2490,12 @@ pub struct BackupTarget {
     pub keep: ::core::option::Option<Retention>,
     #[prost(bool, tag = "7")]
     pub paused: bool,
+    /// Feature level 5.
+    #[prost(message, optional, tag = "8")]
+    pub default_policy: ::core::option::Option<BackupPolicy>,
+    /// Feature level 5.
+    #[prost(bool, tag = "9")]
+    pub has_old_keys: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BackupPolicy {

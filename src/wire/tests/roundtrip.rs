@@ -251,8 +251,10 @@ fn service(text: &str, number: u64) -> Service {
             timezone: "UTC".into(),
             overlap: Overlap::Replace,
             catch_up: Some(Duration::ZERO),
+            in_previews: true,
         }),
         backups: vec![BackupPolicy { mode: BackupMode::Live, ..BackupPolicy::new(text, "s3") }],
+        no_backup: vec![text.into()],
         min_available: Some(number),
         deadline: Some(Duration::from_secs(9)),
         compose: Some(Arc::new(ComposeService {
@@ -414,6 +416,7 @@ fn alerted(text: &str, number: u64) -> Cluster {
         quotas: vec![StackQuota { stack: text.into(), tasks: number, nano_cpus: 2, memory_bytes: 3 }],
         epochs: vec![WallTime(7)],
         drill: Some(WallTime(8)),
+        is_isolated: true,
         restores: vec![Arc::new(restore_run(text, number))],
         held: vec![ServiceId(3)],
         ..Cluster::new(swarm_core::ClusterId(1), ClusterSpec::default(), ClusterCa::default())
@@ -447,7 +450,12 @@ fn changes(text: &str, number: u64) -> Vec<Change> {
         conflicts: vec!["/app/a".into()],
         addresses: Vec::new(),
     };
-    let access = TargetAccess { address: text.into(), secret_key: Sensitive::new(text.into()), ..Default::default() };
+    let access = TargetAccess {
+        address: text.into(),
+        secret_key: Sensitive::new(text.into()),
+        earlier_passphrases: vec![Sensitive::new(text.into())],
+        ..Default::default()
+    };
     let attempts = Attempts { requested: number, last: Some(WallTime(0)), error: text.into(), ..Attempts::default() };
     let handover = Some(Handover { move_id: text.into(), to: NodeId(2) });
     let stamp =
@@ -562,7 +570,15 @@ fn changes(text: &str, number: u64) -> Vec<Change> {
         Change::Delete(ObjectRef::Disk(NodeId(1))),
         Change::Create(monitor(text, number).into()),
         Change::Create(Object::Cluster(Arc::new(alerted(text, number)))),
-        Change::Create(BackupTarget { paused: true, ..BackupTarget::new(text, access) }.into()),
+        Change::Create(
+            BackupTarget {
+                paused: true,
+                default_policy: Some(BackupPolicy::new("", text)),
+                has_old_keys: true,
+                ..BackupTarget::new(text, access)
+            }
+            .into(),
+        ),
         Change::Create(Repository { check: attempts, index: number, ..Repository::new(text, text) }.into()),
         Change::Delete(ObjectRef::BackupTarget(swarm_core::TargetId::of(text))),
         Change::Delete(ObjectRef::Repository(swarm_core::RepositoryId::of(text, ""))),

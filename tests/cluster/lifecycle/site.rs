@@ -76,6 +76,10 @@ impl Site {
         }
         site.cluster.wait_all_vote(1);
         site.must(1, &format!("backup target create --restic-image restic:test {TARGET} {}", site.path(TARGET)));
+        // The projects without x-backup are there to test the loss of data that has no backup.
+        if site.is_upgraded() {
+            site.must(1, &format!("backup target update --no-default {TARGET}"));
+        }
         site.must(1, &format!("login -u {} -p {} {}", LOGIN.0, LOGIN.1, site.registry()));
         site
     }
@@ -140,7 +144,11 @@ impl Site {
         let text = self.run_unrecorded(&Caller::default(), "status --format json").text;
         let status = serde_json::Deserializer::from_str(&text).into_iter::<Value>().next().and_then(Result::ok);
         match status.as_ref().and_then(|status| status["Problems"].as_array()) {
-            Some(problems) => problems.iter().filter(|problem| problem["Recovering"] != true).cloned().collect(),
+            Some(problems) => {
+                // Some projects have no backup on purpose.
+                let is_open = |problem: &&Value| problem["Recovering"] != true && problem["Code"] != "uncovered";
+                problems.iter().filter(is_open).cloned().collect()
+            }
             None => vec![json!({ "Message": text })],
         }
     }

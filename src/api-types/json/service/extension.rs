@@ -49,6 +49,9 @@ pub(super) fn read_extension(mut object: Object, view: &View, spec: &mut Service
     spec.compose = object.object("Compose")?.map(read_compose).transpose()?.map(Into::into);
     spec.deadline = object.duration("Deadline")?.filter(|time| !time.is_zero());
     spec.backups = object.objects("Backups")?.into_iter().map(backup::read_policy).collect::<Read<_>>()?;
+    // Below level 5 no target is the default, and a file with an `except` list must stay deployable.
+    spec.no_backup =
+        Some(object.strings("NoBackup")?).filter(|_| swarm_core::feature::level(view) >= 5).unwrap_or_default();
     if let Some(canary) = object.object("Canary")? {
         read_canary(canary, spec.update.get_or_insert_default())?;
     }
@@ -225,6 +228,7 @@ pub(super) fn write_extension(spec: &ServiceSpec) -> Option<Value> {
         .opt("Deadline", spec.deadline.map(nanos))
         .opt("Compose", spec.compose.as_deref().map(write_compose))
         .filled("Backups", spec.backups.iter().map(backup::write_policy).collect::<Vec<_>>())
+        .filled("NoBackup", &spec.no_backup)
         .opt("Canary", canary.map(write_canary))
         .filled("DependsOn", spec.depends_on.iter().map(write_dependency).collect::<Vec<_>>())
         .opt("Balance", Some(spec.endpoint.balance).filter(|balance| *balance != Balance::default()).map(Balance::name))
@@ -338,6 +342,7 @@ pub fn keep_extension(old: &ServiceSpec, new: &mut ServiceSpec) {
     new.deadline = old.deadline;
     new.compose.clone_from(&old.compose);
     new.backups.clone_from(&old.backups);
+    new.no_backup.clone_from(&old.no_backup);
     // Such a client could not otherwise remove a mount.
     let container = &new.task.container;
     new.backups

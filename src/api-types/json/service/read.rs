@@ -51,6 +51,7 @@ pub fn read_service_spec(mut object: Object, view: &View) -> Read<ServiceReading
         autoscale: None,
         schedule: None,
         backups: Vec::new(),
+        no_backup: Vec::new(),
         min_available: None,
         deadline: None,
         compose: None,

@@ -16,6 +16,7 @@ pub(super) fn read_schedule(mut object: Object) -> Result<Schedule, ApiError> {
         timezone: object.string("Timezone")?,
         overlap: object.word("Overlap", &Overlap::NAMES)?,
         catch_up: object.duration("CatchUp")?,
+        in_previews: object.bool("InPreviews")?,
     };
     object.finish()?;
     Ok(schedule)
@@ -27,6 +28,7 @@ pub fn write_schedule(schedule: &Schedule) -> Fields {
         .filled("Timezone", schedule.timezone.as_str())
         .set("Overlap", word_of(&Overlap::NAMES, &schedule.overlap))
         .opt("CatchUp", schedule.catch_up.map(nanos))
+        .filled("InPreviews", schedule.in_previews)
 }
 
 pub fn write_schedule_status(service: &Service, now: WallTime) -> Fields {

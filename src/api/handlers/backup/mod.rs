@@ -1,6 +1,7 @@
 //! `/swarm/backup` and `/swarm/restore`, beyond the Engine API. Both carry the plaintext of a backup, which the client
 //! encrypts. Neither is in the access table, so both need full access.
 
+pub mod passphrase;
 pub mod restore;
 pub mod runs;
 pub mod targets;
@@ -14,7 +15,7 @@ use crate::server::role::require_manager;
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use axum::response::IntoResponse as _;
 use serde_json::json;
-use swarm_core::model::Availability;
+use swarm_core::model::{Availability, Outbound};
 
 /// The limit of a backup file.
 const BODY_BYTES_MAX: usize = 1024 * 1024 * 1024;
@@ -37,6 +38,7 @@ pub async fn restore(mut call: Call) -> Outcome {
         "" => Availability::Active,
         text => parse_availability("availability", text)?,
     };
+    let outbound = Outbound::allowed_if(call.query.strict_flag("allowOutbound")?);
     let discard_newer = call.query.strict_flag("discardNewer")?;
     let state = crate::server::body::collect(call.take_body(), BODY_BYTES_MAX).await?;
     let request = RestoreRequest {
@@ -45,7 +47,7 @@ pub async fn restore(mut call: Call) -> Outcome {
         data_path_addr: call.query.text("dataPathAddr").to_owned(),
         availability,
         discard_newer,
-        is_drill: call.query.strict_flag("drill")?,
+        drill: call.query.strict_flag("drill")?.then_some(outbound),
         state: swarm_core::Sensitive::new(state),
     };
     let report = call.ports.cluster.restore(request).await?;
@@ -61,6 +63,6 @@ pub async fn restore(mut call: Call) -> Outcome {
 
 /// `DELETE /swarm/drill`.
 pub async fn end_drill(call: Call) -> Outcome {
-    decide_and_submit(&call, |view, now| Ok(swarm_core::control::backup::set_drill(view, false, now)?)).await?;
+    decide_and_submit(&call, |view, now| Ok(swarm_core::control::backup::set_drill(view, None, now)?)).await?;
     empty(axum::http::StatusCode::NO_CONTENT)
 }

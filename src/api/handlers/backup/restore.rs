@@ -68,7 +68,7 @@ pub async fn list_of_volume(call: Call, name: &str) -> Outcome {
 /// `GET /backup-targets/{name}/snapshots`: those of the cluster's state.
 pub async fn list_of_cluster(call: Call, name: &str) -> Outcome {
     let found = snapshots(&call.ports, location(find_target(&call.view().await?, name)?, "")).await?;
-    ok(found.iter().filter(|one| one.image().is_none()).map(write_snapshot).collect::<Vec<_>>())
+    ok(found.iter().filter(|one| one.is_data()).map(write_snapshot).collect::<Vec<_>>())
 }
 
 /// `GET /stacks/{name}/snapshots`: its complete backups on all targets, oldest first.
@@ -85,9 +85,12 @@ pub async fn list_of_stack(call: Call, name: &str) -> Outcome {
         let listed = catalog(&call.ports, |_| names.iter().map(|name| location(&target, name)).collect()).await;
         for manifest in &manifests {
             let (header, missing) = (&manifest.header, listed.missing(&target.access, manifest));
+            let oldest = manifest.volumes.values().min_by_key(|one| one.order()).unwrap_or(header);
             all.push(StackSnapshot {
                 id: header.id.clone(),
                 time: rfc3339_ms(header.time),
+                oldest_time: rfc3339_ms(oldest.time),
+                oldest_revision: oldest.revision().unwrap_or(0),
                 size: header.size_bytes,
                 revision: header.revision().unwrap_or(0),
                 target: target.name.clone(),
@@ -136,7 +139,7 @@ async fn choose(call: &Call, view: &View, target: &BackupTarget, names: &[String
 }
 
 fn no_snapshot(address: &str, what: &str, found: &[Snapshot], hint: Option<String>) -> ApiError {
-    let oldest = found.iter().find(|one| one.image().is_none()).map(|one| rfc3339_ms(one.time));
+    let oldest = found.iter().find(|one| one.is_data()).map(|one| rfc3339_ms(one.time));
     let detail = oldest.map(|time| format!(" up to that time; the oldest is of {time}"));
     let detail = detail.or(hint.map(|hint| format!(" from this cluster; {hint}"))).unwrap_or_default();
     ApiError::not_found(format!("{address} has no snapshot of {what}{detail}"))
@@ -221,7 +224,10 @@ async fn start(
     let to = to.ok_or_else(|| ApiError::unavailable("this node has left the swarm"))?;
     let volumes: Vec<_> = chosen.iter().map(|one| (one.name.clone(), one.source.clone())).collect();
     let in_place = chosen.iter().filter(|one| one.name == one.source.volume);
-    let in_place = in_place.map(|one| (one.name.clone(), (one.source.target.clone(), one.snapshot.clone()))).collect();
+    let in_place: plan::Chosen =
+        in_place.map(|one| (one.name.clone(), (one.source.target.clone(), one.snapshot.clone()))).collect();
+    let has_chosen = ["at", "snapshot"].iter().any(|key| !call.query.text(key).is_empty());
+    warnings.extend(recovery::check_standbys(&view, &in_place, has_chosen)?);
     let outcome = Mutex::new((None, Vec::new()));
     decide_and_submit(call, |view, _| {
         let plan::Reruns { run, warnings } = plan::with_reruns(view, &in_place, to, started)?;
@@ -335,6 +341,14 @@ pub async fn fetch_state(mut call: Call) -> Outcome {
     spec::target_access(&location.access)?;
     let (address, name) = (&location.access.address, call.query.text("fromCluster"));
     let (mut all, named) = (snapshots(&call.ports, location.clone()).await?, Whose::Named(name.to_owned()));
+    if let Some(place) = Some(call.query.text("earlierPassphrases")).filter(|place| !place.is_empty()) {
+        let place = place.parse().map_err(|_| ApiError::bad("earlierPassphrases: must be a number"))?;
+        let list = all.iter().rev().filter(|one| one.has_passphrases()).nth(place);
+        let list =
+            list.ok_or_else(|| ApiError::not_found(format!("{address} has no further list of earlier passphrases")))?;
+        let file = call.ports.local.backups()?.read_file(location, list.id.clone(), STATE_FILE).await?;
+        return Ok(([(CONTENT_TYPE, "application/octet-stream")], Body::from_stream(file)).into_response());
+    }
     let hint = named.hint(&all, None);
     all.retain(|one| named.admits(one) && one.id.starts_with(call.query.text("snapshot")));
     let snapshot = writer::state(&all, name, moment(&call)?).map_err(|Ambiguous(clusters)| {

@@ -13,21 +13,24 @@ use serde_json::json;
 use swarm_core::backup::choice::Catalog;
 use swarm_core::backup::restore::{self, advance, copy, members, plan};
 use swarm_core::health::readiness;
-use swarm_core::model::{RestoreOrder, RestoreRun, RestoreScope, RestoreStep, StackRestore, VolumeRestore};
+use swarm_core::model::{Outbound, RestoreOrder, RestoreRun, RestoreScope, RestoreStep, StackRestore, VolumeRestore};
 use swarm_core::store::{Conflict, Txn, View};
 use swarm_core::{WallTime, copies, feature};
 
 /// Other writers of the cluster's record may get in between.
 const WRITE_ATTEMPTS: usize = 8;
 
-async fn read_order(call: &mut Call) -> Result<RestoreOrder, ApiError> {
+async fn read_order(call: &mut Call) -> Result<(RestoreOrder, Outbound), ApiError> {
     let request = serde_json::from_value(call.value().await?).map_err(|error| ApiError::bad(error.to_string()))?;
-    let RestoreRequest { scope, stack, copy, target, at, from_cluster: from } = request;
+    let RestoreRequest { scope, stack, copy, allow_outbound, target, at, from_cluster: from } = request;
     match scope {
         RestoreScope::Volumes => return Err(ApiError::bad("Scope: must be stack, lost or cluster")),
         RestoreScope::Stack if stack.is_empty() => return Err(ApiError::bad("Stack: is required for the scope stack")),
         _ if scope.is_recovery() && !(stack.is_empty() && copy.is_empty()) => {
             return Err(ApiError::bad("Stack and As: are only for the scope stack"));
+        }
+        _ if allow_outbound && copy.is_empty() => {
+            return Err(ApiError::bad("AllowOutbound: is only for a copy; set As"));
         }
         _ => {}
     }
@@ -38,7 +41,7 @@ async fn read_order(call: &mut Call) -> Result<RestoreOrder, ApiError> {
     let supported = feature::require_of_managers(&call.view().await?, 4, "restoring a stack");
     supported.map_err(|refusal| ApiError::new(StatusCode::NOT_IMPLEMENTED, refusal.to_string()))?;
     let at = parse_moment_ns("At", &at, call.ports.cluster.now())?.map(|ns| WallTime(ns / 1_000_000));
-    Ok(RestoreOrder { scope, stack, copy, target, at, from })
+    Ok((RestoreOrder { scope, stack, copy, target, at, from }, Outbound::allowed_if(allow_outbound)))
 }
 
 async fn list_repositories(call: &Call, order: &RestoreOrder) -> Result<Catalog, ApiError> {
@@ -52,6 +55,7 @@ fn decide(
     view: &View,
     order: &RestoreOrder,
     listed: &Catalog,
+    outbound: Outbound,
 ) -> Result<(RestoreRun, Vec<Txn>), ApiError> {
     let now = call.ports.cluster.now();
     let mut run = restore::new_run(view, order.clone(), now)?;
@@ -62,7 +66,7 @@ fn decide(
     } else if order.copy.is_empty() {
         plan::plan(view, &mut run, listed)?;
     } else {
-        txns = copy::plan(view, &mut run, listed, &mut || call.ports.cluster.random())?;
+        txns = copy::plan(view, &mut run, listed, outbound, &mut || call.ports.cluster.random())?;
     }
     let mut last = txns.pop().unwrap_or(Txn { wall: now, ..Txn::default() });
     last.append(advance::begin(view, &mut run, now)?);
@@ -72,9 +76,9 @@ fn decide(
 
 /// `POST /restores/plan`: what a restore would do.
 pub async fn preview(mut call: Call) -> Outcome {
-    let order = read_order(&mut call).await?;
+    let (order, outbound) = read_order(&mut call).await?;
     let (listed, view) = (list_repositories(&call, &order).await?, call.view().await?);
-    let (mut run, _) = decide(&call, &view, &order, &listed)?;
+    let (mut run, _) = decide(&call, &view, &order, &listed, outbound)?;
     if !run.is_planned {
         if let Some(node) = copies::awaited(&view).map(|node| view.node_name(node)) {
             return Err(ApiError::unavailable(format!("waiting until {node} has reported its volumes or is down")));
@@ -86,13 +90,13 @@ pub async fn preview(mut call: Call) -> Outcome {
 
 /// `POST /restores`. If the same restore is under way, the response is that one.
 pub async fn start(mut call: Call) -> Outcome {
-    let order = read_order(&mut call).await?;
+    let (order, outbound) = read_order(&mut call).await?;
     let listed = if order.scope.is_recovery() { Catalog::default() } else { list_repositories(&call, &order).await? };
     'attempts: for _ in 0..WRITE_ATTEMPTS {
         let view = call.view().await?;
         let (run, txns) = match restore::under_way(&view, &order) {
             Some(run) => (run.clone(), Vec::new()),
-            None => decide(&call, &view, &order, &listed)?,
+            None => decide(&call, &view, &order, &listed, outbound)?,
         };
         for txn in txns {
             match call.try_submit(txn).await {
@@ -172,6 +176,7 @@ fn write(view: &View, run: &RestoreRun, now: WallTime) -> Restore {
             target,
             at: at.map(rfc3339_ms).unwrap_or_default(),
             from_cluster: from,
+            ..RestoreRequest::default()
         },
         state: match run.ended {
             None if run.is_planned => RestoreState::Running,

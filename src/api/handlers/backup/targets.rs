@@ -43,7 +43,9 @@ pub async fn update(mut call: Call, name: &str) -> Outcome {
     if target.access.address != old.access.address {
         run_backup(&call.ports, None, Operation::Connect(target.access.clone())).await?;
     } else if target.access != old.access {
-        snapshots(&call.ports, Location::of_volume(&target.access, "")).await?;
+        // An earlier passphrase must not vouch for a wrong one.
+        let alone = TargetAccess { earlier_passphrases: Vec::new(), ..target.access.clone() };
+        snapshots(&call.ports, Location::of_volume(&alone, "")).await?;
     }
     decide_and_submit(&call, |view, now| Ok(control::update_target(view, target.clone(), now)?)).await?;
     empty(StatusCode::NO_CONTENT)

@@ -58,9 +58,12 @@ pub struct ClusterArgs {
     /// With --restore-from: the cluster to restore, if several have written to the target
     #[arg(long, value_name = "ID", requires = "restore_from")]
     from_cluster: Option<String>,
-    /// With --restore-from: make a drill, which writes no backup, sends no notification and starts no scheduled job
+    /// With --restore-from: make a drill, which has no backups, notifications, schedules or outbound connections
     #[arg(long, requires = "restore_from")]
     trial: bool,
+    /// With --trial: let the containers connect to the outside, although they have the original's secrets
+    #[arg(long, requires = "trial")]
+    allow_outbound: bool,
     #[command(flatten)]
     pub access: AccessArgs,
 }
@@ -186,12 +189,40 @@ pub async fn state(
     let choice = [("at", at.as_deref()), ("fromCluster", args.from_cluster.as_deref())];
     let (headers, file) = client.post_for_bytes("/swarm/backup/fetch", &choice, &access).await?;
     let target = headers.get("swarm-backup-target").and_then(|name| name.to_str().ok()).unwrap_or_default().to_owned();
-    let state =
-        open(Path::new(address), file.into(), &Sensitive::new(text(&access, "/Passphrase").as_bytes().to_vec()))?;
+    let state = open_state(&client, Path::new(address), &access, &file).await?;
     let backup = checked(Path::new(address), &state)?;
-    let query = [query, &[("drill", args.trial.then_some("true"))]].concat();
+    let drill = [("drill", args.trial.then_some("true")), ("allowOutbound", args.allow_outbound.then_some("true"))];
+    let query = [query, &drill].concat();
     let is_locked = restore_state(&client, &backup, state, &query, "").await?;
     Ok(Recovery { client, is_locked, target, access, at, is_trial: args.trial })
+}
+
+/// Decrypts a state, which may be from before a change of the target's passphrase.
+async fn open_state(client: &Client, address: &Path, access: &Value, file: &[u8]) -> Result<Vec<u8>> {
+    let passphrase = Sensitive::new(text(access, "/Passphrase").as_bytes().to_vec());
+    let error = match open(address, file.to_vec(), &passphrase) {
+        Ok(state) => return Ok(state),
+        Err(error) => error,
+    };
+    // A change that was given up has left a list that another passphrase opens.
+    for place in 0u32.. {
+        let place = place.to_string();
+        let query = [("earlierPassphrases", Some(place.as_str()))];
+        let list = match client.post_for_bytes("/swarm/backup/fetch", &query, access).await {
+            Err(failure) if failure.is_not_found() => break,
+            response => response?.1,
+        };
+        // A daemon of an earlier release ignores the parameter.
+        if *list == *file {
+            break;
+        }
+        let Ok(list) = open(address, list.into(), &passphrase) else { continue };
+        let mut earlier = list.split(|byte| *byte == b'\n').map(|line| Sensitive::new(line.to_vec()));
+        if let Some(state) = earlier.find_map(|earlier| open(address, file.to_vec(), &earlier).ok()) {
+            return Ok(state);
+        }
+    }
+    Err(error)
 }
 
 /// A cluster whose state has been restored.

@@ -30,13 +30,14 @@ const SNAPSHOTS: Table = Table {
     headers: &[
         ("ID", "ID"),
         ("Time", "TIME"),
+        ("Oldest", "OLDEST DATA"),
         ("Revision", "REVISION"),
         ("Size", "SIZE"),
         ("Target", "TARGET"),
         ("Cluster", "CLUSTER"),
         ("Volumes", "VOLUMES"),
     ],
-    template: "{{.Time}}\t{{.Revision}}\t{{.Size}}\t{{.Target}}\t{{.Cluster}}\t{{.Volumes}}",
+    template: "{{.Time}}\t{{.Oldest}}\t{{.Revision}}\t{{.Size}}\t{{.Target}}\t{{.Cluster}}\t{{.Volumes}}",
     quiet: "Time",
     ..Table::OURS
 };
@@ -61,9 +62,12 @@ pub struct Options {
 pub struct StackArgs {
     #[command(flatten)]
     options: Options,
-    /// Restore into a new stack of this name, which has no routes, ports, scheduled jobs or shared data
+    /// Restore into a new stack of this name, which has no routes, ports, scheduled jobs, shared data or outbound connections
     #[arg(long = "as", value_name = "NEW", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     copy: Option<String>,
+    /// With --as: let the copy connect to the outside, although it has the original's secrets
+    #[arg(long, requires = "copy")]
+    allow_outbound: bool,
     /// Do not ask before replacing the stack's data
     #[arg(short, long)]
     yes: bool,
@@ -111,7 +115,12 @@ pub(super) async fn post(client: &Client, path: &str, request: &RestoreRequest) 
 
 pub async fn stack(client: &Client, args: StackArgs) -> Result<()> {
     let (stack, copy) = (args.stack, args.copy.unwrap_or_default());
-    let mut request = RestoreRequest { stack, copy, ..args.options.request(RestoreScope::Stack)? };
+    let mut request = RestoreRequest {
+        stack,
+        copy,
+        allow_outbound: args.allow_outbound,
+        ..args.options.request(RestoreScope::Stack)?
+    };
     let asks = !args.yes && !args.options.dry_run && request.copy.is_empty() && std::io::stdin().is_terminal();
     if asks {
         let plan = post(client, "/restores/plan", &request).await?;
@@ -239,10 +248,15 @@ pub async fn ls(client: &Client, args: &FormatArgs) -> Result<()> {
 pub async fn snapshots(client: &Client, stack: &str, args: &FormatArgs) -> Result<()> {
     let row = |one: &StackSnapshot| {
         let volume = |name: &String| format!("{name}{}", if one.missing.contains(name) { " (deleted)" } else { "" });
+        let revision = match (1..one.revision).contains(&one.oldest_revision) {
+            true => format!("{} to {}", one.oldest_revision, one.revision),
+            false => one.revision.to_string(),
+        };
         json!({
             "ID": format!("{:.8}", one.id),
             "Time": seconds(&one.time),
-            "Revision": one.revision.to_string(),
+            "Oldest": seconds(&one.oldest_time),
+            "Revision": revision,
             "Size": size(one.size),
             "Target": one.target,
             "Cluster": if one.is_own { "this one" } else { &one.cluster },

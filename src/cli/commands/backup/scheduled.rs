@@ -84,9 +84,7 @@ pub async fn ls(client: &Client, args: &FormatArgs) -> Result<()> {
         let line =
             |one: &Unprotected| format!("  {}\n", escape::line(&format!("{} (service {})", one.name, one.service)));
         write_out(&format!("\nData without a backup:\n{}", missing.iter().map(line).collect::<String>()));
-        write_out(
-            "A top-level \"x-backup: TARGET\" in a Compose file covers all its volumes, but no host directory.\n",
-        );
+        write_out("The default target covers each stack's volumes unless its files opt out, but no host directory.\n");
     }
     Ok(())
 }

@@ -2,11 +2,12 @@
 
 use super::{PassphraseArgs, check_private, hint_upgrade};
 use crate::Context;
-use crate::client::segment;
+use crate::client::{Client, segment};
 use crate::commands::common::each;
 use crate::error::{CliError, Result};
 use crate::json::{flag, object, set, set_some, text};
 use crate::output::table::{Output, Table, write_out};
+use api_types::backups::PassphraseChange;
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 use std::path::PathBuf;
@@ -20,9 +21,10 @@ const TARGETS: Table = Table {
         ("Schedule", "SCHEDULE"),
         ("Keep", "KEEP"),
         ("Image", "IMAGE"),
+        ("Default", "DEFAULT"),
         ("Status", "STATUS"),
     ],
-    template: "{{.Name}}\t{{.Address}}\t{{.Schedule}}\t{{.Keep}}\t{{.Status}}",
+    template: "{{.Name}}\t{{.Address}}\t{{.Schedule}}\t{{.Keep}}\t{{.Default}}\t{{.Status}}",
     quiet: "Name",
     ..Table::OURS
 };
@@ -32,7 +34,8 @@ pub enum TargetCommand {
     /// Add a place for scheduled backups: an S3 bucket or a directory
     ///
     /// The keys for S3 are read from AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN. Keep the
-    /// passphrase outside the cluster: nothing can be restored without it.
+    /// passphrase outside the cluster: nothing can be restored without it. A cluster's first target is its default,
+    /// which backs up every stack's volumes unless they have an x-backup.
     Create(CreateArgs),
     /// List backup targets
     #[command(visible_alias = "list")]
@@ -103,6 +106,15 @@ pub struct UpdateArgs {
     access: AccessArgs,
     #[command(flatten)]
     schedule: ScheduleArgs,
+    /// Back up every stack's volumes here, unless they have an x-backup
+    #[arg(long, conflicts_with = "no_default")]
+    default: bool,
+    /// Back up only the volumes whose x-backup names this target
+    #[arg(long)]
+    no_default: bool,
+    /// Change the passphrase to the one in this file; keep the old one until the command has succeeded
+    #[arg(long, value_name = "FILE")]
+    new_passphrase_file: Option<PathBuf>,
     /// Write nothing to the target until --resume
     #[arg(long, conflicts_with = "resume")]
     pause: bool,
@@ -161,8 +173,7 @@ impl AccessArgs {
 
     /// All that the daemon needs to reach the target.
     pub fn complete(&self, address: &str, passphrase: &Sensitive<Vec<u8>>) -> Result<Value> {
-        let text = std::str::from_utf8(passphrase.expose());
-        let text = text.map_err(|_| CliError::usage("the passphrase of a backup target must be UTF-8 text"))?;
+        let text = as_text(passphrase)?;
         let mut request = self.request()?;
         set(&mut request, "/Passphrase", text);
         set(&mut request, "/Address", address);
@@ -171,6 +182,11 @@ impl AccessArgs {
         }
         Ok(request)
     }
+}
+
+fn as_text(passphrase: &Sensitive<Vec<u8>>) -> Result<&str> {
+    std::str::from_utf8(passphrase.expose())
+        .map_err(|_| CliError::usage("the passphrase of a backup target must be UTF-8 text"))
 }
 
 /// The daemon says so if one is missing.
@@ -218,10 +234,22 @@ pub async fn run(context: &Context, command: TargetCommand) -> Result<()> {
                 check_private(context)?;
                 add_keys(&mut request)?;
             }
-            (args.name, "update", request)
+            set_some(&mut request, "/Default", (args.default || args.no_default).then_some(args.default));
+            let Some(file) = args.new_passphrase_file else {
+                return submit(&client, &args.name, "update", &request).await;
+            };
+            check_private(context)?;
+            let passphrase = as_text(&PassphraseArgs { passphrase_file: Some(file) }.chosen()?)?.to_owned();
+            // First, because the target may accept only the new S3 keys.
+            client.post(&format!("{}/update", path(&args.name)), &[], Some(&request)).await?;
+            (args.name, "passphrase", json!(PassphraseChange { passphrase }))
         }
     };
-    client.post(&format!("{}/{verb}", path(&name)), &[], Some(&request)).await?;
+    submit(&client, &name, verb, &request).await
+}
+
+async fn submit(client: &Client, name: &str, verb: &str, request: &Value) -> Result<()> {
+    client.post(&format!("{}/{verb}", path(name)), &[], Some(request)).await?;
     write_out(&format!("{name}\n"));
     Ok(())
 }
@@ -239,6 +267,7 @@ fn row(target: Value) -> Value {
         "Schedule": text(&target, "/Schedule"),
         "Keep": keep.collect::<Vec<_>>().join(","),
         "Image": text(&target, "/Image"),
+        "Default": if flag(&target, "/Default") { "yes" } else { "no" },
         "Status": if flag(&target, "/Paused") { "paused" } else { "active" },
     })
 }

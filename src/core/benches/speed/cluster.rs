@@ -54,6 +54,7 @@ fn spec(name: &str, replicas: u64, memory_bytes: i64) -> ServiceSpec {
         autoscale: None,
         schedule: None,
         backups: Vec::new(),
+        no_backup: Vec::new(),
         min_available: None,
         deadline: None,
         compose: None,

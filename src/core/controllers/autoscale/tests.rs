@@ -52,6 +52,7 @@ fn service(replicas: u64, autoscale: Autoscale) -> Service {
         autoscale: Some(autoscale),
         schedule: None,
         backups: Vec::new(),
+        no_backup: Vec::new(),
         min_available: None,
         deadline: None,
         compose: None,

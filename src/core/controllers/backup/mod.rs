@@ -6,6 +6,8 @@ pub mod choice;
 pub mod coverage;
 pub mod lock;
 pub mod manifest;
+pub mod passphrase;
+mod pipeline;
 pub mod plan;
 mod protocol;
 pub mod recovery;
@@ -20,11 +22,12 @@ pub mod writer;
 
 pub use protocol::{Location, Operation, Progress, Reply, Save, Saved, Stage, Verify};
 
+use crate::group::replicas;
 use crate::model::{BackupPolicy, BackupTarget, Repository, Service, Task, stack_of};
 use crate::spec::{self, Refusal};
 use crate::store::View;
-use crate::{RepositoryId, TargetId, feature, template};
-use std::collections::BTreeMap;
+use crate::{RepositoryId, TargetId, copies, feature, template};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// What one repository is for: the cluster, or a volume.
@@ -33,7 +36,7 @@ pub struct Subject<'a> {
     pub target: &'a BackupTarget,
     /// Empty for the cluster.
     pub volume: String,
-    /// The service that asks for the volume's backup.
+    /// The service that asks for the volume's backup, or whose volume the target's default policy covers.
     pub owner: Option<(&'a Service, &'a BackupPolicy)>,
 }
 
@@ -66,15 +69,45 @@ pub fn subjects(view: &View) -> BTreeMap<RepositoryId, Subject<'_>> {
         for policy in &service.spec.backups {
             let Ok(target) = find_target(view, &policy.target) else { continue };
             for volume in names(view, service, policy) {
-                let id = RepositoryId::of(&target.name, &volume);
-                let is_owner = view.volume_by_name(&volume).is_some_and(|record| record.owner == service.spec.name);
-                if is_owner || !all.contains_key(&id) {
-                    all.insert(id, Subject { target, volume, owner: Some((service, policy)) });
-                }
+                add(view, &mut all, Subject { target, volume, owner: Some((service, policy)) });
+            }
+        }
+    }
+    let Some(target) = default_target(view) else { return all };
+    let asked: BTreeSet<String> = all.values().map(|subject| subject.volume.clone()).collect();
+    for service in view.services().filter(|service| coverage::expects_backups(view, service)) {
+        let owner = target.default_policy.as_ref().map(|policy| (&**service, policy));
+        for (volume, source) in coverage::volumes_of(view, service) {
+            // Without a record it has no data yet, or no single copy. A removed one is kept for no task.
+            let has_copy = view.volume_by_name(&volume).is_some_and(|record| !copies::is_removed(view, record));
+            if has_copy && !asked.contains(&volume) && coverage::wants_backup(service, &source) {
+                add(view, &mut all, Subject { target, volume, owner });
             }
         }
     }
     all
+}
+
+fn add<'a>(view: &View, all: &mut BTreeMap<RepositoryId, Subject<'a>>, subject: Subject<'a>) {
+    let record = view.volume_by_name(&subject.volume);
+    let is_owner = record.zip(subject.owner).is_some_and(|(record, (service, _))| record.owner == service.spec.name);
+    if is_owner || !all.contains_key(&subject.id()) {
+        all.insert(subject.id(), subject);
+    }
+}
+
+/// The target of the volumes that name none.
+pub fn default_target(view: &View) -> Option<&BackupTarget> {
+    view.backup_targets().map(|target| &**target).find(|target| target.default_policy.is_some())
+}
+
+/// Whether each node of the service's replicas has a copy of its own, and none is recorded as the one to back up.
+fn is_scattered(view: &View, service: &Service, name: &str) -> bool {
+    service.spec.compose.is_some()
+        && !spec::is_singleton(&service.spec)
+        && !template::task::is_template(name)
+        && view.volume_by_name(name).is_none()
+        && !replicas::binds_any(view, name)
 }
 
 /// The volumes that a policy stands for: one for each slot if its name is a template, and none before the first task,
@@ -83,7 +116,8 @@ fn names(view: &View, service: &Service, policy: &BackupPolicy) -> Vec<String> {
     if !template::task::is_template(&policy.volume) {
         let is_used =
             view.volume_by_name(&policy.volume).is_some() || view.tasks_of_service(service.id).next().is_some();
-        return is_used.then(|| policy.volume.clone()).into_iter().collect();
+        let has_copy = is_used && !is_scattered(view, service, &policy.volume);
+        return has_copy.then(|| policy.volume.clone()).into_iter().collect();
     }
     if view.is_kept_down(service) {
         let planned = coverage::volumes_of(view, service).into_iter();

@@ -4,7 +4,7 @@ use super::lock::Owner;
 use super::manifest::{Draft, Expiry};
 use super::snapshot::{INCIDENTAL, Snapshot, copy_tags, stack_tags};
 use super::writer::Ancestry;
-use super::{Location, Operation, Save, Subject, Verify, revision_of, subjects};
+use super::{Location, Operation, Save, Subject, Verify, pipeline, revision_of, subjects};
 use crate::image::Named;
 use crate::model::*;
 use crate::schedule::{CORRECTION_MIN, Calendar};
@@ -197,8 +197,9 @@ impl Subject<'_> {
                     tags.iter().cloned().chain(own).collect()
                 };
                 let others = together.iter().filter(|one| one.id() != self.id());
-                let companions = others.filter_map(|one| Some((one.owner?.1.clone(), one.task_for_commands(view))));
-                let (mut policy, companions): (_, Vec<_>) = (policy.clone(), companions.collect());
+                let companions =
+                    others.filter_map(|one| Some((pipeline::checked(one.owner?.1), one.task_for_commands(view))));
+                let (mut policy, companions): (_, Vec<_>) = (pipeline::checked(policy), companions.collect());
                 // One freeze must suit them all, and one upload follows the other.
                 for (other, _) in &companions {
                     policy.max_freeze = policy.max_freeze.min(other.max_freeze);

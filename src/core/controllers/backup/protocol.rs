@@ -69,6 +69,10 @@ pub enum Operation {
     /// Removes the snapshots with these IDs.
     Remove(Location, Vec<String>),
     Check(Location),
+    /// Gives the repository a key for the passphrase, if only an earlier one opens it. Feature level 5.
+    AddKey(Location),
+    /// As `AddKey`, and removes all other keys. Feature level 5.
+    ReplaceKeys(Location),
     Verify(Box<Verify>),
     Stage(Box<Stage>),
     /// Of the operation that is under way for this volume.

@@ -1,9 +1,11 @@
 //! Chooses what to restore after hosts were lost, and where to.
 
+use super::restore::plan::Chosen;
 use super::{Subject, subjects};
 use crate::copies::Verdict;
 use crate::image::copies::is_ready;
-use crate::model::{PlatformImage, Volume};
+use crate::model::{Advice, PlatformImage, Volume};
+use crate::spec::Refusal;
 use crate::store::View;
 use crate::volume_move::plan::{candidates, with_companions};
 use crate::{NodeId, RepositoryId, TargetId, copies};
@@ -12,6 +14,32 @@ use std::collections::BTreeSet;
 /// Whether the volume's data is out of reach: its node is lost or does not have it, and no other node does.
 pub fn is_lost(view: &View, record: &Volume) -> bool {
     record.moving.is_none() && matches!(copies::judge(view, record), Verdict::Lost(_))
+}
+
+/// Refuses the latest backup of a lost volume whose standby has newer data. If the user `has_chosen` an earlier time or a
+/// snapshot, the newer data is not wanted, and the result only names those standbys.
+pub fn check_standbys(view: &View, chosen: &Chosen, has_chosen: bool) -> Result<Vec<String>, Refusal> {
+    let mut notes = Vec::new();
+    for (name, (_, snapshot)) in chosen {
+        let standby =
+            view.volume_by_name(name).filter(|record| is_lost(view, record)).and_then(|record| record.standby_copy());
+        let Some(standby) = standby.filter(|copy| copy.time > snapshot.time && !view.is_node_lost(copy.node)) else {
+            continue;
+        };
+        let backup_time = snapshot.time.rfc3339();
+        let found = format!(
+            "volume {name} has a standby on {} from {}, which is newer than its backup of {backup_time}; {} uses the standby",
+            view.node_name(standby.node),
+            standby.time.rfc3339(),
+            Advice::volume_promote(name).text
+        );
+        if !has_chosen {
+            let latest = chosen.values().map(|(_, snapshot)| snapshot.time).max().unwrap_or(snapshot.time).rfc3339();
+            return Err(Refusal::NotNow(format!("{found}, and --at {latest} restores the backup")));
+        }
+        notes.push(found);
+    }
+    Ok(notes)
 }
 
 /// The lost volumes that are backed up to `target`, grouped by those that must be on one node.

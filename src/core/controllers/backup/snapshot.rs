@@ -15,6 +15,8 @@ pub const DUMP_FILE: &str = "dump";
 pub const SCHEDULED: &str = "scheduled";
 /// The volume was not due, and was only frozen together with one that was. Its own retention ignores the snapshot.
 pub const INCIDENTAL: &str = "incidental";
+/// In place of a state, its [`STATE_FILE`] has the target's [earlier passphrases](super::passphrase), one on each line.
+pub const PASSPHRASES: &str = "passphrases";
 /// The files of the cluster's snapshots.
 pub const STATE_FILE: &str = "cluster.backup";
 pub const IMAGE_FILE: &str = "image.tar";
@@ -69,6 +71,15 @@ pub fn state_tags<'a>(cluster: ClusterId, target: &str, images: impl Iterator<It
 impl Snapshot {
     pub fn is_dump(&self) -> bool {
         self.tags.iter().any(|tag| tag == DUMP)
+    }
+
+    pub fn has_passphrases(&self) -> bool {
+        self.tags.iter().any(|tag| tag == PASSPHRASES)
+    }
+
+    /// Whether it has a volume's data or the cluster's state.
+    pub fn is_data(&self) -> bool {
+        self.image().is_none() && !self.has_passphrases()
     }
 
     pub fn is_scheduled(&self) -> bool {
@@ -151,7 +162,7 @@ impl Snapshot {
 
 /// The newest snapshot of a volume or of the state, up to the end of the second `at`.
 pub fn latest(snapshots: &[Snapshot], at: Option<WallTime>) -> Option<&Snapshot> {
-    snapshots.iter().filter(|one| one.image().is_none() && one.is_up_to(at)).max_by_key(|one| one.order())
+    snapshots.iter().filter(|one| one.is_data() && one.is_up_to(at)).max_by_key(|one| one.order())
 }
 
 /// The IDs of the snapshots whose image no snapshot of a state needs.

@@ -237,13 +237,15 @@ fn a_shrink_and_a_new_repository_are_reported_for_a_day_and_each_backup_is_check
 #[test]
 fn a_drill_writes_nothing_until_it_is_ended() {
     let mut scene = Scene::new(&["data"], |_| ());
-    scene.harness.commit(&control::set_drill(&scene.harness.store.view(), true, WallTime(0)).unwrap());
+    scene
+        .harness
+        .commit(&control::set_drill(&scene.harness.store.view(), Some(Outbound::Blocked), WallTime(0)).unwrap());
     assert_eq!(scene.run(HOUR / 2), [""; 0]);
     assert!(scene.problems()[0].contains("is a restore drill") && !scene.problems()[0].contains("--resume"));
     let view = scene.harness.store.view();
     let resumed = BackupTarget { paused: false, ..(**find_target(&view, "s3").unwrap()).clone() };
     assert!(control::update_target(&view, resumed, WallTime(0)).unwrap_err().to_string().contains("end-drill"));
-    scene.harness.commit(&control::set_drill(&view, false, WallTime(0)).unwrap());
+    scene.harness.commit(&control::set_drill(&view, None, WallTime(0)).unwrap());
     assert_eq!(scene.saves(60), ["31 save data"]);
 }
 

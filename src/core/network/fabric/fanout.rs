@@ -68,7 +68,7 @@ pub(crate) struct Fanout {
     /// A peer was changed or removed.
     peers_revoked: bool,
     pub peers_added: bool,
-    /// The proxy's settings differ, or the node that is leaving.
+    /// What [`NodeProxy`] takes from the cluster differs.
     proxy: bool,
     /// The subscriber has its endpoints already.
     omits_endpoints: bool,
@@ -236,7 +236,8 @@ impl Fanout {
             peers_revoked: !removed.is_empty() || put.keys().any(|node| old.peers.contains_key(node)),
             peers_added: !put.is_empty(),
             proxy: old.view.proxy_settings() != new.view.proxy_settings()
-                || readiness::leaving(&old.view) != readiness::leaving(&new.view),
+                || readiness::leaving(&old.view) != readiness::leaving(&new.view)
+                || old.view.is_isolated() != new.view.is_isolated(),
             old,
             exposures: RefCell::new(exposures),
             ..Self::default()

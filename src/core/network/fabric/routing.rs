@@ -78,7 +78,7 @@ impl Routing {
     }
 }
 
-/// The cluster's settings for a node's proxy.
+/// The cluster's settings for a node's proxy, and for its other traffic with the outside.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct NodeProxy {
@@ -88,13 +88,17 @@ pub struct NodeProxy {
     /// See [`crate::readiness::leaving`]. Feature level 4.
     #[serde(default)]
     pub is_leaving: bool,
+    /// See [`crate::model::Cluster::is_isolated`].
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_isolated: bool,
 }
 
 impl NodeProxy {
     pub fn of(view: &View, node: NodeId) -> Self {
         let settings = view.proxy_settings();
         let is_leaving = crate::readiness::leaving(view) == Some(node);
-        Self { is_leaving, is_excluded: view.node(node).is_some_and(|node| !settings.runs_on(node)), settings }
+        let is_excluded = view.node(node).is_some_and(|node| !settings.runs_on(node));
+        Self { settings, is_excluded, is_leaving, is_isolated: view.is_isolated() }
     }
 }
 

@@ -80,6 +80,15 @@ fn draw(attachment: &Attachment, pools: &mut Draw) -> Result<Vec<TaskAttachment>
 /// All of its addresses or none.
 fn serve(view: &View, service: &Service, task: &Task, pools: &mut Draw) -> Result<Vec<TaskAttachment>, String> {
     obstacle(view, service)?;
+    // The host's rules do not see the traffic of such a network.
+    let networks = task.spec.networks.iter().filter_map(|target| view.network(target.target));
+    if let Some(open) = networks.filter(|_| view.is_isolated()).find(|network| network.spec.driver.is_exposed()) {
+        return Err(format!(
+            "this drill is cut off from the outside, which network {} would reach; to start it anyway, repeat the drill \
+             with --allow-outbound",
+            open.spec.name
+        ));
+    }
     let mut wanted: Vec<NetworkTarget> = Vec::new();
     for target in task.spec.networks.iter().filter(|target| has_addresses(view, target.target)) {
         if !wanted.iter().any(|other| other.target == target.target) {

@@ -28,7 +28,10 @@ pub(super) fn advance(view: &View, service: &Service, now: WallTime, plan: &mut 
             None => {}
         }
     }
-    if let Some(next) = (!view.is_drill()).then(|| edit.advance(schedule, now)).flatten() {
+    // A preview's job would repeat production's work, such as its invoices, with the same keys.
+    if !schedule.in_previews && stack_of(&service.spec.labels).is_some_and(|stack| view.is_preview(stack)) {
+        edit.switch_off();
+    } else if let Some(next) = (!view.is_drill()).then(|| edit.advance(schedule, now)).flatten() {
         plan.wake(next);
     }
     plan.add(edit.change().into_iter().collect());

@@ -23,6 +23,8 @@ pub const ENDED_MAX: usize = 10;
 pub const CORRECTION_MIN: Duration = Duration::from_secs(3 * 3600);
 /// Missed due times that are counted after one outage.
 const MISSED_MAX: usize = 1000;
+/// The [`Runs::basis`] of a schedule that the leader does not follow.
+const OFF: &str = "off";
 
 /// Why a run cannot start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -107,6 +109,11 @@ impl<'a> Edit<'a> {
         calendar.next(due)
     }
 
+    /// No run is due until the next [`Self::advance`], which catches none up.
+    pub fn switch_off(&mut self) {
+        OFF.clone_into(&mut self.runs.basis);
+    }
+
     fn skip(&mut self, count: usize, due: WallTime, reason: String) {
         self.runs.skipped = self.runs.skipped.saturating_add(count as u64);
         self.runs.last_skipped = Some(SkippedRun { due, reason });
@@ -134,9 +141,9 @@ fn cursor(service: &Service, now: WallTime) -> WallTime {
     }
 }
 
-/// When the job is due next; `None` if it has no schedule or is suspended.
+/// When the job is due next; `None` if it has no schedule, is suspended or is switched off.
 pub fn next_run(service: &Service, now: WallTime) -> Option<WallTime> {
-    let schedule = service.spec.schedule.as_ref().filter(|_| !service.is_suspended())?;
+    let schedule = service.spec.schedule.as_ref().filter(|_| !service.is_suspended() && service.runs.basis != OFF)?;
     Calendar::of(schedule).ok()?.next(cursor(service, now))
 }
 

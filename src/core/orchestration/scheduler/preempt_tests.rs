@@ -41,6 +41,7 @@ fn service(id: u128, priority: i32, once: bool) -> Service {
         autoscale: None,
         schedule: None,
         backups: Vec::new(),
+        no_backup: Vec::new(),
         min_available: None,
         deadline: None,
         compose: None,

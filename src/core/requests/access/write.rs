@@ -180,6 +180,9 @@ fn leaves_names_free(view: &View, scope: &Scope, object: &Object) -> Result<(), 
 
 /// With another retention or schedule, a token could have a volume's snapshots deleted.
 fn keeps_backups(view: &View, scope: &Scope, spec: &ServiceSpec) -> Result<(), Denied> {
+    if let Some(volume) = crate::backup::coverage::newly_declined(view, spec) {
+        return Err(scope.outside(&format!("ending the backups of volume {volume}")));
+    }
     let terms = |it: &BackupPolicy| (it.volume.clone(), it.target.clone(), it.schedule.clone(), it.keep);
     let is_given = |policy: &&BackupPolicy| {
         view.services().flat_map(|service| &service.spec.backups).any(|given| terms(given) == terms(policy))

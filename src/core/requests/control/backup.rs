@@ -1,7 +1,7 @@
 //! Backup targets, requests to run a duty now, and the start of a restore.
 
 use super::{Refusal, txn};
-use crate::backup::{Subject, find_target};
+use crate::backup::{Subject, default_target, find_target, passphrase, subjects};
 use crate::model::*;
 use crate::schedule::{Calendar, ScheduleError};
 use crate::store::{Change, Object, ObjectRef, Precondition, Txn, View};
@@ -12,7 +12,8 @@ const TARGETS_MAX: usize = 16;
 const IS_DRILL: &str = "this cluster is a restore drill, which writes no backups; if it is to replace the original, run \
                         \"swarm backup end-drill\"";
 
-pub fn create_target(view: &View, target: BackupTarget, now: WallTime) -> Result<Txn, Refusal> {
+/// A cluster's first target becomes its default.
+pub fn create_target(view: &View, mut target: BackupTarget, now: WallTime) -> Result<Txn, Refusal> {
     feature::require_level(view, 3, "a backup target")?;
     if view.backup_target(target.id).is_some() {
         return Err(Refusal::Exists(format!("backup target {} already exists", target.name)));
@@ -20,20 +21,40 @@ pub fn create_target(view: &View, target: BackupTarget, now: WallTime) -> Result
     if view.backup_targets().count() >= TARGETS_MAX {
         return Err(Refusal::Invalid(format!("a cluster has at most {TARGETS_MAX} backup targets")));
     }
+    if view.backup_targets().next().is_none() && feature::level(view) >= 5 {
+        target.set_default(true);
+    }
     check(view, &target)?;
-    Ok(txn(now, Vec::new(), vec![Change::Create(target.into())]))
+    let mut all = take_default(view, &target, now);
+    all.changes.push(Change::Create(target.into()));
+    Ok(all)
+}
+
+/// Ends another target's turn as the default, if `target` is to have it.
+fn take_default(view: &View, target: &BackupTarget, now: WallTime) -> Txn {
+    let mut all = txn(now, Vec::new(), Vec::new());
+    if let Some(other) = default_target(view).filter(|other| other.id != target.id && target.default_policy.is_some()) {
+        all.preconditions.push(Precondition::Version(ObjectRef::BackupTarget(other.id), other.meta.version));
+        all.changes.push(Change::Replace(BackupTarget { default_policy: None, ..other.clone() }.into()));
+    }
+    all
 }
 
 /// `target` has the version that it was read at.
-pub fn update_target(view: &View, target: BackupTarget, now: WallTime) -> Result<Txn, Refusal> {
+pub fn update_target(view: &View, mut target: BackupTarget, now: WallTime) -> Result<Txn, Refusal> {
     let old = find_target(view, &target.name)?;
+    if feature::level(view) >= 5 {
+        target.access.earlier_passphrases = passphrase::earlier(&old.access, &target.access.passphrase);
+    }
     check(view, &target)?;
     // What the records say is not true of another address.
     let records = view.repositories().filter(|it| it.target == old.name && old.access.address != target.access.address);
     let mut changes: Vec<Change> = records.map(|record| Change::Delete(ObjectRef::Repository(record.id))).collect();
     let unchanged = Precondition::Version(ObjectRef::BackupTarget(old.id), target.meta.version);
+    let mut all = take_default(view, &target, now);
     changes.push(Change::Replace(target.into()));
-    Ok(txn(now, vec![unchanged], changes))
+    all.append(txn(now, vec![unchanged], changes));
+    Ok(all)
 }
 
 fn check(view: &View, target: &BackupTarget) -> Result<(), Refusal> {
@@ -41,6 +62,9 @@ fn check(view: &View, target: &BackupTarget) -> Result<(), Refusal> {
         return Err(Refusal::NotNow(IS_DRILL.to_owned()));
     }
     spec::backup_target(target)?;
+    if target.default_policy.is_some() {
+        feature::require_level(view, 5, "a default backup target")?;
+    }
     if !target.access.session_token.expose().is_empty() {
         feature::require_of_managers(view, 4, "a session token")?;
     }
@@ -68,6 +92,15 @@ pub fn remove_target(view: &View, name: &str, now: WallTime) -> Result<Txn, Refu
         let service = &service.spec.name;
         return Err(Refusal::Exists(format!(
             "backup target {name} is in use by service {service}; remove its x-backup first"
+        )));
+    }
+    if let Some(subject) =
+        subjects(view).values().find(|subject| subject.target.id == target.id && subject.owner.is_some())
+    {
+        return Err(Refusal::Exists(format!(
+            "backup target {name} is the default, and backs up volume {}; make another target the default, or run \
+             \"swarm backup target update --no-default {name}\"",
+            subject.volume
         )));
     }
     Ok(txn(now, Vec::new(), vec![Change::Delete(ObjectRef::BackupTarget(target.id))]))
@@ -110,10 +143,12 @@ pub(crate) fn set_paused(view: &View, paused: bool) -> impl Iterator<Item = Chan
 }
 
 /// Makes the cluster a [drill](Cluster::drill), or a real cluster again, and pauses or resumes all its targets.
-pub fn set_drill(view: &View, is_drill: bool, now: WallTime) -> Result<Txn, Refusal> {
+pub fn set_drill(view: &View, drill: Option<Outbound>, now: WallTime) -> Result<Txn, Refusal> {
+    let is_drill = drill.is_some();
     let old = view.cluster().filter(|cluster| is_drill || cluster.drill.is_some());
     let old = old.ok_or_else(|| Refusal::NotNow("this cluster is not a restore drill".to_owned()))?;
-    let new = Cluster { drill: is_drill.then_some(now), ..(**old).clone() };
+    let is_isolated = drill == Some(Outbound::Blocked);
+    let new = Cluster { drill: is_drill.then_some(now), is_isolated, ..(**old).clone() };
     let changes = set_paused(view, is_drill).chain([Change::Replace(Object::Cluster(new.into()))]).collect();
     Ok(txn(now, vec![Precondition::Version(ObjectRef::Cluster, old.meta.version)], changes))
 }

@@ -49,6 +49,8 @@ pub(super) fn problems(view: &View, now: WallTime) -> Vec<Problem> {
         .chain(unkept)
         .chain(hidden)
         .chain(backups)
+        .chain(backup::coverage::problems(view, now))
+        .chain(backup::passphrase::problems(view, now))
         .chain(crate::standby::status::problems(view, now))
         .chain(backup::status::alarms(view, now))
         .collect()

@@ -39,7 +39,7 @@ pub const CODES: &[(Kind, &[&str])] = &[
     ),
     (Kind::Volume, &["copy", "separate", "shrunk", "move", "standby", "promoted"]),
     (Kind::Image, &["copies"]),
-    (Kind::Backup, &["backup", "restore", "slow-restore"]),
+    (Kind::Backup, &["backup", "uncovered", "passphrase", "restore", "slow-restore"]),
     (
         Kind::Service,
         &[

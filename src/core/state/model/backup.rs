@@ -21,6 +21,13 @@ pub struct BackupTarget {
     pub keep: Retention,
     /// Nothing is written to it. A restore sets this, because the original cluster may still be running.
     pub paused: bool,
+    /// For the volumes of stacks that have no policy of their own; it names no volume. At most one target has it. Feature
+    /// level 5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub default_policy: Option<BackupPolicy>,
+    /// A change of the passphrase has not ended, so an earlier one may still open repositories. Feature level 5.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_old_keys: bool,
 }
 
 /// All that a node needs to read and write a target.
@@ -29,6 +36,9 @@ pub struct TargetAccess {
     /// `s3:URL`, or an absolute path that every node has.
     pub address: String,
     pub passphrase: Sensitive<String>,
+    /// Newest first. They open the repositories that a change of the passphrase has not reached. Feature level 5.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub earlier_passphrases: Vec<Sensitive<String>>,
     pub access_key: String,
     pub secret_key: Sensitive<String>,
     /// Of temporary keys. Feature level 4.
@@ -182,8 +192,22 @@ impl RepositoryId {
 impl BackupTarget {
     /// With the default schedule and retention.
     pub fn new(name: &str, access: TargetAccess) -> Self {
-        let (id, schedule, keep) = (TargetId::of(name), "@hourly".to_owned(), Retention::default());
-        Self { id, meta: Meta::default(), name: name.to_owned(), access, schedule, keep, paused: false }
+        Self {
+            id: TargetId::of(name),
+            meta: Meta::default(),
+            name: name.to_owned(),
+            access,
+            schedule: "@hourly".to_owned(),
+            keep: Retention::default(),
+            paused: false,
+            default_policy: None,
+            has_old_keys: false,
+        }
+    }
+
+    /// Makes it the target of the volumes that name none, or ends that.
+    pub fn set_default(&mut self, is_default: bool) {
+        self.default_policy = is_default.then(|| BackupPolicy::new("", &self.name));
     }
 }
 
@@ -261,11 +285,22 @@ impl BackupPolicy {
             || service.task.container.mounts.iter().any(|mount| mount.source.volume_name() == Some(source));
         self.volume == source
             || self.volume.strip_suffix('*').is_some_and(|start| source.starts_with(start) && !is_declared())
+                && !service.no_backup.iter().any(|name| name == source)
     }
 
     /// One of its cron expressions, in its time zone.
     pub fn schedule_of(&self, cron: &str) -> Schedule {
         Schedule { cron: cron.to_owned(), timezone: self.timezone.clone(), ..Schedule::default() }
+    }
+}
+
+impl ServiceSpec {
+    /// The entry of [`Self::no_backup`] that stands for all of the service's data.
+    pub const ALL_DATA: &str = "*";
+
+    /// Whether the user wants no backup of this volume or host directory, which has its name as in the mount.
+    pub fn declines_backup(&self, source: &str) -> bool {
+        self.no_backup.iter().any(|name| name == source || name == Self::ALL_DATA)
     }
 }
 

@@ -206,6 +206,9 @@ pub struct Cluster {
     /// Format version 4.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drill: Option<crate::WallTime>,
+    /// It is a drill whose containers cannot connect to the outside. Format version 5.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_isolated: bool,
     /// Those under way and the latest that have ended, oldest first. Format version 4.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub restores: Vec<Arc<super::RestoreRun>>,
@@ -234,6 +237,7 @@ impl Cluster {
             feature_level: 0,
             epochs: Vec::new(),
             drill: None,
+            is_isolated: false,
             restores: Vec::new(),
             held: Vec::new(),
             image_policy: Arc::default(),

@@ -71,7 +71,9 @@ macro_rules! commands {
 
 commands! {
     gives_up_data: false {
+        backup_by_default(target) = ["backup", "target", "update", "--default", target];
         backup_ls() = ["backup", "ls"];
+        backup_passphrase(file, target) = ["backup", "target", "update", "--new-passphrase-file", file, target];
         backup_resume(target) = ["backup", "target", "update", "--resume", target];
         ca_rotate() = ["ca", "--rotate"];
         doctor() = ["doctor"];

@@ -18,6 +18,20 @@ pub enum RestoreScope {
     Volumes,
 }
 
+/// Whether the containers of a copy or a drill can connect to the outside. They have the original's secrets and queues,
+/// so they would repeat its payments and mails.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Outbound {
+    Blocked,
+    Allowed,
+}
+
+impl Outbound {
+    pub fn allowed_if(is_allowed: bool) -> Self {
+        if is_allowed { Self::Allowed } else { Self::Blocked }
+    }
+}
+
 /// What a user has asked for.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RestoreOrder {

@@ -14,6 +14,9 @@ pub struct Schedule {
     pub overlap: Overlap,
     /// How late a run may start. `None`: however late.
     pub catch_up: Option<Duration>,
+    /// It also applies in a preview, which usually has production's secrets. Feature level 5.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub in_previews: bool,
 }
 
 /// What happens when a run is due while another is active.

@@ -325,6 +325,10 @@ pub struct ServiceSpec {
     /// Feature level 3.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub backups: Vec<super::BackupPolicy>,
+    /// The data that is meant to have no backup: volumes by their names in the mounts, paths of hosts, or
+    /// [`Self::ALL_DATA`]. A policy that names a volume goes first. Feature level 5.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub no_backup: Vec<String>,
     /// Updates, drains and moves leave this many replicas up. Feature level 3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub min_available: Option<u64>,
@@ -553,6 +557,7 @@ impl ServiceSpec {
             autoscale: None,
             schedule: None,
             backups: Vec::new(),
+            no_backup: Vec::new(),
             min_available: None,
             deadline: None,
             compose: None,

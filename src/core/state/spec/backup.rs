@@ -11,9 +11,14 @@ const PASSPHRASE_BYTES: RangeInclusive<usize> = 12..=4096;
 const TEXT_BYTES_MAX: usize = 1024;
 const TOKEN_BYTES_MAX: usize = 16 << 10;
 const CA_BYTES_MAX: usize = 64 << 10;
+const NO_BACKUP_MAX: usize = 256;
+const PATH_BYTES_MAX: usize = 4096;
 
 /// Checks `Swarm.Backups`.
 pub(super) fn policies(spec: &ServiceSpec) -> Result<(), Refusal> {
+    if spec.no_backup.len() > NO_BACKUP_MAX || spec.no_backup.iter().any(|name| name.len() > PATH_BYTES_MAX) {
+        return invalid(format!("Swarm.NoBackup: at most {NO_BACKUP_MAX} entries of {PATH_BYTES_MAX} bytes"));
+    }
     for (at, one) in spec.backups.iter().enumerate() {
         let is_repeated = spec.backups[..at].iter().any(|other| other.volume == one.volume);
         let checked = if is_repeated { Err("it is listed twice".to_owned()) } else { backup_policy(spec, one) };
@@ -68,7 +73,7 @@ pub fn backup_target(target: &BackupTarget) -> Result<(), Refusal> {
 
 /// Checks the address and the credentials. No message repeats them.
 pub fn target_access(access: &TargetAccess) -> Result<(), Refusal> {
-    let TargetAccess { address, passphrase, access_key, secret_key, session_token, region, ca, image } = access;
+    let TargetAccess { address, passphrase, access_key, secret_key, session_token, region, ca, image, .. } = access;
     let texts = [address, access_key, secret_key.expose(), region, image];
     if texts.iter().any(|text| text.len() > TEXT_BYTES_MAX || text.contains(char::is_control)) {
         return invalid(format!(

@@ -185,6 +185,12 @@ pub fn service(view: &View, spec: &ServiceSpec, id: ServiceId) -> Result<(), Ref
     if spec.task.container.keep_data || !spec.task.container.files.is_empty() {
         feature::require_level(view, 3, "\"swarm deploy\"")?;
     }
+    if !spec.no_backup.is_empty() {
+        feature::require_level(view, 5, "\"x-backup: false\"")?;
+    }
+    if spec.schedule.as_ref().is_some_and(|schedule| schedule.in_previews) {
+        feature::require_level(view, 5, "a schedule that runs in previews")?;
+    }
     for policy in &spec.backups {
         feature::require_level(view, if policy.is_for_image_volumes() { 4 } else { 3 }, "Swarm.Backups")?;
         if view.backup_target(crate::TargetId::of(&policy.target)).is_none() {

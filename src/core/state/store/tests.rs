@@ -29,6 +29,7 @@ fn service(id: u128, name: &str) -> Object {
             autoscale: None,
             schedule: None,
             backups: Vec::new(),
+            no_backup: Vec::new(),
             min_available: None,
             deadline: None,
             compose: None,

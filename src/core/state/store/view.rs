@@ -263,6 +263,16 @@ impl View {
         stacks.find(|(_, stack)| stack.is_holding && stack.held.contains(&service))
     }
 
+    /// Whether the stack expires.
+    pub fn is_preview(&self, stack: &str) -> bool {
+        self.stack_by_name(stack).is_some_and(|stack| stack.expires.is_some())
+    }
+
+    /// See [`Cluster::is_isolated`].
+    pub fn is_isolated(&self) -> bool {
+        self.cluster().is_some_and(|cluster| cluster.is_isolated)
+    }
+
     /// See [`Cluster::drill`].
     pub fn is_drill(&self) -> bool {
         self.cluster().is_some_and(|cluster| cluster.drill.is_some())

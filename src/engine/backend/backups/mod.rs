@@ -126,6 +126,11 @@ impl BoundBackups {
                 let _turn = self.turn(&location.volume).await;
                 Restic::new(self, location).await?.check().await?;
             }
+            Operation::AddKey(location) => drop(Restic::new(self, location).await?.add_key().await?),
+            Operation::ReplaceKeys(location) => {
+                let _turn = self.turn_at(&location).await;
+                Restic::new(self, location).await?.replace_keys().await?;
+            }
             Operation::Save(save) => return self.save(&save).await.map(Reply::Saved),
             Operation::Verify(verify) => within(verify.policy.timeout, self.verify(&verify)).await?,
             Operation::Stage(stage) => return self.stage(&stage).await.map(Reply::Staged),

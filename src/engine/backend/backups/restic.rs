@@ -1,5 +1,7 @@
 //! Runs restic's commands on one repository, and turns their output into results and errors.
 
+mod keys;
+
 use super::helper::{self, Helper, bind};
 use super::{BoundBackups, Turn, within_limit};
 use crate::backend::host_access::HostAccess;
@@ -352,6 +354,7 @@ impl<'a> Restic<'a> {
         })
     }
 
+    /// A repository that a change of the passphrase has not reached opens with an earlier one.
     async fn run(
         &self,
         args: &[&str],
@@ -359,9 +362,28 @@ impl<'a> Restic<'a> {
         progress: Option<(&Turn, &str)>,
         retries: usize,
     ) -> Result<Report, Failure> {
+        let access = &self.location.access;
+        let mut report = Report::default();
+        for passphrase in [&access.passphrase].into_iter().chain(&access.earlier_passphrases) {
+            report = self.run_with(passphrase.expose(), args, mount.clone(), progress, retries).await?;
+            if report.code != WRONG_PASSPHRASE {
+                break;
+            }
+        }
+        Ok(report)
+    }
+
+    async fn run_with(
+        &self,
+        passphrase: &str,
+        args: &[&str],
+        mount: Option<Mount>,
+        progress: Option<(&Turn, &str)>,
+        retries: usize,
+    ) -> Result<Report, Failure> {
         let mut helper = Helper::new(&self.backups.engine, "backup");
         helper.host_prefix = self.location.owner.map(lock::Owner::host_prefix);
-        let mut spec = self.container(&helper, args)?;
+        let mut spec = self.container(&helper, passphrase, args)?;
         // Reading `trusted.*` attributes and setting `security.*` ones takes this. Only a volume's files have any.
         spec.cap_add.extend((mount.is_some() && !self.location.volume.is_empty()).then(|| "CAP_SYS_ADMIN".to_owned()));
         spec.mounts.extend(mount);
@@ -396,10 +418,15 @@ impl<'a> Restic<'a> {
     }
 
     /// It is on the host's network. Its secrets are files in memory, because `inspect` shows the environment.
-    fn container(&self, helper: &Helper, args: &[&str]) -> Result<ContainerSpec, Failure> {
+    fn container(&self, helper: &Helper, passphrase: &str, args: &[&str]) -> Result<ContainerSpec, Failure> {
         let access = &self.location.access;
         let keys = credentials_file(access);
-        let files = [("passphrase", access.passphrase.expose().as_str()), ("keys", &keys), ("ca.pem", &access.ca)];
+        let files = [
+            ("passphrase", passphrase),
+            (keys::PRESENT_PASSPHRASE, access.passphrase.expose()),
+            ("keys", &keys),
+            ("ca.pem", &access.ca),
+        ];
         let cache = self.backups.transfers.cache_dir().map_err(|error| internal(&error))?;
         let mut mounts = vec![
             bind(helper.secrets(&files).map_err(|error| internal(&error))?, SECRETS_DIR, true),

@@ -17,13 +17,13 @@ pub async fn take(member: &MemberStatus, now: WallTime) -> Result<Sensitive<Vec<
 }
 
 pub async fn restore(node: &Node, request: RestoreRequest) -> Result<RestoreReport, Failure> {
-    let RestoreRequest { listen_addr, advertise_addr, data_path_addr, availability, discard_newer, is_drill, state } =
+    let RestoreRequest { listen_addr, advertise_addr, data_path_addr, availability, discard_newer, drill, state } =
         request;
     let (listen, advertise, data_path) = addresses::of_first_manager(&listen_addr, &advertise_addr, &data_path_addr)?;
     let decoded = blocking(move || Ok(Backup::decode(state.expose()))).await?;
     let backup = decoded.map_err(|error| Failure::Invalid(RestoreError::Malformed(error).to_string()))?;
     let request =
-        node::node::RestoreRequest { listen, advertise, data_path, availability, discard_newer, is_drill, backup };
+        node::node::RestoreRequest { listen, advertise, data_path, availability, discard_newer, drill, backup };
     let (node, report) = node.restore(request).await.map_err(node_error)?;
     let node::backup::RestoreReport { survivors, unreachable, unknown, adopted, discarded } = report;
     Ok(RestoreReport { node, survivors, unreachable, unknown, adopted, discarded })

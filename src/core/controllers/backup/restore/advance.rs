@@ -7,7 +7,7 @@ use crate::copies::{self, Verdict};
 use crate::health::{Readiness, readiness};
 use crate::model::*;
 use crate::spec::Refusal;
-use crate::store::{ObjectRef, Precondition, Txn, View};
+use crate::store::{Change, Object, ObjectRef, Precondition, Txn, View};
 use crate::volume_move::plan::{Move, kept_name};
 use crate::{NodeId, WallTime, plan};
 use std::collections::{BTreeMap, BTreeSet};
@@ -93,6 +93,17 @@ pub fn cancel(view: &View, id: u64, now: WallTime) -> Result<Txn, Refusal> {
     }
     run.ended.get_or_insert(now);
     Ok(store(view, run, txn))
+}
+
+/// Lets a one-shot run that a rollback has marked as skipped.
+fn end_skip(old: &Service) -> Option<Txn> {
+    old.one_shot.skipped?;
+    let new = Service { one_shot: OneShotRecord { skipped: None, ..old.one_shot.clone() }, ..old.clone() };
+    Some(Txn {
+        preconditions: vec![Precondition::Version(ObjectRef::Service(old.id), old.meta.version)],
+        changes: vec![Change::Replace(Object::Service(Arc::new(new)))],
+        ..Txn::default()
+    })
 }
 
 struct Step<'a> {
@@ -196,6 +207,9 @@ impl Step<'_> {
             }
             RestoreStep::Installing if !stack.volumes.iter().any(|it| is_moving(view, it)) => {
                 (stack.step, stack.is_holding, stack.is_incomplete) = (RestoreStep::Starting, false, false);
+                // Not earlier: a restore that fails leaves the data of the release that was rolled back.
+                let reruns = stack.reruns.iter().filter(|_| !stack.volumes.is_empty());
+                reruns.filter_map(|name| end_skip(view.service_by_name(name)?)).for_each(|txn| self.txn.append(txn));
             }
             _ => {}
         }

@@ -8,6 +8,7 @@ pub mod advance;
 pub mod copy;
 pub mod plan;
 pub mod restorer;
+mod revision;
 mod services;
 
 pub use services::{Affected, affected, lost_migrations, members};

@@ -1,5 +1,6 @@
 //! Plans a restore: which snapshots and images it takes, where they go, and what it cannot bring back.
 
+use super::revision;
 use super::services::{affected, affected_by, is_updating, members};
 use crate::backup::choice::{Catalog, Choice, Wanted};
 use crate::backup::snapshot::Snapshot;
@@ -58,6 +59,7 @@ pub fn plan(view: &View, run: &mut RestoreRun, catalog: &Catalog) -> Result<(), 
                 service.spec.name
             )));
         }
+        run.warnings.extend(recovery::check_standbys(view, &chosen, order.at.is_some())?);
         let unprotected = coverage::unprotected(view, |service| unit_of(service) == name);
         run.warnings
             .extend(unprotected.iter().map(|it| format!("{} has no backup and keeps its present data", it.describe())));
@@ -114,8 +116,8 @@ pub(crate) fn reruns_since(view: &View, names: &[String], copied: WallTime, now:
     };
     let mut warnings = Vec::new();
     let stacks = stacks_using(view, |name| names.contains(name)).map(|(name, services)| {
-        let found = affected_by(view, &services, scope, &volumes, is_later);
-        warnings.extend(found.warnings(str::to_owned));
+        let found = affected_by(view, &services, scope, &volumes, is_later, |_, _| false);
+        warnings.extend(found.warnings());
         StackRestore { name: name.to_owned(), held: found.held, reruns: found.reruns, ..StackRestore::default() }
     });
     let stacks: Vec<_> = stacks.filter(|stack| !stack.reruns.iter().all(is_planned)).collect();
@@ -152,7 +154,7 @@ fn stack(
 ) -> Result<StackRestore, Refusal> {
     let snapshots = chosen.iter().map(|(volume, (_, snapshot))| (volume.as_str(), Some(snapshot))).collect();
     let found = affected(view, services, order.scope, &whose(view, order)?, &snapshots);
-    warnings.extend(found.warnings(str::to_owned));
+    warnings.extend(found.warnings());
     let volumes = volumes(view, chosen, |group| node.or_else(|| recovery::destination(view, group)))?;
     Ok(StackRestore {
         name: name.to_owned(),
@@ -299,21 +301,27 @@ impl<'a> Survey<'a> {
             left.append(&mut missing);
             chosen.extend(snapshots.into_iter().map(|(name, snapshot)| (name, (target.to_owned(), snapshot))));
         }
-        // The numbers begin again when a stack is removed.
-        let created = self.view.stack_by_name(stack).map(|record| record.meta.created.index);
-        let comparable =
-            chosen.values().map(|(_, one)| one).filter(|one| one.index() >= created && self.order.from.is_empty());
-        let revision = comparable.filter_map(Snapshot::revision).max();
-        warnings.extend(revision.and_then(|revision| self.other_revision(stack, revision)));
+        let revisions =
+            chosen.values().filter_map(|(_, one)| revision::of_snapshot(self.view, stack, &self.whose, one));
+        warnings.extend(self.other_revision(stack, &revisions.collect()));
         Ok((chosen, left))
     }
 
-    fn other_revision(&self, stack: &str, of_data: u64) -> Option<String> {
+    /// `revisions` are those of the stack's volumes.
+    fn other_revision(&self, stack: &str, revisions: &BTreeSet<u64>) -> Option<String> {
+        let oldest = *revisions.first()?;
+        let of_data = *revisions.last()?;
         let (present, record) = (revision_of(self.view, stack), self.view.stack_by_name(stack)?);
         let is_back = record.revisions.first()?.restores == Some(of_data);
         if of_data > present {
             return Some(format!(
                 "the data of {stack} is from revision {of_data}, which is newer than its services; deploy it again"
+            ));
+        }
+        if oldest < of_data {
+            return Some(format!(
+                "the volumes of {stack} were backed up at different times: the oldest data is from revision {oldest}, and the \
+                 newest from revision {of_data}"
             ));
         }
         (of_data < present && !is_back && !self.order.scope.is_recovery() && self.order.copy.is_empty()).then(|| {
@@ -345,7 +353,7 @@ impl<'a> Survey<'a> {
         }
         if chosen.is_empty() {
             return Err(Refusal::NotFound(format!(
-                "stack {name} has no volume with x-backup; see \"swarm backup ls\""
+                "stack {name} has no volume with a backup; see \"swarm backup ls\""
             )));
         }
         warnings.extend(

@@ -1,5 +1,6 @@
 //! Decides which services a restore stops, and which completed ones have to run again on other data.
 
+use super::revision;
 use crate::backup::snapshot::Snapshot;
 use crate::backup::writer::Whose;
 use crate::backup::{coverage, unit_of};
@@ -18,16 +19,14 @@ pub struct Affected {
     pub held: Vec<ServiceId>,
     pub reruns: Vec<String>,
     /// The services that have completed and do not run again.
-    pub completed: Vec<String>,
+    completed: Vec<String>,
     /// Those of them whose changes the new data may lack, with the reason why they do not run.
     missed: Vec<(String, &'static str)>,
 }
 
 impl Affected {
-    /// `rename` gives the name that a service has in the stack which gets the data.
-    pub fn warnings(&self, rename: impl Fn(&str) -> String) -> Vec<String> {
+    pub fn warnings(&self) -> Vec<String> {
         let warning = |(name, reason): &(String, &str)| {
-            let name = rename(name);
             format!(
                 "service {name} {reason} and does not run again; if the restored data lacks its changes, \
                  \"swarm service update --force {name}\" runs it"
@@ -62,28 +61,33 @@ pub fn affected(
 ) -> Affected {
     let is_later =
         |service: &Service, snapshot: &Option<&Snapshot>| snapshot.is_none_or(|it| is_later(view, service, it, whose));
-    affected_by(view, services, scope, volumes, is_later)
+    let precedes_first_run = |service: &Service, snapshot: &Option<&Snapshot>| {
+        snapshot.is_none_or(|snapshot| revision::precedes_first_run(view, service, whose, snapshot))
+    };
+    affected_by(view, services, scope, volumes, is_later, precedes_first_run)
 }
 
-/// `is_later`: whether a service may have completed after the time of a volume's new content.
+/// `is_later`: whether a service may have completed after the time of a volume's new content. `precedes_first_run`: whether
+/// that content is known to be from before the service's present version first ran.
 pub(super) fn affected_by<Content>(
     view: &View,
     services: &[&Service],
     scope: RestoreScope,
     volumes: &BTreeMap<&str, Content>,
     is_later: impl Fn(&Service, &Content) -> bool,
+    precedes_first_run: impl Fn(&Service, &Content) -> bool,
 ) -> Affected {
-    let mounted: BTreeMap<ServiceId, _> = services.iter().map(|it| (it.id, coverage::volumes_of(view, it))).collect();
+    let mounted: Mounted = services.iter().map(|it| (it.id, coverage::volumes_of(view, it))).collect();
     let (mut found, mut held) = (Affected::default(), BTreeSet::new());
     for service in services.iter().filter(|it| has_completed(view, it)) {
         let name = &service.spec.name;
-        let is_behind = |(volume, content): (&&str, &Content)| {
-            let users = services.iter().filter(|it| mounted[&it.id].contains_key(*volume)).map(|it| it.id).collect();
-            may_write_to(services, service, !mounted[&service.id].is_empty(), users) && is_later(service, content)
-        };
-        if !volumes.iter().any(is_behind) {
+        let written = volumes.iter().filter(|(volume, _)| may_write_volume(services, &mounted, service, volume));
+        let written: Vec<&Content> = written.map(|(_, content)| content).collect();
+        if !written.iter().any(|content| is_later(service, content)) {
             found.completed.push(name.clone());
-        } else if service.one_shot.skipped == Some(service.spec_version) {
+        } else if service.one_shot.skipped == Some(service.spec_version)
+            && !written.iter().all(|content| precedes_first_run(service, content))
+        {
             // The data may have the schema of the release that was rolled back, which this version could damage.
             found.completed.push(name.clone());
             found.missed.push((name.clone(), "was rolled back"));
@@ -136,12 +140,21 @@ pub fn lost_migrations(view: &View, loses_data: impl Fn(&Service) -> bool) -> Ve
     warnings
 }
 
-fn has_completed(view: &View, service: &Service) -> bool {
+pub(super) fn has_completed(view: &View, service: &Service) -> bool {
     service.spec.can_complete() && service.spec.schedule.is_none() && release::has_completed(view, service)
 }
 
-fn is_migration(view: &View, service: &Service) -> bool {
+pub(super) fn is_migration(view: &View, service: &Service) -> bool {
     service.spec.runs_with_release() || release::is_awaited(view, service)
+}
+
+/// By service, the result of [`coverage::volumes_of`].
+pub(super) type Mounted = BTreeMap<ServiceId, BTreeMap<String, String>>;
+
+/// Whether `service` may write to the volume, by itself or through one of the stack's other `services`.
+pub(super) fn may_write_volume(services: &[&Service], mounted: &Mounted, service: &Service, volume: &str) -> bool {
+    let users = services.iter().map(|user| user.id).filter(|id| mounted[id].contains_key(volume)).collect();
+    may_write_to(services, service, !mounted[&service.id].is_empty(), users)
 }
 
 /// Whether `service` may write to the data of `users`. All are among the `services` of one stack.

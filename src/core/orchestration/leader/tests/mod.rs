@@ -5,6 +5,7 @@ mod canary;
 mod clocks;
 mod compose;
 mod contents;
+mod coverage;
 mod depends;
 mod driver;
 mod feature;

@@ -9,7 +9,7 @@ use crate::backup::restore::advance::{self, Stalls};
 use crate::backup::restore::{self, copy, plan};
 use crate::backup::snapshot::Snapshot;
 use crate::backup::writer::Ancestry;
-use crate::backup::{Location, find_target};
+use crate::backup::{Location, find_target, recovery, revision_of};
 use crate::control::volume as control;
 use crate::model::*;
 use crate::store::{Change, Txn};
@@ -52,7 +52,8 @@ impl Shop {
 
     fn back_up(&mut self) -> Snapshot {
         let view = self.world.view();
-        let tags = Ancestry::of(view.cluster().unwrap()).all_tags(view.index());
+        let mut tags = Ancestry::of(view.cluster().unwrap()).all_tags(view.index());
+        tags.push(format!("revision={}", revision_of(&view, "shop")));
         let snapshot = Snapshot { id: view.index().to_string(), time: self.world.now, size_bytes: 1, tags };
         for name in VOLUMES {
             self.catalog.insert(
@@ -69,7 +70,9 @@ impl Shop {
         let mut run = restore::new_run(&view, order, now).unwrap();
         let mut txn = match run.order.copy.is_empty() {
             true => plan::plan(&view, &mut run, &self.catalog).map(|()| Txn::default()).unwrap(),
-            false => copy::plan(&view, &mut run, &self.catalog, &mut || next.next().unwrap()).unwrap().remove(0),
+            false => copy::plan(&view, &mut run, &self.catalog, Outbound::Blocked, &mut || next.next().unwrap())
+                .unwrap()
+                .remove(0),
         };
         txn.append(advance::begin(&view, &mut run, now).unwrap());
         let mut stalls = Stalls::new();
@@ -134,32 +137,94 @@ fn only_a_migration_that_is_newer_than_the_data_runs_again_and_the_application_w
 }
 
 #[test]
-fn a_restore_or_promotion_warns_of_a_migration_that_was_rolled_back_after_the_copy() {
+fn a_migration_that_was_rolled_back_runs_again_only_on_data_from_before_its_first_run() {
+    for (backed_up, runs) in [(1, true), (2, false), (3, false)] {
+        let mut shop = Shop::new();
+        let mut snapshot = shop.back_up();
+        for version in [2, 3] {
+            shop.release(version);
+            snapshot = if version == backed_up { shop.back_up() } else { snapshot };
+        }
+        assert_eq!(roll_back(&mut shop.world), 1);
+        let view = shop.world.view();
+        let promoted = plan::reruns_since(&view, &[VOLUMES[0].to_owned()], snapshot.time, shop.world.now);
+        assert!(promoted.run.is_none() && promoted.warnings[0].contains("swarm service update --force migrate"));
+        let chosen = [(VOLUMES[0].to_owned(), ("s3".to_owned(), snapshot))].into();
+        let of_volume = plan::with_reruns(&view, &chosen, view.nodes().next().unwrap().id, shop.world.now).unwrap();
+        assert_eq!((of_volume.run.is_some(), of_volume.warnings.is_empty()), (runs, runs), "{backed_up}");
+
+        assert_eq!(shop.restore(of_shop()).step, RestoreStep::Done);
+        let [migrate, web] = [1, 2].map(|at| shop.world.view().task(shop.tasks()[at].unwrap()).unwrap().clone());
+        assert_eq!((migrate.spec.container.image.as_str(), migrate.node.is_some()), ("migrate:2", runs), "{backed_up}");
+        assert!(migrate.ended <= web.up_since, "{migrate:?} {web:?}");
+    }
+}
+
+#[test]
+fn a_restore_that_fails_does_not_run_a_migration_that_was_rolled_back() {
     let mut shop = Shop::new();
-    let mut snapshot = shop.back_up();
     shop.release(2);
     shop.release(3);
-    assert_eq!(roll_back(&mut shop.world), 1);
-    for (copy, is_warned) in [("before", true), ("after", false)] {
+    roll_back(&mut shop.world);
+    shop.fails_in = Some(MovePhase::Copy);
+    assert_eq!(shop.restore(of_shop()).step, RestoreStep::Failed);
+    let migrate = shop.world.service(shop.ids[1]);
+    assert_eq!(migrate.one_shot.skipped, Some(migrate.spec_version));
+}
+
+#[test]
+fn a_copy_has_the_code_of_its_data_and_runs_no_migration_on_it() {
+    for (releases, image) in [(2, "web:1"), (30, "web:30")] {
+        let mut shop = Shop::new();
+        (2..=releases).for_each(|version| shop.release(version));
+        assert_eq!(shop.restore(RestoreOrder { copy: "old".into(), ..of_shop() }).step, RestoreStep::Done);
         let view = shop.world.view();
-        let (node, copied, now) = (view.nodes().next().unwrap().id, snapshot.time, shop.world.now);
-        let chosen = [(VOLUMES[0].to_owned(), ("s3".to_owned(), snapshot))].into();
-        let mut of_copy =
-            restore::new_run(&view, RestoreOrder { copy: copy.into(), ..of_shop() }, shop.world.now).unwrap();
-        let mut ids = 900..;
-        copy::plan(&view, &mut of_copy, &shop.catalog, &mut || ids.next().unwrap()).unwrap();
-        assert!(shop.restore(of_shop()).reruns.is_empty());
-        for (warnings, name) in [
-            (shop.world.view().restores().last().unwrap().warnings.clone(), "migrate".to_owned()),
-            (plan::with_reruns(&view, &chosen, node, now).unwrap().warnings, "migrate".to_owned()),
-            (plan::reruns_since(&view, &[VOLUMES[0].to_owned()], copied, now).warnings, "migrate".to_owned()),
-            (of_copy.warnings, format!("{copy}_migrate")),
-        ] {
-            let command = format!("swarm service update --force {name}");
-            assert_eq!(warnings.iter().any(|it| it.contains(&command)), is_warned, "{warnings:?}");
-        }
-        snapshot = shop.back_up();
+        let [migrate, web] = ["old_migrate", "old_web"].map(|name| view.service_by_name(name).unwrap().id);
+        assert_eq!(images(&shop.world, web), [image]);
+        assert!(shop.world.tasks(migrate).iter().all(|task| task.node.is_none()));
     }
+}
+
+#[test]
+fn the_latest_backup_is_refused_for_a_lost_volume_whose_standby_is_newer() {
+    let mut shop = Shop::new();
+    let snapshot = shop.back_up();
+    shop.world.pass(60 * SECOND);
+    let record = Volume::clone(shop.world.view().volume_by_name(VOLUMES[0]).unwrap());
+    let home = record.node;
+    let current = CurrentCopy::of(&CopyStamp::new(7, CopyOrigin::Local));
+    let copy =
+        StandbyCopy { node: crate::NodeId(3 - home.0), lineage: 7, time: shop.world.now, cost: RoundCost::default() };
+    let standby = Some(Standby { copy: Some(copy), ..Standby::default() });
+    shop.world.change(vec![Change::Replace(Volume { current: Some(current), standby, ..record }.into())]);
+    let chosen = [(VOLUMES[0].to_owned(), ("s3".to_owned(), snapshot))].into();
+    shop.world.node_state(home.0, NodeState::Down);
+    let view = shop.world.view();
+    let mut run = restore::new_run(&view, of_shop(), shop.world.now).unwrap();
+    let refusal = plan::plan(&view, &mut run, &shop.catalog).unwrap_err().to_string();
+    assert!(refusal.contains("swarm volume promote shop_data") && refusal.contains("--at"), "{refusal}");
+    assert!(recovery::check_standbys(&view, &chosen, true).unwrap()[0].contains("has a standby on"));
+}
+
+#[test]
+fn a_restored_service_of_a_stack_waits_for_its_host_directory_until_that_is_released() {
+    let mut shop = Shop::new();
+    let db = shop.ids[0];
+    shop.world.update(db, |spec| {
+        let source = MountSource::Bind { path: "/srv/media".into(), propagation: String::new(), create: false };
+        spec.task.container.mounts.push(Mount { target: "/media".into(), source, read_only: false });
+        spec.compose = None;
+    });
+    shop.world.pass(60 * SECOND);
+    shop.back_up();
+    let lost = shop.world.only(db).node.unwrap();
+    shop.world.node_state(lost.0, NodeState::Down);
+    shop.world.pass(60 * SECOND);
+    let errors = shop.restore(RestoreOrder { scope: RestoreScope::Lost, ..RestoreOrder::default() }).errors.concat();
+    assert!(errors.contains("waiting for its host directory") && errors.contains("service release db"), "{errors}");
+    shop.world.apply(&control::release_host(&shop.world.view(), db, shop.world.now).unwrap());
+    shop.world.pass(60 * SECOND);
+    assert!(shop.world.only(db).is_up() && shop.world.only(db).node != Some(lost));
 }
 
 #[test]
@@ -271,4 +336,9 @@ fn a_copy_shares_nothing_with_its_original_and_leaves_it_running() {
     assert!(db.backups.is_empty() && web.task.container.mounts.is_empty());
     assert_eq!(web.labels, Labels::from([(LABEL_NAMESPACE.to_owned(), "test".to_owned())]));
     assert_eq!(web.depends_on[0].service, "test_migrate");
+    for spec in [db, web] {
+        let is_internal = |target: &NetworkTarget| view.network(target.target).unwrap().spec.internal;
+        assert_eq!(Vec::from_iter(spec.task.networks.iter().map(is_internal)), [true]);
+        assert!(spec.declines_backup("test_data"));
+    }
 }

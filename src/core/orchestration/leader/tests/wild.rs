@@ -318,6 +318,7 @@ impl Wild {
             schedule: None,
             name: self.text(&["web", "shop_web"]),
             backups: Vec::new(),
+            no_backup: Vec::new(),
             min_available: None,
             deadline: None,
             compose: None,

@@ -1,16 +1,20 @@
 //! Deploys a copy of another stack that cannot be taken for the original, or write to its data.
 
 use super::{Deployed, Deployment, Refused, history};
+use crate::backup::restore::copy::Original;
 use crate::control::Refusal;
 use crate::model::*;
 use crate::store::{Change, Object, View};
-use crate::{ConfigId, NetworkId, SecretId, StackId, spec};
+use crate::{ConfigId, NetworkId, SecretId, StackId, feature, spec};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// Proxies that watch the Docker socket would send the original's requests to the copy.
 const PROXY_LABELS: [&str; 2] = ["traefik.", "caddy"];
 const STACK_LABELS: [&str; 2] = [LABEL_NAMESPACE, "com.docker.compose.project"];
+
+/// The network of the services that would have none, and so would get a way to the outside.
+const FALLBACK_NETWORK: &str = "isolated";
 
 /// What the part `name` of the stack `from` is called in its copy `to`.
 pub fn copied_name(from: &str, to: &str, name: &str) -> String {
@@ -28,26 +32,26 @@ struct Copier<'a> {
     configs: BTreeMap<ConfigId, ConfigId>,
     /// The volumes and host paths that get a volume of their own. The copy may read others.
     private: BTreeSet<String>,
+    outbound: Outbound,
     warnings: &'a mut Vec<String>,
 }
 
 impl Deployment {
-    /// Deploys what the stack `from` is now, without its routes, ports, scheduled jobs, backups and shared networks.
-    /// `restored` names its volumes that are backed up, as in the specs. The `completed` services do not run again.
+    /// Deploys the original without its routes, ports, scheduled jobs, backups and shared networks.
     pub fn copy(
         mut self,
-        from: &str,
-        restored: &BTreeSet<String>,
-        completed: &[String],
+        &Original { name: from, revision, services, restored, skipped }: &Original<'_>,
+        outbound: Outbound,
         warnings: &mut Vec<String>,
         id: &mut dyn FnMut() -> u128,
     ) -> Result<Deployed, Refused> {
         if !self.before.services.is_empty() {
             return Err(Refusal::Exists(format!("stack {} exists; choose another name for --as", self.name)).into());
         }
-        let (view, original) = (self.start.clone(), history::present(&self.start, from));
-        let (jobs, services): (Vec<_>, Vec<_>) =
-            history::services(&view, from).into_iter().partition(|it| it.spec.schedule.is_some());
+        let view = self.start.clone();
+        let original = revision.cloned().unwrap_or_else(|| history::present(&view, from));
+        let of_stack = services.iter().copied().filter(|service| stack_of(&service.spec.labels) == Some(from));
+        let (jobs, services): (Vec<_>, Vec<_>) = of_stack.partition(|service| service.spec.schedule.is_some());
         if services.is_empty() {
             return Err(Refusal::NotNow(format!("{from} is not a stack with services, so it cannot be copied")).into());
         }
@@ -62,18 +66,44 @@ impl Deployment {
             secrets: BTreeMap::new(),
             configs: BTreeMap::new(),
             private: written.chain(restored.iter().cloned()).collect(),
+            outbound,
             warnings,
         };
         self.copy_parts(&view, &original, &mut copier, id)?;
-        self.services(services.iter().map(|service| copier.service(service)).collect(), id)?;
+        let mut specs: Vec<ServiceSpec> = services.iter().map(|service| copier.service(service)).collect();
+        for spec in &mut specs {
+            spec.no_backup.extend((feature::level(&view) >= 5).then(|| ServiceSpec::ALL_DATA.to_owned()));
+            if outbound == Outbound::Blocked && spec.task.networks.is_empty() && spec.task.network_of.is_empty() {
+                spec.task.networks.extend(self.fallback_network(id)?.map(NetworkTarget::on));
+            }
+        }
+        self.services(specs, id)?;
         let mut deployed = self.finish("", StackId(id()))?;
         for change in deployed.txns.iter_mut().flat_map(|txn| &mut txn.changes) {
             let Change::Create(Object::Service(new)) = change else { continue };
             let Some(old) = services.iter().find(|old| copier.name(&old.spec.name) == new.spec.name) else { continue };
             let new = Arc::make_mut(new);
-            new.one_shot.skipped = completed.contains(&old.spec.name).then_some(new.spec_version);
+            new.one_shot.skipped = skipped.contains(&old.spec.name).then_some(new.spec_version);
         }
         Ok(deployed)
+    }
+
+    fn fallback_network(&mut self, id: &mut dyn FnMut() -> u128) -> Result<Option<NetworkId>, Refused> {
+        let name = format!("{}_{FALLBACK_NETWORK}", self.name);
+        let labels = Labels::from([(LABEL_NAMESPACE.to_owned(), self.name.clone())]);
+        self.copied_network(NetworkSpec { name, labels, internal: true, ..NetworkSpec::default() }, NetworkId(id()))
+    }
+
+    fn copied_network(&mut self, spec: NetworkSpec, id: NetworkId) -> Result<Option<NetworkId>, Refused> {
+        let name = spec.name.clone();
+        // One that an earlier copy has left would stay as it is.
+        if self.view().network_by_name(&name).is_some_and(|left| left.spec.internal != spec.internal) {
+            return Err(
+                Refusal::Exists(format!("network {name} exists; remove it, or choose another name for --as")).into()
+            );
+        }
+        self.network(spec, id)?;
+        Ok(self.view().network_by_name(&name).map(|network| network.id))
     }
 
     fn copy_parts(
@@ -93,22 +123,26 @@ impl Deployment {
             };
             let (name, labels, policy) =
                 (copier.name(&old.name), copier.labels(&old.labels), copier.policy(old.policy.clone()));
-            self.network(
-                NetworkSpec { name: name.clone(), labels, policy, ipam: Vec::new(), ..old.clone() },
-                NetworkId(id()),
-            )?;
-            copier.networks.extend(self.view().network_by_name(&name).map(|new| (network.id, new.id)));
+            let mut new = NetworkSpec { name, labels, policy, ipam: Vec::new(), ..old.clone() };
+            if copier.outbound == Outbound::Blocked {
+                new.internal = true;
+                new.driver_options.remove(ROUTED_OPTION);
+            }
+            copier.networks.extend(self.copied_network(new, NetworkId(id()))?.map(|new| (network.id, new)));
         }
         for content in &original.contents {
             let (name, labels) = (copier.name(&content.name), copier.labels(&content.labels));
             match content.content.content {
                 ContentId::Secret(old) => {
                     let Some(secret) = view.secret(old) else { continue };
+                    // The data expects the password of its time.
+                    let secret = secret.at(content.content.version).unwrap_or_else(|| Arc::clone(secret));
                     self.secret(SecretSpec { name: name.clone(), labels, ..secret.spec.clone() }, SecretId(id()))?;
                     copier.secrets.extend(self.view().secret_by_name(&name).map(|new| (old, new.id)));
                 }
                 ContentId::Config(old) => {
                     let Some(config) = view.config(old) else { continue };
+                    let config = config.at(content.content.version).unwrap_or_else(|| Arc::clone(config));
                     self.config(ConfigSpec { name: name.clone(), labels, ..config.spec.clone() }, ConfigId(id()))?;
                     copier.configs.extend(self.view().config_by_name(&name).map(|new| (old, new.id)));
                 }

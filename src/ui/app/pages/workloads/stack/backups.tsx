@@ -23,6 +23,7 @@ import { MissingBackups, type Backup } from "../backups";
 interface Snapshot {
   ID: string;
   Time: string;
+  OldestTime: string;
   Size: number;
   Revision: number;
   Target: string;
@@ -119,6 +120,7 @@ function Snapshots({ stack }: { stack: string }) {
   const snapshots = useResource<Snapshot[]>(backups && path`/stacks/${stack}/snapshots`, { version: own?.join() });
   const columns: Column<Snapshot>[] = [
     { title: "Time", cell: (one) => dateTime(one.Time) },
+    { title: "Oldest data", cell: (one) => dateTime(one.OldestTime) },
     { title: "Revision", hide: "phone", cell: (one) => one.Revision },
     { title: "Size", hide: "phone", cell: (one) => bytes(one.Size) },
     { title: "Target", hide: "narrow", cell: (one) => one.Target },
