@@ -21,6 +21,14 @@ impl From<coverage::Unprotected> for Unprotected {
     }
 }
 
+/// The response to `GET /stacks/{name}/backup`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct StackBackup {
+    /// Whether a target backs up the volumes that have no policy, unless the stack is a preview.
+    pub has_default_target: bool,
+}
+
 /// An entry of `GET /stacks/{name}/snapshots`: a complete backup of the stack.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]

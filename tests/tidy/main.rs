@@ -214,7 +214,7 @@ const CORE_BASE: [&str; 5] = ["sensitive", "time", "ids", "platform", "model"];
 
 /// Every other module of core, and what it may use beside [`CORE_BASE`].
 const CORE_IMPORTS: &[(&str, &[&str])] = &[
-    ("access", &["feature", "group", "guard", "image", "logging", "store"]),
+    ("access", &["backup", "feature", "group", "guard", "image", "logging", "store"]),
     ("allocator", &["dependency", "store"]),
     ("audit", &["maintenance", "plan", "scheduler", "store", "volume"]),
     ("audit_log", &["feature", "spec", "store"]),
@@ -228,6 +228,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
             "copies",
             "dependency",
             "feature",
+            "group",
             "health",
             "image",
             "plan",
@@ -275,7 +276,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
         ],
     ),
     ("controller", &["store"]),
-    ("copies", &["feature", "location", "spec", "store", "volume"]),
+    ("copies", &["backup", "feature", "location", "spec", "store", "volume"]),
     ("database", &["store"]),
     ("database_files", &[]),
     ("dependency", &["plan", "store"]),
@@ -285,7 +286,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
     ("error", &[]),
     ("fabric", &["feature", "location", "readiness", "route_auth", "spec", "store", "template"]),
     ("feature", &["spec", "store"]),
-    ("group", &["spec", "store"]),
+    ("group", &["copies", "feature", "spec", "store", "template", "volume"]),
     ("guard", &["calendar", "database", "spec", "store"]),
     ("hazard", &["copies", "database", "guard", "scheduler", "spec", "store", "template", "volume"]),
     (

@@ -181,6 +181,7 @@ pub static ROUTES: &[Route] = routes! { |call, server, name|
     POST   "stacks/*/apply"            Write(Stacks),  Never     => stacks::file::apply(call, name);
     POST   "stacks/*/rollback"         Write(Stacks),  Never     => stacks::rollback(call, name);
     POST   "stacks/*/remove"           Write(Stacks),  Never     => stacks::removal::remove(call, name);
+    GET    "stacks/*/backup"           Read(Stacks),   Never     => backup::targets::of_stack(call, name);
     POST   "stacks/*/backup"           Full,           Never     => backup::targets::run_stack(call, name);
     GET    "stacks/*/snapshots"        Read(Cluster),  Never     => backup::restore::list_of_stack(call, name);
     DELETE "stacks/*"                  Write(Stacks),  Never     => stacks::forget(call, name);

@@ -7,12 +7,12 @@ use crate::peer::fan_out::within;
 use crate::peer::volumes::{run_backup, snapshots};
 use crate::server::error::ApiError;
 use crate::server::request::{Call, Outcome, empty, ok};
-use api_types::backups::Unprotected;
+use api_types::backups::{StackBackup, Unprotected};
 use axum::http::StatusCode;
 use serde_json::{Value, json};
 use std::time::Duration;
 use swarm_core::NodeId;
-use swarm_core::backup::{Location, Operation, Reply, Subject, coverage, find_target, subjects};
+use swarm_core::backup::{Location, Operation, Reply, Subject, coverage, default_target, find_target, subjects};
 use swarm_core::control::backup as control;
 use swarm_core::model::{BackupTarget, Duty, TargetAccess};
 use swarm_core::store::View;
@@ -109,6 +109,15 @@ pub async fn run_volume(call: Call, name: &str, duty: Duty) -> Outcome {
     let none = format!("no service has used a volume {name} with {key}; see \"swarm backup ls\"");
     request(&call, duty, |view| select(view, duty, |it| it.volume == name).ok_or_else(|| ApiError::not_found(&none)))
         .await
+}
+
+/// `GET /stacks/{name}/backup`. The stack need not exist, and its token cannot list the targets.
+pub async fn of_stack(call: Call, name: &str) -> Outcome {
+    if !call.scope.has(Some(name)) {
+        return Err(call.scope.outside(&format!("stack {name}")).into());
+    }
+    let view = call.unscoped.cluster.read().await?;
+    ok(json!(StackBackup { has_default_target: default_target(&view).is_some() }))
 }
 
 /// `POST /stacks/{name}/backup`.

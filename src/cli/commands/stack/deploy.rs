@@ -265,6 +265,14 @@ impl DeployArgs {
         };
         check_external(client, stack).await?;
         let mut body = api_types::json::stack_request(stack).map_err(|error| CliError::usage(error.to_string()))?;
+        // A manager of an earlier release would reject the field, and backs up only what asks for it.
+        if stack.services.iter().any(|service| !service.spec.no_backup.is_empty())
+            && feature_level(&client.get("/version").await?) < 5
+        {
+            for spec in list_mut(&mut body, "/Services") {
+                object_mut(spec, "/Swarm").remove("NoBackup");
+            }
+        }
         let image = "/TaskTemplate/ContainerSpec/Image";
         for spec in list_mut(&mut body, "/Services").iter_mut().filter(|it| !built.contains_key(text(it, image))) {
             let noted = self.extras.noted.get(text(spec, "/Name"));
@@ -295,6 +303,12 @@ impl DeployArgs {
         }
         Ok(body)
     }
+}
+
+/// The highest level that the manager supports, from its response to `GET /version`. 0 before level 4, which added it.
+pub(super) fn feature_level(version: &Value) -> u32 {
+    let level = |component: &Value| text(component, "/Details/FeatureLevel").parse().ok();
+    list(version, "/Components").iter().filter_map(level).max().unwrap_or(0)
 }
 
 /// The error of a deploy request, with the file, line and key that it is about.

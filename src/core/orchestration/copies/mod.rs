@@ -186,8 +186,11 @@ pub fn is_unwritten(view: &View, record: &Volume) -> bool {
         copy.content == CopyContent::Empty && (is_recorded || was_empty)
     });
     // After a recovery, the volume's last snapshot may be newer than what the store knows.
-    let awaits_restore = report(view, record.node).is_none()
-        && services().flat_map(|service| &service.spec.backups).any(|policy| policy.volume == *name);
+    let is_backed_up = |service: &Arc<Service>| {
+        service.spec.backups.iter().any(|policy| policy.volume == *name)
+            || crate::backup::coverage::is_covered_by_default(view, service, name)
+    };
+    let awaits_restore = report(view, record.node).is_none() && services().any(is_backed_up);
     is_for_files && is_empty && !awaits_restore && record.moving.is_none() && record.forks.is_empty()
 }
 

@@ -210,6 +210,7 @@ fn changed_like(previous: &ServiceSpec, old: &ServiceSpec, new: &ServiceSpec) ->
         };
     }
     carry!(labels, mode, update, rollback, endpoint, depends_on, autoscale, backups, min_available, compose, deadline);
+    carry!(no_backup);
     spec
 }
 

@@ -1,9 +1,10 @@
 //! What the cluster has of a stack before a deploy.
 
-use super::super::{images, path};
-use crate::client::Client;
+use super::super::{deploy, images, path};
+use crate::client::{Client, decode};
 use crate::error::{CliError, Result};
 use crate::json::{flag, int, list, text};
+use api_types::backups::StackBackup;
 use api_types::json::{Object, read_project_mount};
 use compose::Stack;
 use serde_json::Value;
@@ -22,6 +23,8 @@ pub struct Deployed {
     pub is_older_release: bool,
     /// The manager accepts the field `Source`.
     pub takes_source: bool,
+    /// A target backs up the stack's volumes that have no policy.
+    pub has_default_target: bool,
 }
 
 const MOUNTS: &str = "/Spec/TaskTemplate/ContainerSpec/Mounts";
@@ -48,8 +51,9 @@ impl Deployed {
             tokio::try_join!(images::services(client, stack), volumes, record, client.get("/version"))?;
         // Releases before feature level 4 do not report their level.
         let is_older_release = list(&version, "/Components").iter().all(|it| it["Details"]["FeatureLevel"].is_null());
-        let level = |component: &Value| text(component, "/Details/FeatureLevel").parse::<u32>().ok();
-        let takes_source = list(&version, "/Components").iter().filter_map(level).any(|level| level >= 5);
+        let takes_source = deploy::feature_level(&version) >= 5;
+        let has_default_target =
+            takes_source && decode::<StackBackup>(client.get(&path(stack, "/backup")).await?)?.has_default_target;
         services.retain(|service| service["Spec"]["Labels"][LABEL_ONE_OFF].is_null());
         let volumes = volumes.iter().map(|volume| (text(volume, "/Name").to_owned(), flag(volume, "/HasData")));
         Ok(Self {
@@ -58,6 +62,7 @@ impl Deployed {
             expires: crate::units::parse_time(text(&record, "/ExpiresAt")),
             is_older_release,
             takes_source,
+            has_default_target,
         })
     }
 

@@ -36,7 +36,8 @@ pub struct Rollout<'a> {
 
 impl<'a> Rollout<'a> {
     pub async fn new(client: &'a Client, project: &'a Project, mut options: DeployArgs) -> Result<Self> {
-        let deployed = Deployed::fetch(client, &project.stack.name).await?;
+        let mut deployed = Deployed::fetch(client, &project.stack.name).await?;
+        deployed.has_default_target &= options.ttl.is_none();
         let mut checkout = Checkout::new(project.files.sources.disk.root());
         checkout.work_tree.clone_from(&project.files.sources.disk.fallback);
         if deployed.takes_source {

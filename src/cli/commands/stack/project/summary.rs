@@ -10,12 +10,14 @@ use crate::json::{int, list, text};
 use compose::Stack;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
+use swarm_core::group::replicas::shared_sources;
 use swarm_core::model::{
     BackupPolicy, LABEL_PROJECT_PATH, Mount, MountSource, PortConfig, PublishMode, Service, ServiceMode, ServiceSpec,
     clean_path, kept_volume_path, stack_of,
 };
 use swarm_core::spec::{host_paths, is_opted_out};
 use swarm_core::units::format_duration;
+use swarm_core::volume::owned_sources;
 use swarm_core::{ServiceId, group, guard};
 
 const COLUMNS: usize = 100;
@@ -91,15 +93,24 @@ fn unprotected(stack: &Stack, deployed: &Deployed) -> BTreeSet<String> {
         let container = &spec.task.container;
         let has_data = |name: &str| !container.has_files_in(name) || deployed.volumes.get(name) == Some(&true);
         let written = container.mounts.iter().filter(|mount| !mount.read_only).filter_map(|it| it.source.volume_name());
-        let local =
-            written.filter(|name| is_opted_out(container, name).is_some() && has_data(name) && !is_covered(name));
+        let has_default = deployed.has_default_target && !spec.mode.is_global();
+        let is_scattered = |name: &str| {
+            let is_owned =
+                |other: &ServiceSpec| owned_sources(other).chain(shared_sources(other)).any(|own| own == name);
+            !specs().any(is_owned)
+        };
+        let by_default = |name: &str| has_default && !spec.declines_backup(name) && !is_scattered(name);
+        let local = written.filter(|name| is_opted_out(container, name).is_some() && has_data(name));
+        let local = local.filter(|name| !is_covered(name) && !by_default(name));
         found.extend(local.map(|name| with_slots(spec, name, deployed)));
         found.extend(host_paths(container).filter(|(mount, _)| !mount.read_only).map(|(_, path)| path));
         let is_of_image = |name: &&String| {
             kept_volume_path(&spec.name, name)
                 .is_some_and(|path| container.mounts.iter().all(|it| clean_path(&it.target) != path))
         };
-        let is_exposed = container.keep_data && !spec.backups.iter().any(BackupPolicy::is_for_image_volumes);
+        let is_exposed = container.keep_data
+            && !spec.backups.iter().any(BackupPolicy::is_for_image_volumes)
+            && (!has_default || spec.declines_backup(ServiceSpec::ALL_DATA));
         found.extend(deployed.volumes.keys().filter(|name| is_exposed && is_of_image(name)).cloned());
     }
     found

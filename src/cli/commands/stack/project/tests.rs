@@ -264,6 +264,17 @@ fn the_summary_names_what_is_public_new_and_left_out() {
 }
 
 #[test]
+fn the_summary_names_only_the_data_that_the_default_target_leaves_out() {
+    let yaml = "services: {web: {image: x, deploy: {replicas: 2}, volumes: ['rows:/a', 'cache:/b', '/srv:/c']}}\n\
+        volumes: {rows: {}, cache: {x-backup: false}}";
+    let deployed = Deployed { has_default_target: true, ..Deployed::default() };
+    let (mut stack, plan) = Project::with(&[]).plan(yaml, &deployed).unwrap();
+    compose::defaults::complete(&mut stack, true).unwrap();
+    let page = super::super::summary::page(Vec::new(), &stack, &plan, &deployed);
+    assert!(page.contains("No backup:    /srv, shop_cache\n"), "{page}");
+}
+
+#[test]
 fn a_volume_of_the_plan_is_backed_up_under_its_name() {
     let yaml = "services: {web: {image: x, volumes: ['./data:/data', './src:/app', /cache]}}\n\
         volumes: {dir-data: {x-backup: s3}, files-src: {x-backup: s3}, web.SLOT-cache: {x-backup: s3}}";
