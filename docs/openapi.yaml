@@ -502,6 +502,7 @@ paths:
         - {name: availability, in: query, type: string, enum: [active, pause, drain]}
         - {name: discardNewer, in: query, type: boolean, description: Stop containers that are newer than the backup}
         - {name: drill, in: query, type: boolean, description: "Pause backups, notifications and schedules"}
+        - {name: allowOutbound, in: query, type: boolean, description: Let a drill's containers connect to the outside}
       responses:
         "200": {description: What was restored, schema: {$ref: "#/definitions/RestoreReport"}}
         default: {$ref: "#/responses/error"}
@@ -1032,6 +1033,14 @@ paths:
         "204": {description: Removed}
         default: {$ref: "#/responses/error"}
   /stacks/{id}/backup:
+    get:
+      operationId: StackBackupInspect
+      summary: Says whether a default target backs up the stack's volumes. The stack need not exist.
+      x-access: stack read
+      parameters: [{$ref: "#/parameters/id"}]
+      responses:
+        "200": {description: The answer, schema: {type: object, properties: {HasDefaultTarget: {type: boolean}}}}
+        default: {$ref: "#/responses/error"}
     post:
       operationId: StackBackup
       summary: Starts a backup of the stack's volumes.
@@ -1623,6 +1632,17 @@ paths:
       responses:
         "204": {description: Updated}
         default: {$ref: "#/responses/error"}
+  /backup-targets/{id}/passphrase:
+    post:
+      operationId: BackupTargetPassphrase
+      summary: "[Changes the passphrase](backups.md#change-the-passphrase) of the target's repositories. It can be repeated."
+      x-access: full
+      parameters:
+        - {$ref: "#/parameters/id"}
+        - {name: body, in: body, required: true, schema: {type: object, properties: {Passphrase: {type: string}}}}
+      responses:
+        "204": {description: Changed}
+        default: {$ref: "#/responses/error"}
   /backup-targets/{id}/run:
     post:
       operationId: BackupTargetRun
@@ -1670,6 +1690,7 @@ paths:
       parameters:
         - {$ref: "#/parameters/at"}
         - {$ref: "#/parameters/fromCluster"}
+        - {name: earlierPassphrases, in: query, type: integer, description: "Download a sealed list of earlier passphrases instead; 0 is the newest"}
         - {name: body, in: body, required: true, schema: {$ref: "#/definitions/BackupTarget"}}
       responses:
         "200": {description: A backup file. The header Swarm-Backup-Target has the target's name., schema: {type: string, format: binary}}
@@ -2654,6 +2675,7 @@ definitions:
       Schedule: {type: string}
       Keep: {$ref: "#/definitions/Retention"}
       Paused: {type: boolean}
+      Default: {type: boolean, description: It backs up the volumes of stacks that have no policy. A cluster's first target is its default.}
   BackupPolicy:
     type: object
     description: The keys of `x-backup`. Durations are in nanoseconds.
@@ -2725,6 +2747,8 @@ definitions:
       Time: {type: string}
       Size: {type: integer, format: int64}
       Revision: {type: integer, description: Of the stack}
+      OldestTime: {type: string, description: Of the volume with the oldest snapshot}
+      OldestRevision: {type: integer, description: Of that volume too}
       Target: {type: string}
       Cluster: {type: string, description: The cluster that wrote it}
       IsOwn: {type: boolean, description: Whether a restore takes it without `FromCluster`}
@@ -2735,6 +2759,7 @@ definitions:
       Scope: {type: string, enum: [stack, lost, cluster, volumes], description: "The default is `stack`. `volumes` cannot be requested here."}
       Stack: {type: string}
       As: {type: string, description: The name of a new stack that gets the data}
+      AllowOutbound: {type: boolean, description: The new stack may connect to the outside}
       Target: {type: string, description: "The default is each volume's own."}
       At: {type: string, description: The last backup up to this Unix or RFC 3339 time}
       FromCluster: {type: string}
@@ -3085,6 +3110,7 @@ definitions:
       Balance: {type: string, enum: [round-robin, source-hash, least-connections, nearest]}
       Policy: {$ref: "#/definitions/Policy"}
       MinAvailable: {type: integer}
+      NoBackup: {type: array, items: {type: string}, description: "Volumes and host paths that need no backup; `*` stands for all"}
       Deadline: {type: integer, format: int64, description: Nanoseconds after which a running task is cancelled}
       Compose:
         type: object
@@ -3140,6 +3166,7 @@ definitions:
           Timezone: {type: string}
           Overlap: {type: string, enum: [forbid, allow, replace]}
           CatchUp: {type: integer, format: int64, description: "How late a run may start; no limit if absent"}
+          InPreviews: {type: boolean, description: The schedule also applies in a stack that expires}
       Domainname: {type: string}
       PullPolicy: {type: string, enum: [missing, always, never]}
       Runtime: {type: string, description: "An [OCI runtime](extend.md#other-runtimes) of the nodes"}
