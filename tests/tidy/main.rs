@@ -552,6 +552,7 @@ fn the_store_and_the_model_do_not_know_the_decisions() {
         "feature",
         "guard",
         "calendar",
+        "database",
     ];
     let rules = CORE_IMPORTS.iter().filter(|(module, _)| lower.contains(module));
     let edges = rules.flat_map(|(module, may)| may.iter().map(move |other| (*module, *other)));
