@@ -132,13 +132,13 @@ impl Engine {
         Self::ALL.into_iter().find(|engine| engine.traits().images.contains(&name))
     }
 
-    /// Whether a mount at `target` holds this engine's data directory.
-    fn keeps_data_at(self, container: &ContainerSpec, target: &str) -> bool {
+    /// Whether a mount at `target` holds this engine's data directory. `is_own_image`: the container has one of its images.
+    fn keeps_data_at(self, container: &ContainerSpec, is_own_image: bool, target: &str) -> bool {
         let traits = self.traits();
         let configured =
             |name: &str| container.env.iter().find_map(|entry| entry.strip_prefix(name)?.strip_prefix('='));
         // Clients often share their server's variables, so one counts only in the server's own image.
-        if Self::of_image(&container.image) == Some(self) {
+        if is_own_image {
             let is_configured =
                 traits.variable.and_then(configured).is_some_and(|path| Path::new(path).starts_with(target));
             if is_configured || traits.generic_directory == Some(target) {
@@ -178,7 +178,8 @@ pub fn engine_at(container: &ContainerSpec, mount: &Mount) -> Option<Engine> {
         return None;
     }
     let target = clean_path(&mount.target);
-    Engine::ALL.into_iter().find(|engine| engine.keeps_data_at(container, &target))
+    let of_image = Engine::of_image(&container.image);
+    Engine::ALL.into_iter().find(|engine| engine.keeps_data_at(container, of_image == Some(*engine), &target))
 }
 
 /// The container's mounts that hold a database.
