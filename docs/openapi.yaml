@@ -28,6 +28,14 @@ parameters:
     type: string
     enum: ["1", objects]
     description: Changes nothing and returns 200 with a `DryRun`. With `objects`, tasks are not simulated.
+  accept:
+    name: accept
+    in: query
+    type: array
+    items: {type: string}
+    collectionFormat: multi
+    description: The code of a [hazard](hazards.md) that the request accepts
+  builtFor: {name: builtFor, in: query, type: string, description: The stack whose files build the image. Each stack has its own last build.}
   imageName: {name: name, in: query, required: true, type: string, description: "`REPOSITORY[:TAG]`"}
   imageStack: {name: stack, in: query, type: string, description: The stack that owns the image}
   to: {name: to, in: query, type: integer, description: The revision to roll back to. The default is the previous one.}
@@ -827,6 +835,7 @@ paths:
         and remove the job when it has ended.
       x-access: stack write
       parameters:
+        - {$ref: "#/parameters/accept"}
         - {$ref: "#/parameters/id"}
         - name: body
           in: body
@@ -942,6 +951,7 @@ paths:
       description: A replicated service without `Replicas` keeps the count that it has.
       x-access: stack write
       parameters:
+        - {$ref: "#/parameters/accept"}
         - {$ref: "#/parameters/id"}
         - {$ref: "#/parameters/dryRun"}
         - {name: commit, in: query, type: string, description: The commit that the revision records}
@@ -960,6 +970,7 @@ paths:
                   Untouched: {type: array, items: {type: string}, description: "Services of the files that this deploy leaves out. `Prune` keeps them."}
                   Recreate: {type: array, items: {type: string}, description: Services whose tasks are replaced even if nothing has changed}
                   Hostnames: {type: object, description: "The default hostnames of new services, by service name and slot"}
+                  Source: {type: object, description: "What a project is deployed from: its repository, and the names of its files and variables"}
                   RegistryAuth:
                     type: object
                     description: A value of `X-Registry-Auth` for each service name
@@ -1000,6 +1011,7 @@ paths:
       summary: Returns the errors, warnings and dry run of a [pasted stack file](internals/api-server.md#pasted-stack-files).
       x-access: stack write
       parameters:
+        - {$ref: "#/parameters/accept"}
         - {$ref: "#/parameters/id"}
         - {name: body, in: body, required: true, description: At most 4 MiB, schema: {$ref: "#/definitions/StackFile"}}
       responses:
@@ -1012,6 +1024,7 @@ paths:
       description: Returns 409 if the stack, the file or its variables have changed since the plan.
       x-access: stack write
       parameters:
+        - {$ref: "#/parameters/accept"}
         - {$ref: "#/parameters/id"}
         - name: body
           in: body
@@ -1066,6 +1079,7 @@ paths:
       summary: Rolls a stack back to the previous revision, or to `?to=REVISION`.
       x-access: stack write
       parameters:
+        - {$ref: "#/parameters/accept"}
         - {$ref: "#/parameters/id"}
         - {$ref: "#/parameters/to"}
         - {$ref: "#/parameters/dryRun"}
@@ -1283,7 +1297,7 @@ paths:
       operationId: ClusterImageList
       summary: Lists the versions of [cluster images](images.md), or of the one `?name=`.
       x-access: stack read
-      parameters: [{name: name, in: query, type: string}]
+      parameters: [{name: name, in: query, type: string}, {$ref: "#/parameters/builtFor"}]
       responses:
         "200": {description: The versions, schema: {type: array, items: {$ref: "#/definitions/ClusterImage"}}}
         default: {$ref: "#/responses/error"}
@@ -1375,7 +1389,7 @@ paths:
       operationId: ClusterImagePublish
       summary: Points a name at its version `?digest=`.
       x-access: stack write
-      parameters: [{$ref: "#/parameters/imageName"}, {name: digest, in: query, required: true, type: string}]
+      parameters: [{$ref: "#/parameters/imageName"}, {name: digest, in: query, required: true, type: string}, {$ref: "#/parameters/builtFor"}]
       responses:
         "204": {description: The name stands for the version}
         default: {$ref: "#/responses/error"}
@@ -1796,6 +1810,7 @@ paths:
       x-docker: true
       x-access: stack write
       parameters:
+        - {$ref: "#/parameters/accept"}
         - {$ref: "#/parameters/dryRun"}
         - {name: body, in: body, required: true, schema: {$ref: "#/definitions/ServiceSpec"}}
       responses:
@@ -1822,6 +1837,7 @@ paths:
       x-docker: true
       x-access: stack write
       parameters:
+        - {$ref: "#/parameters/accept"}
         - {$ref: "#/parameters/id"}
         - {$ref: "#/parameters/dryRun"}
         - {$ref: "#/parameters/to"}
@@ -2014,6 +2030,17 @@ definitions:
     required: [message]
     properties:
       message: {type: string}
+      Hazards:
+        type: array
+        description: With status 409, if the change was refused for [hazards](hazards.md)
+        items:
+          type: object
+          properties:
+            Code: {type: string}
+            Object: {type: string, description: A service or a stack}
+            Message: {type: string}
+            Remedy: {type: string}
+            CanAccept: {type: boolean, description: Whether this caller may accept it}
   Status:
     type: object
     required: [Healthy, Managers, Nodes, Services, Store, Problems]

@@ -44,11 +44,22 @@ fn stem(name: &str) -> String {
     words.collect::<String>().trim_end_matches("probe").to_owned()
 }
 
-/// The extension that the unknown key `name` of a mapping with `keys` resembles, as a question.
-pub(crate) fn extension(keys: &[Key], name: &str) -> Option<String> {
+/// The entry of [`HOMES`] that `name` resembles.
+fn resembled(name: &str) -> Option<(&'static str, &'static str)> {
     let stems = HOMES.map(|(known, _)| stem(known));
     let meant = closest(&stem(name), stems.iter().map(String::as_str))?;
-    let (known, home) = HOMES[stems.iter().position(|stem| stem == meant)?];
+    Some(HOMES[stems.iter().position(|stem| stem == meant)?])
+}
+
+/// Whether `name` resembles an extension that protects data or restricts access. Nothing shows that such a setting is
+/// lost until it is needed, so the file is rejected.
+pub(crate) fn is_protection(name: &str) -> bool {
+    resembled(name).is_some_and(|(known, _)| ["x-at-most-one", "x-backup", "x-policy", "x-standby"].contains(&known))
+}
+
+/// The extension that the unknown key `name` of a mapping with `keys` resembles, as a question.
+pub(crate) fn extension(keys: &[Key], name: &str) -> Option<String> {
+    let (known, home) = resembled(name)?;
     let is_here = keys.iter().any(|key| key.name == known && matches!(key.standing, Standing::Honoured));
     Some(if is_here { format!("did you mean {known}?") } else { format!("did you mean {known} {home}?") })
 }

@@ -309,6 +309,11 @@ impl Normal<'_> {
                 let meant = near_miss::extension(keys, name).or_else(plain);
                 let is_fragment = path == name && self.report.anchored.contains(&node.pos);
                 if let Some(meant) = meant.filter(|_| !is_fragment && !node.is_reset()) {
+                    if near_miss::is_protection(name) {
+                        let message = format!("unknown extension ({meant}); if it is for another tool, rename it");
+                        self.report.error(pos, path, message);
+                        return None;
+                    }
                     self.report.warn(pos, path, format!("unknown extension, ignored ({meant})"));
                 }
                 return Some(node);

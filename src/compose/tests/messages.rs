@@ -344,3 +344,16 @@ fn limits_of_autoscaling_that_cannot_be_kept_are_refused_at_their_service() {
         "36: services.web.deploy.x-autoscale.cpu: unknown key (did you mean cpu_percent?)",
     );
 }
+
+#[test]
+fn a_misspelt_protection_is_an_error() {
+    for (text, meant) in [
+        ("services: {db: {image: x}}\nx-bakup: offsite", "did you mean x-backup?"),
+        ("services: {db: {image: x, x-backup: offsite}}", "did you mean x-backup at the top level"),
+        ("services: {db: {image: x, x-polcy: {allow: []}}}", "did you mean x-policy?"),
+    ] {
+        let errors = COMPOSE.errors(text);
+        assert!(errors.contains(meant), "{errors}");
+    }
+    assert_eq!(COMPOSE.warnings(&["x-backups: &shared {image: x}\nservices: {db: *shared}"]), [""; 0]);
+}

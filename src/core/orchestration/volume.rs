@@ -140,12 +140,12 @@ pub fn anchor(view: &View, task: &Task) -> Option<Claim> {
     at_home(task).or_else(|| pod::members(view, task).iter().find_map(at_home))
 }
 
-/// The node that the task must return to, because its one-replica service has written to a host directory there, or
+/// The node that the task must return to, because its service has written to a host directory there, or
 /// another of its project has to one that it mounts, or no other node has that directory. `None` if the task's
 /// constraints rule the node out. Also if the node is lost or drained, unless the task [waits](waits_for_host) for it.
 pub fn host_node(view: &View, task: &Task) -> Option<NodeId> {
     let service = view.service(task.service).filter(|_| !task.spec.container.mounts.is_empty())?;
-    let own = recorded_host(service).filter(|_| spec::writes_host_directory(&task.spec.container));
+    let own = recorded_host(view, service).filter(|_| spec::writes_host_directory(&task.spec.container));
     // Its own data goes first. The status then reports that the two are apart.
     let has_own_volumes =
         |node: &NodeId| claims(view, task).iter().filter_map(|it| view.volume(it.id)).all(|it| it.node == *node);
@@ -175,15 +175,22 @@ pub fn waits_for_host(view: &View, task: &Task) -> bool {
     task.spec.container.keep_data || claims(view, task).iter().any(is_recorded)
 }
 
-fn recorded_host(service: &Service) -> Option<NodeId> {
-    service.host_node.filter(|_| is_singleton(&service.spec))
+/// A project's further replicas join the first one, since only its node has the directory. Replicas that an earlier
+/// release has spread already have data in several places, and stay where they are.
+fn recorded_host(view: &View, service: &Service) -> Option<NodeId> {
+    let home = service.host_node?;
+    let are_together = || {
+        let mut tasks = view.tasks_of_service(service.id).filter(|task| task.is_wanted() && is_live(task));
+        service.spec.task.container.keep_data && group::can_join(service) && tasks.all(|task| task.node == Some(home))
+    };
+    (is_singleton(&service.spec) || are_together()).then_some(home)
 }
 
 /// The node of a host directory that the service mounts, if another of its project writes to it or only that node has it.
 pub(crate) fn shared_host(view: &View, service: &Service) -> Option<NodeId> {
     group::writers(view, service)
         .filter(|(it, _)| it.spec.task.container.keep_data)
-        .find_map(|(it, _)| recorded_host(it))
+        .find_map(|(it, _)| recorded_host(view, it))
         .or(if let [only] = group::path_nodes(service) { Some(*only) } else { None })
 }
 

@@ -80,6 +80,8 @@ pub struct Waited {
     pub asked: bool,
     /// It was left as it is: that it was rolled back once is no failure now.
     pub kept: bool,
+    /// A container's version of a project file is meant to win, as when a move has brought it from Docker.
+    pub keeps_conflicts: bool,
     /// The manager's time of the request; empty if it did not say.
     pub time: String,
 }
@@ -92,7 +94,7 @@ pub async fn wait_all(client: &Client, services: &[Waited], quiet: bool, timeout
     let stall = &Stall::new(timeout, Instant::now());
     let board = (!quiet).then(|| RefCell::new(Board::new()));
     let watch = |position: usize| {
-        let Waited { id, name, asked, kept, time } = &services[position];
+        let Waited { id, name, asked, kept, time, .. } = &services[position];
         let report = Report::new(board.as_ref(), Some(name));
         let unchanged_at = parse_time(time).filter(|_| *kept);
         (position, Watch { rollback: *asked, unchanged_at, ..Watch::new(client, id, report, *asked || *kept, stall) })
@@ -121,11 +123,12 @@ pub async fn wait_all(client: &Client, services: &[Waited], quiet: bool, timeout
             let result = watch.step(polled.remove(watch.id).zip(nodes.as_ref().ok())).await;
             warnings.append(&mut watch.warnings);
             ended.extend((!matches!(result, Ok(false))).then_some(*position));
+            let must_apply = !watch.asked && !services[*position].keeps_conflicts;
             if let Err(error) = result {
                 suspects.push((services[*position].id.as_str(), watch.suspect.clone()));
                 is_hopeless |= watch.is_permanent || watch.is_awaited;
                 failures.insert(*position, CliError::usage(format!("{}: {error}", services[*position].name)));
-            } else if ended.contains(position) && !watch.asked && !watch.unapplied.is_empty() {
+            } else if ended.contains(position) && must_apply && !watch.unapplied.is_empty() {
                 failures.insert(*position, unapplied::error(&services[*position].name, &watch.unapplied));
             }
         }

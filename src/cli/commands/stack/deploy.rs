@@ -69,6 +69,8 @@ pub struct DeployArgs {
 pub(super) struct Extras {
     #[serde(skip)]
     pub pins: Pins,
+    #[serde(skip)]
+    pub is_moving_in: bool,
     /// Images with their digests, by the name of the service. Two services may run different versions of one tag.
     #[serde(skip)]
     pub noted: BTreeMap<String, String>,
@@ -229,7 +231,9 @@ impl Request<'_> {
 
 /// Waits until what the deploy with this response has asked for is running.
 pub(super) async fn wait(client: &Client, args: &DeployArgs, stack: &Stack, response: &Value) -> Result<()> {
-    converge::wait_all(client, &waited(response, false), args.quiet, args.timeout).await.map_err(|error| {
+    let mut services = waited(response, false);
+    services.iter_mut().for_each(|service| service.keeps_conflicts = args.extras.is_moving_in);
+    converge::wait_all(client, &services, args.quiet, args.timeout).await.map_err(|error| {
         match !args.with_registry_auth
             && ["log in first", "wrong credentials"].iter().any(|it| error.to_string().contains(it))
         {
@@ -377,6 +381,7 @@ pub(super) fn waited(told: &Value, asked: bool) -> Vec<Waited> {
         name: text(service, "/Name").to_owned(),
         asked: asked && text(service, "/Action") != "keep",
         kept: text(service, "/Action") == "keep",
+        keeps_conflicts: false,
         time: text(told, "/Time").to_owned(),
     };
     list(told, "/Objects").iter().filter(is_there).map(waited).collect()
@@ -427,6 +432,7 @@ mod tests {
             name: name.to_owned(),
             asked: false,
             kept: false,
+            keeps_conflicts: false,
             time: String::new(),
         };
         assert_eq!(waited(&told, false), [service("shop_web"), service("shop_api")]);

@@ -148,7 +148,7 @@ fn removed_guards(proposal: &Proposal<'_>) -> Vec<Hazard> {
     let weakened = guard::weakened(proposal.before, proposal.txns).into_iter();
     let hazard = |Weakening { service, stack, loss, removed }: Weakening| {
         if let Loss::Backup { volume, how: BackupLoss::Ended } = &loss
-            && !is_in_use(&proposal.after, &service, volume)
+            && !needs_backup(&proposal.after, &service, volume)
         {
             return None;
         }
@@ -157,9 +157,10 @@ fn removed_guards(proposal: &Proposal<'_>) -> Vec<Hazard> {
     weakened.filter_map(hazard).collect()
 }
 
-/// Whether a service can still write to what a backup policy of `service` covers.
-fn is_in_use(view: &View, service: &str, volume: &str) -> bool {
-    let mut services = view.services().filter(|other| !other.removing && other.spec.task.one_off.is_none());
+/// Whether a service can still write to what a backup policy of `service` covers, without having declined backups.
+fn needs_backup(view: &View, service: &str, volume: &str) -> bool {
+    let lasting = view.services().filter(|other| !other.removing && other.spec.task.one_off.is_none());
+    let mut services = lasting.filter(|other| !other.spec.declines_backup(volume));
     if volume == crate::model::BackupPolicy::image_volumes(service) {
         return services.any(|other| other.spec.name == service);
     }

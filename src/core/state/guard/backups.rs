@@ -69,6 +69,8 @@ pub(super) fn keep_stronger(failed: &ServiceSpec, previous: &mut ServiceSpec) {
     if previous.task.standby.is_none() && !previous.mode.is_global() {
         previous.task.standby = failed.task.standby.map(|policy| StandbyPolicy { auto_promote_within: None, ..policy });
     }
+    // The default target backs up whatever is not declined.
+    previous.no_backup.retain(|source| failed.declines_backup(source));
     for old in &failed.backups {
         let Some(new) = previous.backups.iter_mut().find(|new| new.volume == old.volume) else {
             if spec::backup_policy(previous, old).is_ok() {

@@ -89,6 +89,9 @@ pub fn keep(view: &View, running: &ServiceSpec, guards: &BTreeSet<Guard>, wanted
         }
     }
     guarded.backups.retain(|policy| is_kept(GuardKind::Backup, policy.volume.clone()));
+    // Files that decline a backup have said what they want.
+    guarded.backups.retain(|policy| !wanted.declines_backup(&policy.volume));
+    guarded.no_backup.clone_from(&wanted.no_backup);
     guarded.task.standby.take_if(|_| !is_kept(GuardKind::Standby, String::new()));
     super::keep_stronger(view, &guarded, wanted)
 }

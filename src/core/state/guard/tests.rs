@@ -118,6 +118,17 @@ fn a_weaker_backup_is_named_and_no_rollback_returns_to_it() {
 }
 
 #[test]
+fn files_can_decline_a_backup_but_a_rollback_cannot() {
+    let running = backed_up(|_| ());
+    let silent = ServiceSpec { backups: Vec::new(), ..running.clone() };
+    let declining = ServiceSpec { no_backup: vec![ServiceSpec::ALL_DATA.into()], ..silent.clone() };
+    let deployed = |wanted| keep(&view(&running), &running, &set_outside(None, &running), wanted);
+    assert_eq!(deployed(&silent), running);
+    assert_eq!(deployed(&declining), declining);
+    assert_eq!(keep_stronger(&view(&running), &running, &declining), running);
+}
+
+#[test]
 fn a_rollback_takes_the_stronger_value_of_each_guard() {
     for (failed, previous, expected) in [
         ("a.test ann", "a.test 10.0.0.0/8", "a.test ann 10.0.0.0/8"),

@@ -94,7 +94,8 @@ pub async fn run(context: &Context, args: ProjectArgs) -> Result<()> {
     };
     if !args.move_in.from.is_empty() {
         let client = &commands::announced(context, &project.stack.name).await?;
-        let rollout = Rollout::new(client, &project, options).await?;
+        let mut rollout = Rollout::new(client, &project, options).await?;
+        rollout.options.extras.is_moving_in = true;
         return Box::pin(move_in::run(rollout, &args.move_in, args.dry_run.dry_run, args.verbose)).await;
     }
     let client = &context.client().await?;

@@ -308,3 +308,14 @@ fn a_path_with_the_name_of_its_node_is_shared_too() {
     let ids = deploy(&mut world, specs);
     assert_eq!(nodes(&mut world, &ids).len(), 1);
 }
+
+#[test]
+fn further_replicas_stay_with_the_host_directory_of_the_first() {
+    let mut world = World::upgraded(3);
+    let [web] = deploy(&mut world, [mounting("web", 1, &["/srv/media"])]);
+    let home = nodes(&mut world, &[web]);
+    deploy(&mut world, [mounting("web", 3, &["/srv/media"])]);
+    assert_eq!((nodes(&mut world, &[web]), world.running(web).len()), (home.clone(), 3));
+    world.edit_node(home[0], |node| node.spec.availability = Availability::Drain);
+    assert_eq!(nodes(&mut world, &[web]), home);
+}

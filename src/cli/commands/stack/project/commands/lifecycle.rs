@@ -96,7 +96,14 @@ pub async fn restart(services: &Services, args: &Names) -> Result<()> {
             continue;
         }
         let (id, name) = (text(service, "/ID").to_owned(), name(service).to_owned());
-        waited.push(Waited { id, name, asked: false, kept: is_stopped(service), time: String::new() });
+        waited.push(Waited {
+            id,
+            name,
+            asked: false,
+            keeps_conflicts: false,
+            kept: is_stopped(service),
+            time: String::new(),
+        });
     }
     converge::wait_all(&services.client, &waited, false, TimeoutOption::default()).await
 }

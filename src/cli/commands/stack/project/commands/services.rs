@@ -118,6 +118,7 @@ impl Services {
 
     pub async fn wait_until_up(&self, services: &[&Value], timeout: TimeoutOption) -> Result<()> {
         let waited = |it: &&Value| Waited {
+            keeps_conflicts: false,
             id: text(it, "/ID").to_owned(),
             name: name(it).to_owned(),
             asked: false,
