@@ -75,7 +75,7 @@ fn a_new_content_and_a_rollback_reach_the_containers_with_all_else_they_are_told
     cluster.deploy(2, "shop", STACK);
     all_have(&cluster, "second");
     cluster.wait_update(1, "shop_web", "completed");
-    cluster.swarm(3, &["service", "rollback", "--detach", "shop_web"]);
+    cluster.swarm(3, &["service", "rollback", "--detach", "--accept=secret-reverted", "shop_web"]);
     all_have(&cluster, "first");
     cluster.wait_update(1, "shop_web", "rollback_completed");
 }

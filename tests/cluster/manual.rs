@@ -114,7 +114,9 @@ fn the_guides_to_compose_and_debugging_work() {
     laptop.sh(&format!("swarm load --cluster -t busybox:stable -i {}; swarm deploy", tools.display()));
     let said = follow(&laptop, "debug", &["# Debug", "A service keeps crashing", "Run a command", "Reach a private"]);
     assert!(said.contains("migrated") && said.contains("127.0.0.1:15432"), "{said}");
+    laptop.write("data/orders", "1");
     follow(&laptop, "from-compose", &[""]);
+    assert!(laptop.sh("swarm volume export shop_dir-data | tar -t").contains("orders"));
     assert!(follow(&laptop, "compose-commands", &[""]).contains("PATH="));
     assert_eq!(laptop.sh("swarm service ls -q"), "");
 }

@@ -78,7 +78,9 @@ fn a_stack_is_deployed_whole_or_not_at_all_and_goes_back_as_a_whole() {
     all_have(&cluster, "shop_web", 2, "second");
     assert_eq!(names(&cluster, "/services"), ["shop_web"]);
 
-    let said = cluster.swarm(1, &["stack", "rollback", "shop"]);
+    let refused = cluster.try_swarm(1, &["stack", "rollback", "shop"]);
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("--accept secret-reverted"), "{refused:?}");
+    let said = cluster.swarm(1, &["stack", "rollback", "--accept=secret-reverted", "shop"]);
     assert!(said.contains("Creating service shop_worker\n") && said.contains("Updating secret shop_key\n"), "{said}");
     all_have(&cluster, "shop_web", 2, "first");
     all_have(&cluster, "shop_worker", 1, "first");

@@ -127,7 +127,8 @@ async fn a_content_is_kept_for_as_long_as_a_revision_needs_it_and_no_longer() {
     assert_eq!(back.status, StatusCode::OK, "{}", back.text());
     world.cluster.settle();
     assert_eq!(image(&world).await, "web:1");
-    deploy(&world, bare.clone()).await;
+    let again = world.post("/stacks/shop/deploy?accept=secret-reverted", bare.clone()).await;
+    assert_eq!(again.status, StatusCode::OK, "{}", again.text());
     for at in 0..20 {
         bare["Networks"][0]["Name"] = format!("shop_{at}").into();
         deploy(&world, bare.clone()).await;
