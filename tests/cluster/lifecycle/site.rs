@@ -76,8 +76,9 @@ impl Site {
         }
         site.cluster.wait_all_vote(1);
         site.must(1, &format!("backup target create --restic-image restic:test {TARGET} {}", site.path(TARGET)));
-        // The projects without x-backup are there to test the loss of data that has no backup.
-        if site.is_upgraded() {
+        // The projects without x-backup are there to test the loss of data that has no backup. Releases up to
+        // 0.4.0 have no default target.
+        if site.run_unrecorded(&Caller::default(), "backup target update --help").text.contains("--no-default") {
             site.must(1, &format!("backup target update --no-default {TARGET}"));
         }
         site.must(1, &format!("login -u {} -p {} {}", LOGIN.0, LOGIN.1, site.registry()));
@@ -146,7 +147,8 @@ impl Site {
         match status.as_ref().and_then(|status| status["Problems"].as_array()) {
             Some(problems) => {
                 // Some projects have no backup on purpose.
-                let is_open = |problem: &&Value| problem["Recovering"] != true && problem["Code"] != "uncovered";
+                let is_open =
+                    |problem: &&Value| problem["Recovering"] != true && problem["Runbook"] != "backup/uncovered";
                 problems.iter().filter(is_open).cloned().collect()
             }
             None => vec![json!({ "Message": text })],
