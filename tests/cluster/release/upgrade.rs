@@ -198,7 +198,7 @@ impl Scene {
         objects::assert_contents(&cluster, release);
         the_existing_volume_is_adopted_and_moves(&cluster);
         // The new daemons control the containers that the release started, and can use the history that it wrote.
-        cluster.swarm(2, &["stack", "rollback", "shop"]);
+        cluster.swarm(2, &["stack", "rollback", "--accept=secret-reverted", "shop"]);
         assert_eq!(
             cluster.swarm(2, &["service", "exec", "shop_web", "busybox", "cat", "/run/secrets/key"]),
             "sesame 1"
