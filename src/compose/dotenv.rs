@@ -9,7 +9,7 @@ use super::interpolate::{Environment, expand_value};
 use super::parse::brief;
 use super::report::{ComposeError, NOTES_MAX, Note, Warning};
 use super::{Dialect, SourceFile};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Most bytes of one file of variables.
 const FILE_BYTES_MAX: usize = 1024 * 1024;
@@ -22,6 +22,8 @@ pub struct Variables {
     /// What the files say, with the caller's own variables over it.
     pub environment: BTreeMap<String, String>,
     pub warnings: Vec<Warning>,
+    /// The variables that the values refer to, and that the files do not define before that.
+    pub references: BTreeSet<String>,
 }
 
 /// Reads `files`, the later over the earlier, and puts `shell`, the caller's environment, over all of them. A value may
@@ -74,7 +76,7 @@ pub fn variables_in(
             told.warnings.push(Warning(Note { file: files[file].name.clone(), ..told.note(line, name, message) }));
         }
     }
-    if told.errors.is_empty() { Ok(Variables { environment, warnings: told.warnings }) } else { Err(told.errors) }
+    told.finish(environment)
 }
 
 /// Reads a service's env file as Compose does. `outer` has the variables that references prefer, and `earlier` those of the
@@ -88,7 +90,7 @@ pub(crate) fn service_file(
     let dialect = Dialect::Compose;
     Reader { rest: &file.text, line: 1, dialect, outer, environment: &mut environment, earlier, told: &mut told }
         .file();
-    if told.errors.is_empty() { Ok(Variables { environment, warnings: told.warnings }) } else { Err(told.errors) }
+    told.finish(environment)
 }
 
 /// What is said about the file at hand.
@@ -97,6 +99,7 @@ struct Told {
     file: String,
     errors: Vec<ComposeError>,
     warnings: Vec<Warning>,
+    references: BTreeSet<String>,
     /// Bytes of all values so far, with their variables put in.
     expanded: usize,
     /// The number of the file at hand.
@@ -106,6 +109,11 @@ struct Told {
 }
 
 impl Told {
+    fn finish(self, environment: Environment) -> Result<Variables, Vec<ComposeError>> {
+        let Self { errors, warnings, references, .. } = self;
+        if errors.is_empty() { Ok(Variables { environment, warnings, references }) } else { Err(errors) }
+    }
+
     fn note(&self, line: usize, path: &str, message: String) -> Note {
         Note { file: self.file.clone(), line, column: usize::from(line > 0), path: brief(path), message }
     }
@@ -293,9 +301,12 @@ impl<'a> Reader<'a> {
             Written::Quoted(text) => text,
         };
         let mut unset = Vec::new();
-        let value =
-            expand_value(&text, &[self.outer, &[&*self.environment, self.earlier]].concat(), self.dialect, &mut unset)
-                .map_err(|why| format!("{}: {why}", brief(name)))?;
+        let mut used = BTreeSet::new();
+        let scopes = [self.outer, &[&*self.environment, self.earlier]].concat();
+        let value = expand_value(&text, &scopes, self.dialect, &mut unset, &mut used)
+            .map_err(|why| format!("{}: {why}", brief(name)))?;
+        used.retain(|name| !self.environment.contains_key(name) && !self.earlier.contains_key(name));
+        self.told.references.append(&mut used);
         for unset in unset.into_iter().take(NOTES_MAX.saturating_sub(self.told.warnings.len())) {
             let message = format!("the variable {unset} is not set; an empty string is used");
             let note = self.told.note(line, name, message);

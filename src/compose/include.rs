@@ -144,7 +144,8 @@ impl Reader<'_> {
             sources.extend(text.map(|text| SourceFile { name: self.shown(&full), text }));
         }
         match variables_in(self.report.dialect, &sources, &around.env) {
-            Ok(Variables { environment, warnings }) => {
+            Ok(Variables { environment, warnings, references }) => {
+                references.iter().for_each(|name| self.report.inputs.variable(name, &environment));
                 warnings.iter().for_each(|warning| self.report.warn(at, &path, warning.to_string()));
                 // Each include keeps a copy.
                 let bytes = environment.iter().map(|(name, value)| VALUE_BYTES + name.len() + value.len()).sum();

@@ -19,7 +19,7 @@ pub struct Inputs {
 
 impl Inputs {
     /// A variable that is set to an empty value is in neither list: that is how a user drops it on purpose.
-    pub(crate) fn variable(&mut self, name: &str, env: &Environment) {
+    pub fn variable(&mut self, name: &str, env: &Environment) {
         match env.get(name) {
             None => self.unset.insert(name.to_owned()),
             Some(value) => !value.is_empty() && self.with_value.insert(name.to_owned()),

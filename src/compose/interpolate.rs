@@ -93,14 +93,18 @@ pub(crate) fn expand(text: &str, env: &Environment, unset: &mut Vec<String>) -> 
 }
 
 /// The same for a file of variables, where a `$` that begins none is a character like others, as in a password.
-/// The first of `env` that has a variable gives its value. Errors do not quote the text, which may be a secret.
+/// The first of `env` that has a variable gives its value, and the names that are looked up go to `used`. Errors
+/// do not quote the text, which may be a secret.
 pub(crate) fn expand_value(
     text: &str,
     env: &[&Environment],
     dialect: Dialect,
     unset: &mut Vec<String>,
+    used: &mut BTreeSet<String>,
 ) -> Result<String, String> {
-    let result = Expander { env, unset, dialect, keeps_others: true, inserted: 0, used: BTreeSet::new() }.text(text, 0);
+    let mut expander = Expander { env, unset, dialect, keeps_others: true, inserted: 0, used: BTreeSet::new() };
+    let result = expander.text(text, 0);
+    used.append(&mut expander.used);
     result.map_err(|why| if why.ends_with(STRAY_DOLLAR) { format!("the value {STRAY_DOLLAR}") } else { why })
 }
 

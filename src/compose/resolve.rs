@@ -321,6 +321,9 @@ impl Resolver<'_> {
                     dotenv::Variables::default()
                 });
                 read.warnings.iter().for_each(|warning| self.report.warn(file.pos, path, warning.to_string()));
+                for name in read.references.iter().filter(|name| own.is_some_and(|own| !own.contains_key(*name))) {
+                    self.report.inputs.variable(name, &self.origins.of(file.pos).env);
+                }
                 // The text has been charged; references add to it.
                 let bytes = read.environment.values().map(String::len).sum::<usize>();
                 if self.report.spend(bytes.saturating_sub(source.text.len()), file.pos, path).is_none() {

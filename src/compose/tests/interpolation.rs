@@ -51,7 +51,7 @@ proptest! {
 
 #[test]
 fn the_source_report_names_the_variables_and_env_files_that_a_project_uses() {
-    let project = Project { files: &[("/project/web.env", "MODE=fast\n")], ..COMPOSE };
+    let project = Project { files: &[("/project/web.env", "MODE=fast\nURL=${MODE}:${PASSWORD:-dev}\n")], ..COMPOSE };
     let text = "
 services:
   web:
@@ -66,9 +66,9 @@ x-mounts: {/srv/media: host}
     let report = stack.source_report();
     assert_eq!(warnings, []);
     assert_eq!(report.source.variables, ["FROM_CALLER", "HOME"]);
-    assert_eq!(report.unset_variables, ["NOT_PASSED", "TAG"]);
+    assert_eq!(report.unset_variables, ["NOT_PASSED", "PASSWORD", "TAG"]);
     let env_files =
         Vec::from_iter(report.source.env_files.iter().map(|file| (file.path.as_str(), file.variables.concat())));
-    assert_eq!(env_files, [("/project/local.env", String::new()), ("/project/web.env", "MODE".to_owned())]);
+    assert_eq!(env_files, [("/project/local.env", String::new()), ("/project/web.env", "MODEURL".to_owned())]);
     assert_eq!([report.source.shared_paths, report.source.internal_networks], [["/srv/media"], ["shop_default"]]);
 }

@@ -115,6 +115,8 @@ pub struct Sources {
     pub files: Vec<SourceFile>,
     /// The caller's environment over what the files of variables say.
     pub env: BTreeMap<String, String>,
+    /// The caller's variables that the files of variables refer to.
+    pub env_references: BTreeSet<String>,
     pub disk: Disk,
 }
 
@@ -174,6 +176,7 @@ impl FileArgs {
         Ok(Sources {
             files,
             env,
+            env_references: variables.references,
             disk: Disk { directory, exported, dialect, allows_commands: self.allow_commands, fallback: None, opened },
         })
     }

@@ -77,14 +77,14 @@ impl Files {
 
     /// The names in the cluster of the services whose profiles are not enabled.
     pub fn disabled(&self) -> Vec<String> {
-        let Sources { files, env, disk } = &self.sources;
+        let Sources { files, env, disk, .. } = &self.sources;
         let disabled = compose::disabled_services(&self.name, files, env, disk);
         disabled.keys().map(|key| compose::compose_service_name(&self.name, key)).collect()
     }
 
     /// Enables the profiles of the services with these keys, as Compose does for those on its command line.
     pub fn enabling(mut self, keys: &[String]) -> Self {
-        let Sources { files, env, disk } = &mut self.sources;
+        let Sources { files, env, disk, .. } = &mut self.sources;
         let disabled = compose::disabled_services(&self.name, files, env, disk);
         for profile in keys.iter().filter_map(|key| disabled.get(key)).flatten() {
             env.entry(PROFILES.to_owned()).or_default().extend([",", profile]);
@@ -93,14 +93,15 @@ impl Files {
     }
 
     pub fn load(self) -> Result<Project> {
-        let Loaded { stack, places, warnings } = deploy::loaded(&self.sources, Some(&self.name))?;
+        let Loaded { mut stack, places, warnings } = deploy::loaded(&self.sources, Some(&self.name))?;
+        self.sources.env_references.iter().for_each(|name| stack.inputs.variable(name, &self.sources.env));
         warn(&warnings);
         Ok(Project { files: self, stack, places })
     }
 
     /// Without secrets and configs, so that it runs no command and needs none of their files.
     pub fn outline(&self) -> Result<Stack> {
-        let Sources { files, env, disk } = &self.sources;
+        let Sources { files, env, disk, .. } = &self.sources;
         Ok(compose::load_for_build(Some(&self.name), files, env, disk).map_err(super::super::files::failure)?.stack)
     }
 
