@@ -120,7 +120,7 @@ fn has_open_log(file: &Path) -> io::Result<bool> {
 }
 
 /// Whether a database of any kind is in the directory or shortly below it.
-pub fn holds_database(directory: &Path, depth: usize) -> io::Result<bool> {
+fn holds_database(directory: &Path, depth: usize) -> io::Result<bool> {
     for (path, meta) in entries(directory)? {
         let name = name_of(&path);
         let is_found = match meta.is_dir() {
@@ -132,6 +132,15 @@ pub fn holds_database(directory: &Path, depth: usize) -> io::Result<bool> {
         }
     }
     Ok(false)
+}
+
+/// What cannot be read may be one.
+pub fn is_or_holds_database(path: &Path) -> bool {
+    let found = match path.is_dir() {
+        true => holds_database(path, 0),
+        false => first_bytes(path).map(|header| database_files::is_database(name_of(path), &header)),
+    };
+    found.unwrap_or(true)
 }
 
 impl Checkout {

@@ -6,7 +6,7 @@
 mod upload;
 
 use super::attributes::{Attributes, Baseline, Style};
-use super::checkout::{Bundle, Checkout, Exceptions, Found, holds_database};
+use super::checkout::{Bundle, Checkout, Exceptions, Found, is_or_holds_database};
 use super::deployed::Deployed;
 use super::warnings::{self, abridged};
 use crate::error::{CliError, Result};
@@ -164,8 +164,7 @@ impl Source<'_> {
         let is_new = choice == MountChoice::Volume && self.first.choice.is_none() && self.earlier(deployed).is_none();
         let has_database = || match self.found {
             Found::Database => true,
-            // What cannot be read may be one.
-            Found::Ignored => holds_database(&self.path, 0).unwrap_or(true),
+            Found::Ignored => is_or_holds_database(&self.path),
             Found::Absent | Found::File | Found::Empty | Found::Directory => false,
         };
         if !is_new || !checkout.is_on_server || checkout.is_moving_in || !has_database() {
@@ -420,6 +419,10 @@ pub fn plan(stack: &mut Stack, checkout: &Checkout, deployed: &Deployed) -> Resu
                 let is_replaced = volume.is_some_and(|name| checkout.is_moving_in || deployed.has_data(name));
                 if !is_replaced && files.is_none_or(|files| text(files, "/Image") != bundle.reference()) {
                     upload::check_databases(source, &bundle)?;
+                }
+                let is_new = files.is_none() && !is_replaced && source.first.choice.is_none();
+                if is_new && checkout.is_on_server && source.is_mounted_writable {
+                    upload::check_left_out(source, &bundle)?;
                 }
                 // They come from the old host.
                 if checkout.is_moving_in && source.is_mounted_writable {

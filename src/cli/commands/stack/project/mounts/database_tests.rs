@@ -72,3 +72,21 @@ fn a_database_on_the_server_itself_does_not_start_empty() {
         project.plan_in(&checkout, yaml, &imported).unwrap();
     }
 }
+
+#[test]
+fn an_ignored_database_inside_an_upload_is_not_passed_over_on_the_server() {
+    let yaml = "services: {web: {image: x, volumes: ['./app:/app']}}";
+    for (file, content, is_database) in
+        [("app/var", SQLITE, true), ("app/var/PG_VERSION", "15", true), ("app/var", "", false)]
+    {
+        let project = Project::with(&[(".gitignore", "var"), ("app/main.py", ""), (file, content)]);
+        project.plan(yaml, &Deployed::default()).unwrap();
+        let checkout = Checkout { is_on_server: true, ..Checkout::new(project.0.path()) };
+        let refusal = project.plan_in(&checkout, yaml, &Deployed::default()).err();
+        assert_eq!(
+            refusal.is_some_and(|error| error.to_string().contains("has a database in var")),
+            is_database,
+            "{file}"
+        );
+    }
+}

@@ -1,7 +1,7 @@
 //! Packs a mounted path that is uploaded, and checks that the result is complete.
 
 use super::super::attributes::Style;
-use super::super::checkout::{Bundle, Checkout, Exceptions, Filter, Found, is_journal};
+use super::super::checkout::{Bundle, Checkout, Exceptions, Filter, Found, is_journal, is_or_holds_database};
 use super::super::deployed::Deployed;
 use super::super::warnings::abridged;
 use super::Source;
@@ -68,6 +68,17 @@ pub(super) fn check_databases(source: &Source<'_>, bundle: &Bundle) -> Result<()
     Err(source.error(
         &format!("has the database {}, whose latest changes are only in its journal", database.display()),
         "close the program that uses it, or open and close it once after a crash; to leave it out, have git ignore it",
+    ))
+}
+
+/// Fails if a database on the server itself is left out of a new upload, so that the service would start without it.
+pub(super) fn check_left_out(source: &Source<'_>, bundle: &Bundle) -> Result<()> {
+    let has_database = |name: &&String| is_or_holds_database(&source.path.join(name));
+    let Some(name) = bundle.contents.missed.iter().find(has_database) else { return Ok(()) };
+    Err(source.error(
+        &format!("has a database in {name} on this server, which is not uploaded, so the service would start without it"),
+        "to keep the data, move the Docker project in with --from, or stop what uses it and add \"x-mounts: {PATH: files}\"; \
+         to start empty, move it away",
     ))
 }
 
