@@ -3147,6 +3147,7 @@ definitions:
           ContainerName: {type: string}
           ExposedPorts: {type: array, items: {type: string}, description: Such as 80/tcp}
           VolumesFrom: {type: array, items: {type: string}, description: Names of services}
+          MayBeScript: {type: boolean, description: "The file gives neither a role nor a restart condition, so a first run that fails is not repeated"}
           OwnAliases: {type: array, items: {type: string}, description: Aliases that a task resolves to itself}
           Role: {type: string, enum: [undeclared, server, one-shot]}
           Mounts:

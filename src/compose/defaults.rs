@@ -3,6 +3,7 @@
 use crate::{Stack, StackService, VolumeBackup};
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use swarm_core::database::is_database;
 use swarm_core::model::*;
 use swarm_core::spec::writes_host_directory;
 
@@ -39,6 +40,9 @@ pub fn apply(stack: &mut Stack) {
         match spec.role().filter(|_| !service.has_restart_condition) {
             Some(ServiceRole::Server) => spec.task.restart.condition = RestartCondition::Any,
             Some(ServiceRole::OneShot) => spec.task.restart.condition = RestartCondition::None,
+            Some(ServiceRole::Undeclared) if !is_database(&spec.task.container) => {
+                spec.compose.iter_mut().for_each(|compose| Arc::make_mut(compose).may_be_script = true);
+            }
             Some(ServiceRole::Undeclared) | None => {}
         }
         // A migration that uses the database's image must not be bound to a node by that image's `VOLUME`.

@@ -153,6 +153,7 @@ fn compose_service(context: &mut Context<'_>, entry: &Entry, deploy_path: &str) 
         volumes_from: sources.map(|key| context.service_name(key)).collect(),
         exposed: exposed_ports(&entry.node),
         own_aliases: Vec::new(),
+        may_be_script: false,
         name: entry.key.clone(),
         mounts: Vec::new(),
         container_name: text(&entry.node, "container_name"),

@@ -126,7 +126,8 @@ message!(FilesMount => pb::FilesMount { source, target, image, file });
 message!(OneOff => pb::OneOff { service, beside });
 enumeration!(ServiceRole => pb::ServiceRole { Undeclared, Server, OneShot });
 message!(OneShotRecord => pb::OneShotRecord { skipped, unfinished });
-message!(ComposeService => pb::ComposeService { name, container_name, role, mounts, exposed, volumes_from, own_aliases });
+message!(ComposeService => pb::ComposeService { name, container_name, role, mounts, exposed, volumes_from, own_aliases,
+    may_be_script });
 enumeration!(MountChoice => pb::MountChoice { Files, Volume, Host });
 message!(ProjectMount => pb::ProjectMount { source, target, choice, uid, gid, mode });
 

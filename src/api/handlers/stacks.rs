@@ -175,11 +175,11 @@ impl Wish {
             pins.pin(&mut spec);
             specs.push(spec);
         }
-        // Projects must stay deployable while hosts are upgraded one at a time.
-        if specs.iter().any(|spec| spec.compose.is_some()) && swarm_core::feature::level(&view) < 4 {
-            specs.iter_mut().for_each(|spec| spec.compose = None);
+        let level = swarm_core::feature::level(&view);
+        if specs.iter().any(|spec| spec.compose.is_some()) && level < 4 {
             warnings.push(swarm_core::model::ComposeService::UNSUPPORTED.to_owned());
         }
+        specs.iter_mut().for_each(|spec| spec.limit_compose_to(level));
         deployment.services(specs, id)?;
         Ok((deployment.finish(&self.author, StackId(id()))?, warnings))
     }

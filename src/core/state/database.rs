@@ -148,6 +148,11 @@ impl Engine {
         traits.directories.iter().any(|directory| is_data_below(directory, target))
     }
 
+    /// Whether it is commonly run as a cache, whose data nobody misses.
+    pub fn may_be_cache(self) -> bool {
+        self == Self::Redis
+    }
+
     /// Whether the container's command line starts this engine's server, and not one of its tools.
     pub fn is_started_by(self, container: &ContainerSpec) -> bool {
         let is_server = |word: &String| self.traits().programs.contains(&word.rsplit('/').next().unwrap_or_default());
@@ -177,9 +182,20 @@ pub fn engine_at(container: &ContainerSpec, mount: &Mount) -> Option<Engine> {
     if mount.read_only || matches!(mount.source, MountSource::Tmpfs { .. }) {
         return None;
     }
-    let target = clean_path(&mount.target);
+    engine_in(container, &mount.target)
+}
+
+/// The engine whose data directory is at this path of the container.
+pub fn engine_in(container: &ContainerSpec, path: &str) -> Option<Engine> {
+    let target = clean_path(path);
     let of_image = Engine::of_image(&container.image);
     Engine::ALL.into_iter().find(|engine| engine.keeps_data_at(container, of_image == Some(*engine), &target))
+}
+
+/// Whether the container runs a database server. A script may well use a database's image, for its tools.
+pub fn is_database(container: &ContainerSpec) -> bool {
+    let by_directory = || directories(container).map(|(_, engine)| engine).next();
+    Engine::of_image(&container.image).or_else(by_directory).is_some_and(|engine| engine.is_started_by(container))
 }
 
 /// The container's mounts that hold a database.

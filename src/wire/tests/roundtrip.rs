@@ -262,6 +262,7 @@ fn service(text: &str, number: u64) -> Service {
             container_name: "db".into(),
             exposed: vec!["80/tcp".into()],
             own_aliases: vec!["sql".into()],
+            may_be_script: true,
             volumes_from: vec![text.into()],
             role: ServiceRole::OneShot,
             mounts: vec![ProjectMount {

@@ -74,6 +74,7 @@ fn read_compose(mut object: Object) -> Read<ComposeService> {
         exposed: object.strings("ExposedPorts")?,
         volumes_from: object.strings("VolumesFrom")?,
         own_aliases: object.strings("OwnAliases")?,
+        may_be_script: object.bool("MayBeScript")?,
         role: object.word("Role", &ServiceRole::NAMES)?,
         mounts: object.objects("Mounts")?.into_iter().map(read_project_mount).collect::<Read<_>>()?,
     };
@@ -99,14 +100,15 @@ fn write_project_mount(ProjectMount { source, target, choice, uid, gid, mode }: 
     fields.filled("UID", *uid).filled("GID", *gid).filled("Mode", *mode).into()
 }
 
-fn write_compose(
-    ComposeService { name, container_name, role, mounts, exposed, volumes_from, own_aliases }: &ComposeService,
-) -> Value {
+fn write_compose(compose: &ComposeService) -> Value {
+    let ComposeService { name, container_name, role, mounts, exposed, volumes_from, own_aliases, may_be_script } =
+        compose;
     let fields = Fields::new().set("Service", name).filled("ContainerName", container_name);
     let fields =
         fields.filled("ExposedPorts", exposed).filled("VolumesFrom", volumes_from).filled("OwnAliases", own_aliases);
     let mounts: Vec<Value> = mounts.iter().map(write_project_mount).collect();
-    fields.set("Role", word_of(&ServiceRole::NAMES, role)).filled("Mounts", mounts).into()
+    let fields = fields.set("Role", word_of(&ServiceRole::NAMES, role)).filled("MayBeScript", *may_be_script);
+    fields.filled("Mounts", mounts).into()
 }
 
 fn read_files(mut object: Object) -> Read<FilesMount> {

@@ -108,6 +108,9 @@ fn cause(policy: &RestartPolicy, task: &Task) -> String {
         (RestartCondition::None, true) => "completed, with restart condition none".to_owned(),
         (RestartCondition::None, false) => "failed, with restart condition none".to_owned(),
         (RestartCondition::OnFailure, true) => "completed, with restart condition on-failure".to_owned(),
+        (RestartCondition::OnFailure, false) if task.is_failed_script() => {
+            "its first run failed, and its file sets no \"restart\"".to_owned()
+        }
         (RestartCondition::OnFailure | RestartCondition::Any, _) if policy.window.is_zero() => {
             format!("restart attempts exhausted ({} of {max})", task.restarts.total)
         }

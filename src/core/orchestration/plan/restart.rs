@@ -39,7 +39,7 @@ pub(super) fn may_restart(policy: &RestartPolicy, task: &Task) -> bool {
     let wanted = match policy.condition {
         _ if task.cancelled.is_some() => false,
         RestartCondition::None => false,
-        RestartCondition::OnFailure => task.status.state != TaskState::Complete,
+        RestartCondition::OnFailure => task.status.state != TaskState::Complete && !task.is_failed_script(),
         RestartCondition::Any => task.job_iteration.is_none() || task.status.state != TaskState::Complete,
     };
     if !wanted || policy.max_attempts == 0 {

@@ -17,8 +17,6 @@ const REASONS_MAX: usize = 3;
 const START_TIME: Duration = Duration::from_secs(300);
 /// The same for a replacement while no other task serves.
 const REPLACE_TIME: Duration = Duration::from_secs(20);
-/// A task that runs longer than this may not have been meant to exit.
-const SCRIPT_TIME: Duration = Duration::from_secs(600);
 /// How long one OOM kill is reported.
 pub const OOM_SHOWN: Duration = Duration::from_secs(600);
 
@@ -178,8 +176,8 @@ pub(super) fn examine(view: &View, service: &Service, now: WallTime, found: &mut
 /// The task has exited with 0. Its file does not say whether it should, and it behaved like a server.
 fn doubtful_exit(view: &View, service: &Service, task: &Task) -> Option<Problem> {
     service.spec.role().filter(|role| *role == ServiceRole::Undeclared && service.spec.has_succeeded(task))?;
-    let (ended, was_healthy) = (task.ended?, task.status.container.as_ref()?.health == Health::Healthy);
-    let time = Some(ended.since(task.up_since?)).filter(|time| was_healthy || *time >= SCRIPT_TIME)?;
+    let ended = task.ended?;
+    let time = task.time_as_server()?;
     let message = format!("it exited with 0 after {} and is not restarted", rough_duration(time));
     let remedy = "set \"restart: always\" and deploy; if it is meant to end, set \"deploy.x-role: one-shot\"";
     Some(problem_of(view, service, "tasks", ended, message, remedy.to_owned()))

@@ -1,7 +1,13 @@
 //! A service's identity in its Compose project. A task that has one runs with Compose's meaning. Feature level 4.
 
-use super::{Health, Labels, Task, TaskState, TaskStatus, stack_of};
+use super::{Health, Labels, Task, TaskOrigin, TaskState, TaskStatus, stack_of};
 use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+/// A task that runs longer than this may not have been meant to exit.
+const SCRIPT_TIME: Duration = Duration::from_secs(600);
+/// Higher exit codes stand for a signal.
+const OWN_EXIT_CODES: std::ops::Range<i32> = 1..128;
 
 /// Whether a service is meant to exit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -61,6 +67,9 @@ pub struct ComposeService {
     pub volumes_from: Vec<String>,
     /// Its network aliases that lead to no other container, and so to itself.
     pub own_aliases: Vec<String>,
+    /// Its file gives neither a role nor a restart condition, so it may be a script that must not be repeated. See
+    /// [`Task::is_failed_script`]. Feature level 5.
+    pub may_be_script: bool,
 }
 
 /// The host paths of one version of a service, and the nodes that had them when it was deployed.
@@ -93,6 +102,15 @@ impl super::ServiceSpec {
     /// Whether the task has exited with 0, and that is what it was meant to do.
     pub fn has_succeeded(&self, task: &Task) -> bool {
         task.status.state == TaskState::Complete && self.can_complete() && self.role() != Some(ServiceRole::Server)
+    }
+
+    /// Removes what a cluster at this feature level cannot store, and what a project can do without. Projects must
+    /// stay deployable while hosts are upgraded one at a time.
+    pub fn limit_compose_to(&mut self, feature_level: u32) {
+        self.compose.take_if(|_| feature_level < 4);
+        if let Some(compose) = self.compose.as_mut().filter(|compose| compose.may_be_script && feature_level < 5) {
+            std::sync::Arc::make_mut(compose).may_be_script = false;
+        }
     }
 
     /// `None` unless `swarm deploy` has deployed it. What is always restarted is a server, whatever was recorded.
@@ -169,6 +187,28 @@ impl Task {
         container.health == Health::Starting
             && container.ready != Some(false)
             && (is_starting || self.status.is_overdue())
+    }
+
+    /// For how long it had been up when it ended, if it behaved like a server: it was healthy, or ran for long.
+    pub fn time_as_server(&self) -> Option<Duration> {
+        let was_healthy = self.status.container.as_ref()?.health == Health::Healthy;
+        let time = self.ended?.since(self.up_since?);
+        (was_healthy || time >= SCRIPT_TIME).then_some(time)
+    }
+
+    /// Whether it looks like a script whose first run has failed. Another run would repeat what that one has done, such
+    /// as half of an import.
+    pub fn is_failed_script(&self) -> bool {
+        let is_first = matches!(self.origin, TaskOrigin::Scale | TaskOrigin::Update) && self.restarts.total == 0;
+        let has_given_up = self.status.container.as_ref().is_some_and(|container| {
+            container.health != Health::Unhealthy
+                && container.exit_code.is_some_and(|code| OWN_EXIT_CODES.contains(&code))
+        });
+        self.compose.as_ref().is_some_and(|compose| compose.may_be_script)
+            && self.status.state == TaskState::Failed
+            && is_first
+            && has_given_up
+            && self.time_as_server().is_none()
     }
 
     pub fn is_one_shot(&self) -> bool {

@@ -21,8 +21,8 @@ pub struct Deployed {
     pub expires: Option<time::OffsetDateTime>,
     /// The manager would reject `Swarm.Compose`.
     pub is_older_release: bool,
-    /// The manager accepts the field `Source`.
-    pub takes_source: bool,
+    /// The highest that the manager supports. It rejects the fields of higher levels.
+    pub feature_level: u32,
     /// A target backs up the stack's volumes that have no policy.
     pub has_default_target: bool,
 }
@@ -51,9 +51,9 @@ impl Deployed {
             tokio::try_join!(images::services(client, stack), volumes, record, client.get("/version"))?;
         // Releases before feature level 4 do not report their level.
         let is_older_release = list(&version, "/Components").iter().all(|it| it["Details"]["FeatureLevel"].is_null());
-        let takes_source = deploy::feature_level(&version) >= 5;
+        let feature_level = deploy::feature_level(&version);
         let has_default_target =
-            takes_source && decode::<StackBackup>(client.get(&path(stack, "/backup")).await?)?.has_default_target;
+            feature_level >= 5 && decode::<StackBackup>(client.get(&path(stack, "/backup")).await?)?.has_default_target;
         services.retain(|service| service["Spec"]["Labels"][LABEL_ONE_OFF].is_null());
         let volumes = volumes.iter().map(|volume| (text(volume, "/Name").to_owned(), flag(volume, "/HasData")));
         Ok(Self {
@@ -61,17 +61,15 @@ impl Deployed {
             volumes: volumes.collect(),
             expires: crate::units::parse_time(text(&record, "/ExpiresAt")),
             is_older_release,
-            takes_source,
+            feature_level,
             has_default_target,
         })
     }
 
-    pub fn warn_of_orphans(&self, stack: &Stack, untouched: &[String]) {
-        for name in self.services.iter().map(|service| text(service, "/Spec/Name")) {
-            if stack.services.iter().all(|service| service.spec.name != name) && untouched.iter().all(|it| it != name) {
-                eprintln!("warning: service {name} is not in the files and keeps running; --prune removes it");
-            }
-        }
+    /// The services that are no longer in the files.
+    pub fn orphans(&self, stack: &Stack, untouched: &[String]) -> Vec<&Value> {
+        let names = || stack.services.iter().map(|service| &service.spec.name).chain(untouched);
+        self.services.iter().filter(|service| names().all(|name| name != text(service, "/Spec/Name"))).collect()
     }
 
     pub fn service(&self, name: &str) -> Option<&Value> {

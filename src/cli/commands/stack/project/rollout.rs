@@ -11,6 +11,7 @@ use super::{source, summary, urls, warnings};
 use crate::client::Client;
 use crate::commands::dry_run::DRY_RUN;
 use crate::error::{CliError, Result};
+use crate::json::text;
 use crate::output::prompt::{confirm, is_possible};
 use crate::output::table::write_out;
 use api_types::hazards::ACCEPT;
@@ -40,7 +41,7 @@ impl<'a> Rollout<'a> {
         deployed.has_default_target &= options.ttl.is_none();
         let mut checkout = Checkout::new(project.files.sources.disk.root());
         checkout.work_tree.clone_from(&project.files.sources.disk.fallback);
-        if deployed.takes_source {
+        if deployed.feature_level >= 5 {
             options.extras.source = Some(source::report(project, &checkout.repository)?);
         }
         Ok(Self { client, project, options, deployed, checkout, stack: project.stack.clone(), plan: Plan::default() })
@@ -70,6 +71,7 @@ impl<'a> Rollout<'a> {
             eprintln!("{}", swarm_core::model::ComposeService::UNSUPPORTED);
         }
         plan.warnings.extend(defaults::complete(stack, !deployed.is_older_release).map_err(CliError::usage)?);
+        stack.services.iter_mut().for_each(|service| service.spec.limit_compose_to(deployed.feature_level));
         plan.warnings.extend(warnings::unreachable_addresses(stack));
         Ok(())
     }
@@ -77,13 +79,14 @@ impl<'a> Rollout<'a> {
     pub fn describe(&self, verbose: bool) -> Result<()> {
         let Self { stack, plan, deployed, options, .. } = self;
         plan.warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
-        if !options.prune {
-            deployed.warn_of_orphans(stack, &options.extras.untouched);
+        let orphans = if options.prune { Vec::new() } else { deployed.orphans(stack, &options.extras.untouched) };
+        for name in orphans.iter().map(|service| text(service, "/Spec/Name")) {
+            eprintln!("warning: service {name} is not in the files and keeps running; --prune removes it");
         }
         if deployed.expires.is_some() && options.ttl.is_none() {
             eprintln!("warning: stack {} is a preview, and a deploy without --ttl makes it permanent", stack.name);
         }
-        write_out(&summary::page(self.project.files.sources.disk.opened(), stack, plan, deployed));
+        write_out(&summary::page(self.project.files.sources.disk.opened(), stack, plan, deployed, &orphans));
         if verbose {
             write_out(&plan.table(stack)?);
         }

@@ -10,6 +10,7 @@ use crate::json::{int, list, text};
 use compose::Stack;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use swarm_core::group::replicas::shared_sources;
 use swarm_core::model::{
     BackupPolicy, LABEL_PROJECT_PATH, Mount, MountSource, PortConfig, PublishMode, Service, ServiceMode, ServiceSpec,
@@ -141,16 +142,28 @@ fn standby_terms(spec: &ServiceSpec, deployed: &Deployed) -> Option<String> {
     Some(format!("copied every {every}; {how} promotion gives up the writes since the last copy{price}"))
 }
 
+/// As [`public`], for an API `Service` that keeps running although it has left the files.
+fn public_orphan(service: &Value) -> Option<String> {
+    let is_open = |port: &&Value| !text(port, "/HostIP").parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
+    let ports = list(service, "/Endpoint/Ports").iter().filter(is_open);
+    let ports = ports.map(|port| format!("{}/{}", int(port, "/PublishedPort"), text(port, "/Protocol")));
+    let routes = list(service, "/Spec/Swarm/Routes").iter();
+    let routes = routes.map(|route| format!("{}{}", text(route, "/Host"), text(route, "/Path")));
+    let all: Vec<String> = routes.chain(ports).collect();
+    (!all.is_empty()).then(|| format!("{} ({}; not in the files)", text(service, "/Spec/Name"), all.join(", ")))
+}
+
 /// `files` are those that were read.
-pub fn page(files: Vec<String>, stack: &Stack, plan: &Plan, deployed: &Deployed) -> String {
+pub fn page(files: Vec<String>, stack: &Stack, plan: &Plan, deployed: &Deployed, orphans: &[&Value]) -> String {
     let specs = || stack.services.iter().map(|service| &service.spec);
     let on_host = stack.services.iter().filter(|service| service.networks.iter().any(|it| it.network == "host"));
     let on_host = on_host.map(|service| format!("{} (all its ports, on its node)", key(&service.spec)));
+    let orphans = orphans.iter().filter_map(|service| public_orphan(service));
     let containers = specs().map(|spec| &spec.task.container);
     let mounts = containers.flat_map(|it| it.mounts.iter().filter(|mount| it.files_at(&mount.target).is_none()));
     [
         section("Files", files),
-        section("Public", specs().filter_map(|spec| public(spec, deployed)).chain(on_host)),
+        section("Public", specs().filter_map(|spec| public(spec, deployed)).chain(on_host).chain(orphans)),
         section("Starts empty", mounts.filter_map(|mount| new_volume(stack, mount, deployed)).collect::<BTreeSet<_>>()),
         section("No backup", unprotected(stack, deployed)),
         section("Standby", standbys(stack, deployed)),

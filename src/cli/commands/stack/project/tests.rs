@@ -256,9 +256,12 @@ fn the_summary_names_what_is_public_new_and_left_out() {
         volumes: [./app:/a, ./pg:/b, rows:/c, old:/d, far:/e]}}\nvolumes: {rows: , old: , far: {external: true}}";
     let deployed = Deployed { volumes: [("shop_old".to_owned(), true)].into(), ..Deployed::default() };
     let (stack, plan) = project.plan(yaml, &deployed).unwrap();
+    let ports = json!([{"PublishedPort": 82, "Protocol": "tcp"}, {"PublishedPort": 83, "HostIP": "127.0.0.1"}]);
+    let orphan = json!({"Spec": {"Name": "shop_old"}, "Endpoint": {"Ports": ports}});
     assert_eq!(
-        super::super::summary::page(vec!["compose.yaml".to_owned()], &stack, &plan, &deployed),
-        "Files:        compose.yaml\nPublic:       web (5432/tcp)\nStarts empty: shop_dir-pg for ./pg, shop_rows\n\
+        super::super::summary::page(vec!["compose.yaml".to_owned()], &stack, &plan, &deployed, &[&orphan]),
+        "Files:        compose.yaml\nPublic:       web (5432/tcp), shop_old (82/tcp; not in the files)\n\
+         Starts empty: shop_dir-pg for ./pg, shop_rows\n\
          No backup:    far, shop_dir-pg, shop_old, shop_rows\nLeft out:     ./app/vendor\n"
     );
 }
@@ -270,7 +273,7 @@ fn the_summary_names_only_the_data_that_the_default_target_leaves_out() {
     let deployed = Deployed { has_default_target: true, ..Deployed::default() };
     let (mut stack, plan) = Project::with(&[]).plan(yaml, &deployed).unwrap();
     compose::defaults::complete(&mut stack, true).unwrap();
-    let page = super::super::summary::page(Vec::new(), &stack, &plan, &deployed);
+    let page = super::super::summary::page(Vec::new(), &stack, &plan, &deployed, &[]);
     assert!(page.contains("No backup:    /srv, shop_cache\n"), "{page}");
 }
 
@@ -505,4 +508,18 @@ fn the_volume_of_a_directory_can_have_a_name_of_its_own() {
     let top = "volumes: {dir-uploads: {name: old_dir-uploads}}";
     let outcome = Project::with(&[]).outcome("./uploads:/uploads", top, &Deployed::default());
     assert_eq!(outcome, "volume old_dir-uploads (absent here)");
+}
+
+#[test]
+fn only_a_service_that_says_nothing_of_itself_may_be_a_script() {
+    for (service, expected) in [
+        ("{image: x}", true),
+        ("{image: postgres, command: psql -f /import.sql}", true),
+        ("{image: postgres}", false),
+        ("{image: x, restart: on-failure}", false),
+        ("{image: x, ports: [80]}", false),
+    ] {
+        let (stack, _) = Project::with(&[]).plan(&format!("services: {{a: {service}}}"), &Deployed::default()).unwrap();
+        assert_eq!(stack.services[0].spec.compose.as_ref().unwrap().may_be_script, expected, "{service}");
+    }
 }

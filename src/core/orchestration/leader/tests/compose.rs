@@ -303,3 +303,39 @@ fn a_deploy_starts_a_service_that_has_failed_and_is_not_restarted() {
         assert_eq!(world.running(app).len(), running);
     }
 }
+
+/// Ends the service's task with this exit code, and tells whether another follows.
+fn is_restarted(world: &mut World, id: ServiceId, exit_code: i32) -> bool {
+    let task = world.only(id);
+    let container = Some(ContainerStatus { exit_code: Some(exit_code), ..ContainerStatus::default() });
+    let status = TaskStatus { state: TaskState::Failed, container, timestamp: world.now, ..TaskStatus::default() };
+    world.change(vec![crate::store::Change::TaskStatus { task: task.id, status }]);
+    world.pass(MINUTE);
+    !world.running(id).is_empty()
+}
+
+#[test]
+fn a_script_whose_first_run_fails_runs_again_only_with_the_next_deploy() {
+    let mut script = service("import:1", ServiceRole::Undeclared);
+    std::sync::Arc::make_mut(script.compose.as_mut().unwrap()).may_be_script = true;
+    let started = |spec: &ServiceSpec, age: Duration| {
+        let mut world = World::upgraded(1);
+        let [id] = deploy(&mut world, [spec.clone()]);
+        world.pass(age);
+        (world, id)
+    };
+    let (mut world, id) = started(&script, MINUTE);
+    assert!(!is_restarted(&mut world, id, 1));
+    assert!(problems(&world).concat().contains("its first run failed"), "{:?}", problems(&world));
+    deploy(&mut world, [script.clone()]);
+    world.pass(MINUTE);
+    assert_eq!(world.running(id).len(), 1);
+
+    let (mut world, id) = started(&script, MINUTE);
+    assert!(is_restarted(&mut world, id, 137), "it was killed");
+    assert!(is_restarted(&mut world, id, 1), "it is no first run");
+    let (mut world, id) = started(&script, 11 * MINUTE);
+    assert!(is_restarted(&mut world, id, 1), "it has run like a server");
+    let (mut world, id) = started(&service("worker:1", ServiceRole::Undeclared), MINUTE);
+    assert!(is_restarted(&mut world, id, 1), "its file asks for it");
+}
