@@ -5,7 +5,7 @@ pub mod replicas;
 
 use crate::NodeId;
 use crate::model::*;
-use crate::spec::{host_paths, is_singleton, placed_sources, volume_ids};
+use crate::spec::{host_paths, is_singleton, placed_sources, stays_together, volume_ids};
 use crate::store::View;
 use std::path::Path;
 use std::sync::Arc;
@@ -13,15 +13,6 @@ use std::sync::Arc;
 /// Whether it is placed with its project. One that asks to be spread has storage that its nodes share, or no need of it.
 pub fn can_join(service: &Service) -> bool {
     !service.removing && stays_together(&service.spec)
-}
-
-/// [`can_join`], for a spec that need not be stored.
-pub fn stays_together(spec: &ServiceSpec) -> bool {
-    let placement = &spec.task.placement;
-    let has_host_port = spec.endpoint.ports.iter().any(|port| port.mode == PublishMode::Host);
-    let is_spread =
-        !is_singleton(spec) && (has_host_port || placement.max_replicas_per_node > 0 || !placement.spread.is_empty());
-    spec.compose.is_some() && !spec.mode.is_global() && !is_spread
 }
 
 /// The nodes of [`Service::path_nodes`] for the paths that it mounts now.

@@ -167,12 +167,20 @@ pub fn host_node(view: &View, task: &Task) -> Option<NodeId> {
 
 /// Whether the task stays down while the node of its host directory is lost.
 ///
-/// Under `stack deploy` it is replaced elsewhere, as in Docker, unless it also has a volume. That volume reaches another
-/// node only by a restore, which must not pass for a recovery of all its data. With a standby, the user has chosen to go
-/// on without the host.
+/// Under `stack deploy` it is replaced elsewhere, as in Docker, unless the directory holds a database or the task also has
+/// a volume. That volume reaches another node only by a restore, which must not pass for a recovery of all its data. With
+/// a standby, the user has chosen to go on without the host.
 pub fn waits_for_host(view: &View, task: &Task) -> bool {
     let is_recorded = |claim: &Claim| view.volume(claim.id).is_some_and(|record| record.promoted.is_none());
-    task.spec.container.keep_data || claims(view, task).iter().any(is_recorded)
+    task.spec.container.keep_data || claims(view, task).iter().any(is_recorded) || has_unfenced_database(task)
+}
+
+/// Whether the task keeps a database in a host directory, and has no lease. Elsewhere it would start empty, or, if the
+/// hosts share that directory, beside a server that may still run.
+fn has_unfenced_database(task: &Task) -> bool {
+    let mut directories = crate::database::directories(&task.spec.container);
+    task.spec.lease().is_none()
+        && directories.any(|(mount, engine)| !engine.may_be_cache() && spec::host_path(mount).is_some())
 }
 
 /// A project's further replicas join the first one, since only its node has the directory. Replicas that an earlier
@@ -240,6 +248,7 @@ pub fn stays_with_data(view: &View, task: &Task) -> bool {
             .iter()
             .any(|member| !claims(view, member).is_empty() || host_node(view, member).is_some())
         || host_node(view, task).is_some()
+        || view.service(task.service).is_some_and(|service| replicas::share_directory(view, service))
         || placed_volumes(task).any(|one| view.volume(one.id).is_some_and(|record| Some(record.node) == task.node))
 }
 
@@ -306,13 +315,12 @@ pub fn live_writers<'a>(view: &'a View, name: &'a str) -> impl Iterator<Item = &
     users(view, name).map(|task| &**task).filter(|task| is_live(task)).filter(writes)
 }
 
-/// Whether the volume's move may put its copy in place. A restore that a user has asked for does not wait for the tasks of
-/// a lost node, and a promotion that a user has asked for waits only for those with a lease.
+/// Whether the volume's move may put its copy in place. A restore or a promotion that a user has asked for waits for
+/// the tasks of a lost node only if they have a lease, whose end stops them.
 pub fn is_ready_for_cutover(view: &View, name: &str) -> bool {
     let is_given_up = |record: &Arc<Volume>| {
-        let must_wait = record.promotion().is_some_and(|promotion| {
-            live_writers(view, name).any(|task| promotion.is_automatic || task.spec.lease().is_some())
-        });
+        let is_automatic = record.promotion().is_some_and(|promotion| promotion.is_automatic);
+        let must_wait = live_writers(view, name).any(|task| is_automatic || task.spec.lease().is_some());
         record.restore().is_some() && view.is_node_lost(record.node) && !must_wait
     };
     is_idle(view, name) || view.volume_by_name(name).is_some_and(is_given_up)

@@ -168,6 +168,20 @@ fn a_copy_that_has_fallen_behind_is_reported_and_left_to_a_user() {
 }
 
 #[test]
+fn a_restore_waits_for_the_lease_of_a_lost_node() {
+    let mut scene = Scene::new(Some(120 * SECOND));
+    scene.lose_source();
+    let old = scene.view().volume_by_name("data").unwrap().clone();
+    let source = RestoreSource { target: "s3".into(), volume: "data".into(), snapshot: "1".into(), standby: None };
+    let to = old.standby_copy().unwrap().node;
+    let moving = Some(VolumeMove { to, phase: MovePhase::Cutover, started: scene.now(), restore: Some(source) });
+    scene.change(Change::Replace(Volume { moving, ..(*old).clone() }.into()));
+    assert!(!crate::volume::is_ready_for_cutover(&scene.view(), "data"));
+    scene.end_lease();
+    assert!(crate::volume::is_ready_for_cutover(&scene.view(), "data"));
+}
+
+#[test]
 fn a_manual_promotion_waits_for_a_lease_unless_the_host_is_said_to_be_off() {
     let is_ready = |scene: &Scene| crate::volume::is_ready_for_cutover(&scene.view(), "data");
     let host_off = |scene: &Scene| promotion::with_host_off(&scene.view(), &scene.group(), scene.now());

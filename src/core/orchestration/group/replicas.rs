@@ -5,13 +5,27 @@
 
 use crate::model::{Service, ServiceSpec, Task, TaskState, Volume};
 use crate::store::{ObjectRef, View};
-use crate::{NodeId, VolumeId, copies, feature, group, spec, template, volume};
+use crate::{NodeId, ServiceId, VolumeId, copies, feature, spec, template, volume};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// Whether it has several replicas that expect to be on one host.
+fn expect_one_host(spec: &ServiceSpec) -> bool {
+    spec::stays_together(spec) && spec.task.container.keep_data && !spec::is_singleton(spec)
+}
+
+/// Whether the replicas can write to one directory, and so are placed together. That includes a directory with the
+/// project's files, since any replica may begin to store uploads there.
+pub fn share_directory(view: &View, service: &Service) -> bool {
+    let spec = &service.spec;
+    let on_host = || expect_one_host(spec) && spec::host_paths(&spec.task.container).any(|(mount, _)| !mount.read_only);
+    feature::level(view) >= 5 && !spec.mode.is_job() && (on_host() || shared_sources(spec).next().is_some())
+}
 
 /// The volumes that all of the service's replicas write to, by their names in the spec. None if it has one replica, or
 /// asks to be spread.
 pub fn shared_sources(spec: &ServiceSpec) -> impl Iterator<Item = &str> {
-    let applies = group::stays_together(spec) && spec.task.container.keep_data && !spec::is_singleton(spec);
+    let applies = expect_one_host(spec);
     spec::written_sources(&spec.task.container).filter(move |name| applies && !template::task::is_template(name))
 }
 
@@ -35,14 +49,17 @@ pub fn binds_any(view: &View, name: &str) -> bool {
 /// Whether several replicas have used the volume, and its users are not all on the node of its data.
 fn is_split(view: &View, id: VolumeId, record: Option<&Volume>) -> bool {
     let released = view.released_volume(id).map_or(&[][..], |old| &old.released);
-    let has_used = |task: &Task| !released.contains(&task.id) && (volume::is_live(task) || volume::has_started(task));
-    // A slot counts where its last task was, so that an update or a reboot does not look like the end of the split.
-    let mut tasks: Vec<_> = view.tasks_of_volume(id).filter(|task| task.slot != 0 && has_used(task)).collect();
-    tasks.retain(|task| task.job_iteration.is_none() && task.desired < TaskState::Remove);
-    tasks.sort_by_key(|task| task.meta.created.index);
-    let slots: BTreeMap<_, NodeId> =
-        tasks.iter().filter_map(|task| Some(((task.service, task.slot), task.node?))).collect();
+    let slots = last_nodes(view.tasks_of_volume(id).filter(|task| !released.contains(&task.id)));
     let services: BTreeSet<_> = slots.keys().map(|(service, _)| service).collect();
     let nodes: BTreeSet<NodeId> = slots.values().copied().chain(record.map(|record| record.node)).collect();
     slots.len() > services.len() && nodes.len() > 1
+}
+
+/// The node of each slot's last task, so that an update or a reboot does not look like the end of a split.
+pub fn last_nodes<'a>(tasks: impl Iterator<Item = &'a Arc<Task>>) -> BTreeMap<(ServiceId, u64), NodeId> {
+    let mut tasks: Vec<_> =
+        tasks.filter(|task| task.slot != 0 && (volume::is_live(task) || volume::has_started(task))).collect();
+    tasks.retain(|task| task.job_iteration.is_none() && task.desired < TaskState::Remove);
+    tasks.sort_by_key(|task| task.meta.created.index);
+    tasks.iter().filter_map(|task| Some(((task.service, task.slot), task.node?))).collect()
 }

@@ -5,11 +5,12 @@ use super::nodes::NodeInfo;
 use super::place::takes;
 use super::table::NodeTable;
 use super::volumes::Binding;
+use crate::group::replicas;
 use crate::model::{Service, Task};
 use crate::store::View;
 use crate::store::images::Parts;
 use crate::{NodeId, ServiceId, group, volume};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// What one pass knows of the groups.
@@ -27,6 +28,7 @@ impl<'a> Groups<'a> {
         let members = self.members.entry(service.id).or_insert_with(|| group::of(view, service));
         group::needs_manager(&service.spec)
             || !group::path_nodes(service).is_empty()
+            || replicas::share_directory(view, service)
             || members.iter().any(|member| is_local(view, member))
     }
 
@@ -53,12 +55,20 @@ impl<'a> Groups<'a> {
 
     /// The node that another member has taken. The task waits for room there, since elsewhere it would split the group.
     pub fn binding(&self, view: &View, task: &Task) -> Option<Binding> {
-        let members = Some(self.members(task)).filter(|members| members.len() > 1)?;
+        let members = self.members(task);
         let can_go = |id: &NodeId| {
             volume::obstacle(view, *id).is_none() && view.node(*id).is_some_and(|node| fits(&task.spec.placement, node))
         };
-        let node = self.nodes_of(view, members).into_iter().find(can_go)?;
-        Some(Binding::To(node, format!("what it shares with {}", members[1].spec.name)))
+        if let Some(other) = members.get(1) {
+            let node = self.nodes_of(view, members).into_iter().find(can_go)?;
+            return Some(Binding::To(node, format!("what it shares with {}", other.spec.name)));
+        }
+        let service = members.first().filter(|service| replicas::share_directory(view, service))?;
+        let taken = replicas::last_nodes(view.tasks_of_service(service.id)).into_values();
+        let mut taken: BTreeSet<NodeId> = taken.chain(self.placed.get(&service.id).copied()).filter(can_go).collect();
+        // Replicas that are spread already have data in several places, and gathering them would hide some.
+        let node = taken.pop_first().filter(|_| taken.is_empty())?;
+        Some(Binding::To(node, "the directory that its replicas share".to_owned()))
     }
 
     /// A node that takes the whole group: one with the project's other data if possible, so that the project depends on
@@ -71,9 +81,9 @@ impl<'a> Groups<'a> {
             others.clear();
         }
         let whole = as_whole(task, members);
-        let replicas = if group::replica_volumes(members[0]).next().is_some() { &members[..1] } else { &[] };
+        let own = if group::replica_volumes(members[0]).next().is_some() { &members[..1] } else { &[] };
         let mut known =
-            self.nodes_of(view, replicas).into_iter().chain(self.nodes_of(view, &others)).chain(task.preferred_node);
+            self.nodes_of(view, own).into_iter().chain(self.nodes_of(view, &others)).chain(task.preferred_node);
         let limits: Vec<_> = members.iter().map(|it| group::path_nodes(it)).filter(|nodes| !nodes.is_empty()).collect();
         let suits = |info: &NodeInfo| limits.iter().all(|nodes| nodes.contains(&info.id())) && takes(info, &whole);
         known.find(|id| nodes.get(*id).is_some_and(suits)).or_else(|| {

@@ -96,7 +96,7 @@ impl NewHomes {
         let mut homes = homes.into_iter();
         let Some((name, node)) = homes.next().or_else(|| sharers_data(view, task, claims)) else {
             let node = volume::host_node(view, task).filter(|_| task.node.is_none());
-            let obstacle = |node| volume::obstacle(view, node).filter(|_| task.spec.container.keep_data);
+            let obstacle = |node| volume::obstacle(view, node).filter(|_| volume::waits_for_host(view, task));
             return node.map_or(Binding::Free, |node| match obstacle(node) {
                 None => Binding::To(node, "its host directory".to_owned()),
                 Some(obstacle) => Binding::Wait(waiting_for_host(view, task, node, obstacle)),

@@ -99,7 +99,8 @@ fn risks(view: &View, spec: &ServiceSpec) -> BTreeSet<String> {
     for mount in &spec.task.container.mounts {
         match (&mount.source, shared_name(spec, mount)) {
             (_, Some(name)) if spec.task.container.has_files_in(name) => {
-                found.extend((!mount.read_only && spec::most_tasks(spec) > 1).then(|| {
+                let is_spread = spec::most_tasks(spec) > 1 && !spec::stays_together(spec);
+                found.extend((!mount.read_only && is_spread).then(|| {
                     format!(
                         "tasks on different nodes do not see what the others write to {}; if they only read it, mount \
                          it with :ro",

@@ -79,6 +79,15 @@ pub fn is_singleton(spec: &ServiceSpec) -> bool {
     most_tasks(spec) == 1
 }
 
+/// Whether it is a project's service that does not ask to be spread.
+pub fn stays_together(spec: &ServiceSpec) -> bool {
+    let placement = &spec.task.placement;
+    let has_host_port = spec.endpoint.ports.iter().any(|port| port.mode == PublishMode::Host);
+    let is_spread =
+        !is_singleton(spec) && (has_host_port || placement.max_replicas_per_node > 0 || !placement.spread.is_empty());
+    spec.compose.is_some() && !spec.mode.is_global() && !is_spread
+}
+
 /// How many tasks the service may have at once.
 pub fn most_tasks(spec: &ServiceSpec) -> u64 {
     match spec.mode {
@@ -110,6 +119,27 @@ pub fn host_path(mount: &Mount) -> Option<String> {
     };
     let is_system = path == "/" || SYSTEM.iter().any(|system| std::path::Path::new(&path).starts_with(system));
     (!is_system && !is_docker_socket(&path) && !is_node_socket(&path)).then_some(path)
+}
+
+/// Directories of the host itself, which agents and desktop programs of several projects mount.
+const HOST_DIRECTORIES: [&str; 12] = [
+    "/lib/modules",
+    "/run",
+    "/run/dbus",
+    "/run/udev",
+    "/tmp",
+    "/tmp/.X11-unix",
+    "/var/lib/docker",
+    "/var/lib/docker/containers",
+    "/var/lib/docker/volumes",
+    "/var/log",
+    "/var/run",
+    "/var/run/dbus",
+];
+
+/// Whether the path belongs to the host or to one of its daemons, and so holds no project's data.
+pub fn belongs_to_host(path: &str) -> bool {
+    HOST_DIRECTORIES.contains(&path) || path.ends_with(".sock")
 }
 
 /// The mounts that have a [`host_path`] and do not opt out of placement.

@@ -49,8 +49,8 @@ pub use host::host_access;
 pub use ignored::{ignored_in_cluster, ignored_in_network, ignored_in_service};
 pub(crate) use image::is_reference;
 pub use local_volumes::{
-    LocalVolume, host_path, host_paths, is_opted_out, is_singleton, local_volumes, most_tasks, placed_sources,
-    stamped_volumes, volume_ids, writes_host_directory, written_sources,
+    LocalVolume, belongs_to_host, host_path, host_paths, is_opted_out, is_singleton, local_volumes, most_tasks,
+    placed_sources, stamped_volumes, stays_together, volume_ids, writes_host_directory, written_sources,
 };
 pub use log::{log_driver, log_values, unheeded_log_options};
 pub use mounts::{is_tmpfs_option, mounts};

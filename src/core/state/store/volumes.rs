@@ -94,8 +94,17 @@ pub(super) fn new_host_node(view: &View, task: TaskId) -> Option<(ServiceId, Nod
     let task = view.task(task).filter(|task| spec::writes_host_directory(&task.spec.container))?;
     let service = view.service(task.service).filter(|service| service.host_node != task.node)?;
     let has_run = matches!(task.status.state, TaskState::Running | TaskState::Complete) || task.can_serve_unchecked();
-    (has_run && task.is_wanted() && spec::is_singleton(&service.spec) && feature::level(view) >= 3)
-        .then_some((service.id, task.node?))
+    let has_one_node = match spec::is_singleton(&service.spec) {
+        true => feature::level(view) >= 3,
+        false => {
+            let mut replicas = view.tasks_of_service(service.id).filter(|other| other.is_wanted());
+            feature::level(view) >= 5
+                && task.spec.container.keep_data
+                && spec::stays_together(&service.spec)
+                && replicas.all(|other| other.node == task.node)
+        }
+    };
+    (has_run && task.is_wanted() && has_one_node).then_some((service.id, task.node?))
 }
 
 /// The services whose [`Service::host_disk`] has become known, or is now that of another node, each with its old node,

@@ -42,7 +42,7 @@ fn the_users_of_a_host_directory_stay_with_its_writer_and_a_split_is_reported() 
     let home = nodes(&mut world, &[web]);
     let [cdn, api] = deploy(
         &mut world,
-        [mounting("cdn", 2, &["/srv/media/img:ro"]), mounting("api", 2, &["/etc/localtime", "/srv/me"])],
+        [mounting("cdn", 2, &["/srv/media/img:ro"]), mounting("api", 2, &["/etc/localtime", "/srv/me:ro"])],
     );
     assert_eq!((nodes(&mut world, &[cdn]), nodes(&mut world, &[api]).len()), (home.clone(), 2));
     for availability in [Availability::Drain, Availability::Active] {
@@ -166,7 +166,7 @@ fn a_group_starts_on_the_node_that_has_its_host_path() {
     let cases: [(&[PathContent], &[u128], &str); 5] = [
         (&[Absent, EmptyDirectory, Data], &[3], ""),
         (&[Absent, EmptyDirectory, Absent], &[2], ""),
-        (&[Data, Data, Data], &[1, 2, 3], ""),
+        (&[Data, Data, Data], &[1, 2, 3], "/srv/pg has data on host1 and host2 and host3"),
         (&[Absent, Data, Data], &[2, 3], "/srv/pg has data on host2 and host3"),
         (&[Absent, Absent], &[1, 2, 3], "cannot tell whether host3 has /srv/pg"),
     ];
@@ -255,7 +255,7 @@ fn replicas_stay_with_a_volume_that_they_share_however_they_came_to_be() {
 }
 
 #[test]
-fn replicas_with_a_cache_or_only_project_files_go_anywhere() {
+fn replicas_with_a_cache_or_read_only_project_files_go_anywhere() {
     let mut cached = mounting("web", 3, &["cache"]);
     if let MountSource::Volume { labels, .. } = &mut cached.task.container.mounts[0].source {
         labels.insert(LABEL_PLACEMENT.to_owned(), PLACEMENT_ANY.to_owned());
@@ -264,15 +264,18 @@ fn replicas_with_a_cache_or_only_project_files_go_anywhere() {
     let [web] = deploy(&mut world, [cached]);
     assert_eq!(nodes(&mut world, &[web]).len(), 3);
 
-    for (content, count) in [(CopyContent::Empty, 3), (CopyContent::Data, 1)] {
+    for (content, read_only, count) in
+        [(CopyContent::Empty, true, 3), (CopyContent::Empty, false, 1), (CopyContent::Data, false, 1)]
+    {
         let mut world = World::upgraded(3);
         let mut spec = mounting("web", 1, &[]);
         spec.task.container = with_files("web").task.container;
+        spec.task.container.mounts[0].read_only = read_only;
         let [web] = deploy(&mut world, [spec]);
         let home = nodes(&mut world, &[web])[0];
         report(&mut world, home, "files", content);
         world.update(web, |spec| spec.mode = ServiceMode::Replicated { replicas: 3 });
-        assert_eq!(nodes(&mut world, &[web]).len(), count, "{content:?}");
+        assert_eq!(nodes(&mut world, &[web]).len(), count, "{content:?} {read_only}");
     }
 }
 
@@ -318,4 +321,38 @@ fn further_replicas_stay_with_the_host_directory_of_the_first() {
     assert_eq!((nodes(&mut world, &[web]), world.running(web).len()), (home.clone(), 3));
     world.edit_node(home[0], |node| node.spec.availability = Availability::Drain);
     assert_eq!(nodes(&mut world, &[web]), home);
+}
+
+#[test]
+fn replicas_that_write_to_a_host_directory_start_on_one_node_and_wait_for_it() {
+    let mut world = World::upgraded(3);
+    let [web] = deploy(&mut world, [mounting("web", 3, &["/srv/media"])]);
+    let home = nodes(&mut world, &[web]);
+    assert_eq!((home.len(), world.running(web).len()), (1, 3));
+    world.node_state(home[0], NodeState::Down);
+    world.pass(10 * MINUTE);
+    assert!(world.tasks(web).iter().all(|task| task.node.is_none_or(|node| node.0 == home[0])));
+}
+
+#[test]
+fn replicas_that_have_a_host_directory_on_several_nodes_are_not_gathered() {
+    let mut world = World::upgraded(2);
+    let [web] = deploy(&mut world, [ServiceSpec { compose: None, ..mounting("web", 2, &["/srv/media"]) }]);
+    assert_eq!(nodes(&mut world, &[web]), [1, 2]);
+    deploy(&mut world, [mounting("web", 2, &["/srv/media"])]);
+    world.update(web, |spec| spec.task.force_update += 1);
+    assert_eq!(nodes(&mut world, &[web]), [1, 2]);
+}
+
+#[test]
+fn replicas_that_have_not_written_to_their_project_files_fail_over_together() {
+    let mut world = World::upgraded(3);
+    let mut spec = mounting("web", 3, &[]);
+    spec.task.container = with_files("web").task.container;
+    let [web] = deploy(&mut world, [spec]);
+    let home = nodes(&mut world, &[web]);
+    report(&mut world, home[0], "files", CopyContent::Empty);
+    world.edit_node(home[0], |node| node.spec.availability = Availability::Drain);
+    let next = nodes(&mut world, &[web]);
+    assert!(home.len() == 1 && next.len() == 1 && next != home, "{home:?} {next:?}");
 }

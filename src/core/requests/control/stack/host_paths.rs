@@ -88,7 +88,10 @@ fn locate(
         let silent = all.iter().find(|node| content(node).is_none() && best != Some(PathContent::Data));
         let unclear = |doubt| Hazard::of(spec, Harm::HostPathUnclear { path: path.clone(), doubt });
         hazards.extend(silent.map(|node| unclear(PathDoubt::Unanswered(view.node_name(*node)))));
-        if all.iter().filter_map(content).min() == best {
+        // What every host has of its own is no doubt about where the project's data is.
+        let is_contested = !is_read_only && best == Some(PathContent::Data) && !spec::belongs_to_host(&path);
+        let is_everywhere = all.iter().filter_map(content).min() == best;
+        if is_everywhere && !is_contested {
             continue;
         }
         let having: Vec<NodeId> = all.iter().copied().filter(|node| content(node) == best).collect();
@@ -98,8 +101,11 @@ fn locate(
             hazards.push(unclear(PathDoubt::ApartFromOtherPath(names)));
             continue;
         }
-        if both.len() > 1 && !is_read_only && best == Some(PathContent::Data) && spec::is_singleton(spec) {
+        if both.len() > 1 && is_contested {
             hazards.push(unclear(PathDoubt::SeveralCopies(names.clone())));
+        }
+        if is_everywhere {
+            continue;
         }
         tracing::info!(service = spec.name, path, nodes = names, "only some nodes have a host path");
         chosen = both;
