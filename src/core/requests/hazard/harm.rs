@@ -40,6 +40,7 @@ codes! {
     RouteOpen = "route-open",
     SecondServer = "second-server",
     SecretReverted = "secret-reverted",
+    SnapshotsDeleted = "snapshots-deleted",
     VariableMissing = "variable-missing",
     VolumeMissing = "volume-missing",
 }
@@ -52,7 +53,7 @@ impl Code {
     /// Whether a stack token may not accept it. A guard or a rotation may be an administrator's, and shared data is
     /// another stack's.
     pub fn needs_administrator(self) -> bool {
-        matches!(self, Self::GuardRemoved | Self::SecretReverted | Self::DataShared)
+        matches!(self, Self::GuardRemoved | Self::SnapshotsDeleted | Self::SecretReverted | Self::DataShared)
     }
 }
 
@@ -65,9 +66,10 @@ pub enum Harm {
         data: Data,
         from: Option<String>,
     },
-    /// A service of `stack deploy` would become a project's, whose anonymous volumes are new ones.
+    /// A task would be replaced, and its anonymous volume deleted. `engine` is that of the database in it.
     AnonymousDataLeftBehind {
         target: String,
+        engine: Option<Engine>,
     },
     /// A stack without services would start on empty volumes, and not mount this one of its own.
     VolumeLeftBehind {
@@ -114,6 +116,9 @@ pub enum Harm {
     SecretReverted {
         secret: String,
     },
+    SnapshotsDeleted {
+        volume: String,
+    },
     /// `file` is the env file that had them.
     VariableMissing {
         names: Vec<String>,
@@ -151,6 +156,7 @@ impl Harm {
             Self::RouteOpen { .. } => Code::RouteOpen,
             Self::SecondServer { .. } => Code::SecondServer,
             Self::SecretReverted { .. } => Code::SecretReverted,
+            Self::SnapshotsDeleted { .. } => Code::SnapshotsDeleted,
             Self::VariableMissing { .. } => Code::VariableMissing,
             Self::VolumeMissing { .. } => Code::VolumeMissing,
         }
@@ -165,7 +171,11 @@ impl Harm {
             Self::DataLeftBehind { data: Data::Path(path), .. } => {
                 format!("mount {path} again, or first copy it into the new volume with \"swarm volume import\"")
             }
-            Self::AnonymousDataLeftBehind { target } => format!(
+            // A copy of a running server's files would not open.
+            Self::AnonymousDataLeftBehind { target, engine: Some(_) } => {
+                format!("dump the database first, and load the dump once a named volume is mounted at {target}")
+            }
+            Self::AnonymousDataLeftBehind { target, engine: None } => format!(
                 "save it with \"swarm cp\", load it into a named volume with \"swarm volume import\", and mount that at {target}"
             ),
             Self::VolumeLeftBehind { volume } => {
@@ -212,6 +222,7 @@ impl Harm {
                 "let only one of them start a server there, or mount it read-only in the other".to_owned()
             }
             Self::SecretReverted { .. } => "deploy with the secret's current value".to_owned(),
+            Self::SnapshotsDeleted { .. } => "give its x-backup the earlier keep again".to_owned(),
             Self::VariableMissing { file: None, .. } => {
                 "copy .env here or set the variables; NAME= gives an empty value".to_owned()
             }
@@ -234,7 +245,7 @@ impl fmt::Display for Harm {
             Self::DataLeftBehind { target, data, from: Some(from) } => {
                 write!(f, "{target} would start empty, and the data that {from} has there stays in {data}")
             }
-            Self::AnonymousDataLeftBehind { target } => {
+            Self::AnonymousDataLeftBehind { target, .. } => {
                 write!(
                     f,
                     "{target} would start empty, and its data would be deleted with the old task's anonymous volume"
@@ -296,6 +307,9 @@ impl fmt::Display for Harm {
             }
             Self::SecretReverted { secret } => {
                 write!(f, "this would bring back a value of secret {secret} that has been replaced")
+            }
+            Self::SnapshotsDeleted { volume } => {
+                write!(f, "volume {volume} would keep fewer snapshots, and its next backup would delete the others")
             }
             Self::VariableMissing { names, file: None } => {
                 write!(f, "these variables were set for the last deploy and are not set now: {}", names.join(", "))

@@ -3,11 +3,13 @@
 
 use super::data::may_have_data;
 use super::{Data, Harm, Hazard, ProjectDeploy, Proposal};
+use crate::database::{self, Engine};
 use crate::model::*;
 use crate::store::View;
 use crate::store::images::Parts;
-use crate::{copies, database, spec};
-use std::collections::BTreeSet;
+use crate::{copies, plan, spec};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// The local volume of the mount, for the first slot. A cache that may go anywhere is none.
 fn volume_of(container: &ContainerSpec, mount: &Mount) -> Option<String> {
@@ -63,33 +65,74 @@ pub(crate) fn of_update(view: &View, old: &Service, new: &ServiceSpec) -> Vec<Ha
     };
     let mut harms: Vec<Harm> = before.mounts.iter().filter_map(left).collect();
     if after.keep_data && !before.keep_data {
-        let targets = anonymous_targets(view, old).into_iter();
-        let is_filled =
-            |target: &String| mount_at(&after, target).is_some_and(|mount| !starts_empty(view, &after, mount));
-        harms
-            .extend(targets.filter(|target| !is_filled(target)).map(|target| Harm::AnonymousDataLeftBehind { target }));
+        let tasks = view.tasks_of_service(old.id).filter(|task| task.is_wanted());
+        harms.extend(of_anonymous_volumes(view, tasks, &after));
     }
     harms
 }
 
-/// Where the service's running tasks have anonymous volumes.
-fn anonymous_targets(view: &View, service: &Service) -> BTreeSet<String> {
-    let mut targets = BTreeSet::new();
-    for task in view.tasks_of_service(service.id).filter(|task| task.is_wanted()) {
-        let is_anonymous =
-            |mount: &&Mount| matches!(&mount.source, MountSource::Volume { name, .. } if name.is_empty());
-        let mounts = task.spec.container.mounts.iter().filter(is_anonymous);
-        targets.extend(mounts.map(|mount| mount.target.clone()));
-        targets.extend(task.status.image_volumes.iter().cloned());
-    }
-    targets
+/// What is deleted with these tasks, unless the container that follows them has been given a copy.
+fn of_anonymous_volumes<'a>(
+    view: &View,
+    tasks: impl Iterator<Item = &'a Arc<Task>>,
+    after: &ContainerSpec,
+) -> Vec<Harm> {
+    let found: BTreeMap<_, _> = tasks.flat_map(|task| anonymous_volumes(task)).collect();
+    let is_filled = |target: &str| {
+        let is_lasting = |mount: &&Mount| !is_anonymous(mount) && !matches!(mount.source, MountSource::Tmpfs { .. });
+        mount_at(after, target).filter(is_lasting).is_some_and(|mount| !starts_empty(view, after, mount))
+    };
+    let lost = found.into_iter().filter(|(target, _)| !is_filled(target));
+    lost.map(|(target, engine)| Harm::AnonymousDataLeftBehind { target: target.clone(), engine }).collect()
 }
 
-/// Only those of projects: `stack deploy` starts empty as Docker does, with a warning.
+fn is_anonymous(mount: &Mount) -> bool {
+    mount.source.volume_name() == Some("")
+}
+
+/// Where the task has anonymous volumes, each with the database that keeps its data there.
+pub(super) fn anonymous_volumes(task: &Task) -> impl Iterator<Item = (&String, Option<Engine>)> {
+    let container = &task.spec.container;
+    let mounted = container.mounts.iter().filter(|mount| is_anonymous(mount)).map(|mount| &mount.target);
+    let of_image = task.status.image_volumes.iter().filter(|path| mount_at(container, path).is_none());
+    mounted.chain(of_image).map(|target| (target, lasting_database(container, target)))
+}
+
+/// The engine of the server that keeps its data at `target`, unless that may be a cache.
+fn lasting_database(container: &ContainerSpec, target: &str) -> Option<Engine> {
+    database::engine_in(container, target).filter(|engine| !engine.may_be_cache() && engine.is_started_by(container))
+}
+
+/// `stack deploy` and Docker's clients start empty as Docker does, with a warning, unless that loses a database.
+fn of_databases(proposal: &Proposal<'_>, old: &Service, new: &Service) -> Vec<Harm> {
+    let view = proposal.before;
+    let is_replaced = |task: &&Arc<Task>| {
+        task.is_wanted()
+            && task.job_iteration.is_none()
+            && task.up_since.is_some()
+            && plan::is_current(view, old, task)
+            && !plan::is_current(&proposal.after, new, task)
+    };
+    let replaced = view.tasks_of_service(old.id).filter(is_replaced);
+    let mut harms = of_update(view, old, &new.spec);
+    harms.extend(of_anonymous_volumes(view, replaced, &new.spec.task.container));
+    harms.retain(|harm| match harm {
+        Harm::DataLeftBehind { target, .. } => lasting_database(&old.spec.task.container, target).is_some(),
+        Harm::AnonymousDataLeftBehind { engine, .. } => engine.is_some(),
+        _other => false,
+    });
+    harms.dedup();
+    harms
+}
+
 pub(super) fn hazards(proposal: &Proposal<'_>, deploy: Option<&ProjectDeploy>) -> Vec<Hazard> {
     let mut found = Vec::new();
-    for (old, new) in proposal.updates().filter(|(_, new)| new.spec.compose.is_some()) {
-        found.extend(of_update(proposal.before, old, &new.spec).into_iter().map(|harm| Hazard::of(&new.spec, harm)));
+    for (old, new) in proposal.updates() {
+        let harms = match new.spec.compose {
+            Some(_) => of_update(proposal.before, old, &new.spec),
+            None => of_databases(proposal, old, new),
+        };
+        found.extend(harms.into_iter().map(|harm| Hazard::of(&new.spec, harm)));
     }
     if let Some(deploy) = deploy {
         found.extend(of_renamed_services(proposal, deploy));

@@ -143,16 +143,18 @@ pub fn added(before: &View, txns: &[Txn], evidence: &Evidence) -> Vec<Hazard> {
 }
 
 /// Another value of a guard is an edit that somebody has made on purpose. A guard that is gone may be an oversight, a
-/// bad merge or an old checkout.
+/// bad merge or an old checkout. So may a shorter retention, which cannot be taken back once it has been applied.
 fn removed_guards(proposal: &Proposal<'_>) -> Vec<Hazard> {
     let weakened = guard::weakened(proposal.before, proposal.txns).into_iter();
     let hazard = |Weakening { service, stack, loss, removed }: Weakening| {
-        if let Loss::Backup { volume, how: BackupLoss::Ended } = &loss
-            && !needs_backup(&proposal.after, &service, volume)
-        {
-            return None;
-        }
-        Some(Hazard { stack, service, harm: Harm::GuardRemoved(removed?) })
+        let harm = match loss {
+            Loss::Backup { volume, how: BackupLoss::Retention } => Harm::SnapshotsDeleted { volume },
+            Loss::Backup { volume, how: BackupLoss::Ended } if !needs_backup(&proposal.after, &service, &volume) => {
+                return None;
+            }
+            Loss::Backup { .. } | Loss::Route { .. } => Harm::GuardRemoved(removed?),
+        };
+        Some(Hazard { stack, service, harm })
     };
     weakened.filter_map(hazard).collect()
 }

@@ -3,7 +3,8 @@
 use super::left_behind::volumes_with_data;
 use super::standing::open_networks;
 use super::{Harm, Hazard, ProjectDeploy, Proposal};
-use crate::model::{ProjectSource, Stack};
+use crate::model::{ProjectSource, Service, Stack};
+use crate::store::Change;
 use serde::{Deserialize, Serialize};
 
 /// What only the client knows of a deploy: the field `Source` of its request.
@@ -34,7 +35,9 @@ pub(super) fn hazards(proposal: &Proposal<'_>, deploy: &ProjectDeploy) -> Vec<Ha
         if !deploy.is_by_token {
             harms.extend(missing_files(last, &report.source));
         }
-        harms.extend(missing_variables(proposal, last, report));
+        if !is_repair(proposal) {
+            harms.extend(missing_variables(proposal, last, report));
+        }
     }
     if stack.is_none() && !report.is_stack_named {
         let original =
@@ -80,6 +83,24 @@ fn missing_files(last: &ProjectSource, now: &ProjectSource) -> Vec<Harm> {
     let missing = needed.map(|(_, file)| &file.path).filter(|path| now.files.iter().all(|file| file.path != **path));
     // A pasted file has no name.
     missing.filter(|_| !now.files.is_empty()).map(|path| Harm::FileMissing { path: path.clone() }).collect()
+}
+
+/// Whether the deploy only takes back updates that have failed, as after a mistyped `TAG=...`.
+fn is_repair(proposal: &Proposal<'_>) -> bool {
+    let takes_back = |(old, new): (&Service, &Service)| {
+        let has_failed = old.update_status.as_ref().is_some_and(|status| status.completed.is_none());
+        let mut earlier = old.previous_spec.iter().filter(|_| has_failed).map(|previous| (**previous).clone());
+        earlier.any(|mut previous| {
+            previous.task.force_update = new.spec.task.force_update;
+            previous == *new.spec
+        })
+    };
+    let mut changes = proposal.txns.iter().flat_map(|txn| &txn.changes);
+    let changes_content = changes.any(|change| matches!(change, Change::SecretSpec { .. } | Change::ConfigSpec { .. }));
+    !proposal.written.is_empty()
+        && !changes_content
+        && proposal.created().next().is_none()
+        && proposal.updates().all(takes_back)
 }
 
 fn missing_variables(proposal: &Proposal<'_>, last: &ProjectSource, report: &SourceReport) -> Vec<Harm> {

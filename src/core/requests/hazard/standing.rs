@@ -2,6 +2,7 @@
 //! status reports those that exist.
 
 use super::data::is_external;
+use super::left_behind::anonymous_volumes;
 use super::{Data, Harm, Hazard, ProjectDeploy, Proposal, data_of};
 use crate::database::{self, Engine};
 use crate::guard::{self, Exposure};
@@ -9,22 +10,6 @@ use crate::model::*;
 use crate::store::View;
 use crate::{WallTime, scheduler, spec};
 use std::collections::{BTreeMap, BTreeSet};
-
-/// Directories of the host itself, which agents and desktop programs of several projects mount.
-const HOST_DIRECTORIES: [&str; 12] = [
-    "/lib/modules",
-    "/run",
-    "/run/dbus",
-    "/run/udev",
-    "/tmp",
-    "/tmp/.X11-unix",
-    "/var/lib/docker",
-    "/var/lib/docker/containers",
-    "/var/lib/docker/volumes",
-    "/var/log",
-    "/var/run",
-    "/var/run/dbus",
-];
 
 /// One state, indexed to examine some of its services.
 struct Survey<'a> {
@@ -143,9 +128,7 @@ impl<'a> Survey<'a> {
         let stack = stack_of(&service.spec.labels).unwrap_or_default();
         let reported = self.deploy.filter(|deploy| deploy.stack == stack).map(|deploy| &deploy.report.source);
         let source = reported.or_else(|| self.view.stack_by_name(stack)?.source.as_ref());
-        HOST_DIRECTORIES.contains(&path.as_str())
-            || path.ends_with(".sock")
-            || source.is_some_and(|source| source.shared_paths.contains(path))
+        spec::belongs_to_host(path) || source.is_some_and(|source| source.shared_paths.contains(path))
     }
 }
 
@@ -225,10 +208,23 @@ pub(crate) fn problems(view: &View, now: WallTime) -> Vec<Problem> {
             networks.map(|network| Hazard::of_stack(&stack.name, Harm::NetworkOpen { network: network.clone() })),
         );
     }
+    for task in view.services().flat_map(|service| view.tasks_of_service(service.id)) {
+        hazards.extend(anonymous_database(view, task));
+    }
     // A problem is identified by its object and its code.
     let mut reported = BTreeSet::new();
     hazards.retain(|hazard| reported.insert((hazard.object().to_owned(), hazard.code())));
     hazards.into_iter().filter_map(|hazard| problem(hazard, now)).collect()
+}
+
+/// Creating such a service is no hazard, because Docker's users run throwaway databases that way.
+fn anonymous_database(view: &View, task: &Task) -> Option<Hazard> {
+    if task.status.state != TaskState::Running || task.job_iteration.is_some() {
+        return None;
+    }
+    let (target, engine) = anonymous_volumes(task).find(|(_, engine)| engine.is_some())?;
+    let harm = Harm::AnonymousDataLeftBehind { target: target.clone(), engine };
+    Some(Hazard::of(&view.service(task.service)?.spec, harm))
 }
 
 fn problem(hazard: Hazard, now: WallTime) -> Option<Problem> {
@@ -250,6 +246,9 @@ fn problem(hazard: Hazard, now: WallTime) -> Option<Problem> {
             format!("route {route} is open to everyone, because the label {label:?} has no effect on it")
         }
         Harm::NetworkOpen { network } => format!("its files declare network {network} as internal, and it is not"),
+        Harm::AnonymousDataLeftBehind { target, engine: Some(engine) } => {
+            format!("{engine} keeps its data in an anonymous volume at {target}, which is deleted with its task")
+        }
         _of_a_change => return None,
     };
     let kind = if hazard.service.is_empty() { ProblemKind::Stack } else { ProblemKind::Service };

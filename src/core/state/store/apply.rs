@@ -397,7 +397,10 @@ fn roll_back(view: &View, service: &mut Service, stamp: Stamp, history_limit: u3
     let left = Arc::clone(&service.spec);
     let mut message = message.to_owned();
     if feature::level(view) >= 4 {
-        let guarded = crate::guard::keep_stronger(view, &left, &previous);
+        let mut guarded = crate::guard::keep_stronger(view, &left, &previous);
+        if feature::level(view) >= 5 {
+            crate::guard::confine(Some(&left), &mut guarded);
+        }
         if guarded != *previous {
             message += "; the stricter route and backup settings of the failed version were kept";
             previous = Arc::new(guarded);

@@ -455,3 +455,47 @@ fn an_unchanged_deploy_of_a_stack_from_an_earlier_release_is_not_refused() {
     changed.deploy(&mut world);
     assert_eq!(problems(&world), ["stack/shop/network-open"]);
 }
+
+#[test]
+fn a_deploy_that_takes_a_failed_one_back_may_lack_its_variables() {
+    for (fate, expected) in [(Fate::Rejected, vec![]), (Fate::Runs, vec![Code::VariableMissing])] {
+        let mut world = World::upgraded(1);
+        let mut plain = Project::of([server("web:1")]);
+        plain.report.unset_variables = vec!["TAG".to_owned()];
+        plain.deploy(&mut world);
+        let mut tagged = Project::of([server("web:2")]);
+        tagged.report.source.variables = vec!["TAG".to_owned()];
+        world.fate("web:2", fate);
+        tagged.deploy(&mut world);
+        assert_eq!(plain.codes(&mut world), expected);
+        plain.services[0].task.container.env = vec!["PASSWORD=".to_owned()];
+        assert_eq!(plain.codes(&mut world), [Code::VariableMissing]);
+    }
+}
+
+#[test]
+fn keeping_fewer_snapshots_is_a_hazard() {
+    let mut world = World::upgraded(1);
+    world.change(vec![crate::store::Change::Create(BackupTarget::new("s3", TargetAccess::default()).into())]);
+    let keeping = |count| {
+        let policy =
+            BackupPolicy { keep: Retention::of(std::array::from_fn(|_| count)), ..BackupPolicy::new("uploads", "s3") };
+        Project::of([ServiceSpec { backups: vec![policy], ..mounting(server("web:1"), "uploads", "/uploads") }])
+    };
+    keeping(7).deploy(&mut world);
+    assert_eq!(keeping(8).codes(&mut world), []);
+    assert_eq!(keeping(6).codes(&mut world), [Code::SnapshotsDeleted]);
+}
+
+#[test]
+fn an_automatic_rollback_opens_no_port_around_the_guard_that_it_keeps() {
+    let mut world = World::upgraded(1);
+    Project::of([publishing(site("web:1", ""), 8080, "")]).deploy(&mut world);
+    let mut guarded = publishing(site("web:2", "10.0.0.0/8"), 8080, "");
+    guarded.update = Some(UpdateConfig { failure_action: FailureAction::Rollback, ..UpdateConfig::default() });
+    world.fate("web:2", Fate::Rejected);
+    Project::of([guarded]).deploy(&mut world);
+    let web = running(&world, "shop_web");
+    assert_eq!((web.spec.task.container.image.as_str(), clients(&world).as_str()), ("web:1", "10.0.0.0/8"));
+    assert_eq!(web.spec.endpoint.ports[0].host_ip, "127.0.0.1".parse().ok());
+}

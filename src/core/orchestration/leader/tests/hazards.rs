@@ -263,5 +263,56 @@ fn a_service_that_becomes_a_project_s_would_leave_its_anonymous_data_behind() {
     spec.compose = Some(ComposeService::default().into());
     let txn = crate::control::update_service(&world.view(), db, old.meta.version, spec, world.now).unwrap();
     let found = crate::hazard::added(&world.view(), &[txn], &Default::default());
-    assert_eq!(found[0].harm, crate::hazard::Harm::AnonymousDataLeftBehind { target: "/data".into() });
+    assert_eq!(found[0].harm, crate::hazard::Harm::AnonymousDataLeftBehind { target: "/data".into(), engine: None });
+}
+
+/// The codes of the hazards of an update, outside any project.
+fn codes(world: &World, id: ServiceId, edit: impl FnOnce(&mut ServiceSpec)) -> Vec<&'static str> {
+    let old = world.service(id);
+    let mut spec = (*old.spec).clone();
+    edit(&mut spec);
+    let txn = crate::control::update_service(&world.view(), id, old.meta.version, spec, world.now).unwrap();
+    crate::hazard::added(&world.view(), &[txn], &Default::default()).iter().map(|found| found.code().name()).collect()
+}
+
+#[test]
+fn replacing_the_task_of_a_database_in_an_anonymous_volume_is_a_hazard() {
+    for (image, path, count) in
+        [("postgres:17", "/var/lib/postgresql/data", 1), ("redis:8", "/data", 0), ("web:1", "/tmp", 0)]
+    {
+        let mut world = World::upgraded(1);
+        let id = world.create(replicated("db", image, 1));
+        world.settle();
+        let task = world.only(id);
+        let status = TaskStatus { image_volumes: vec![path.into()], ..task.status.clone() };
+        world.change(vec![Change::TaskStatus { task: task.id, status }]);
+        assert_eq!(codes(&world, id, |spec| spec.task.force_update += 1), vec!["data-left-behind"; count], "{image}");
+        assert_eq!(codes(&world, id, |spec| _ = spec.labels.insert("a".into(), "b".into())), [""; 0]);
+        assert_eq!(crate::hazard::problems(&world.view(), world.now).len(), count, "{image}");
+    }
+}
+
+#[test]
+fn outside_a_project_only_a_database_may_not_leave_its_volume_behind() {
+    for (target, count) in [("/var/lib/mysql", 1), ("/uploads", 0)] {
+        let mut world = World::upgraded(1);
+        let id = world.create(mounting("db", 1, Mount { target: target.into(), ..mount("data") }));
+        world.settle();
+        let found = codes(&world, id, |spec| spec.task.container.mounts[0].source = mount("renamed").source);
+        assert_eq!(found, vec!["data-left-behind"; count], "{target}");
+    }
+}
+
+#[test]
+fn outside_a_project_only_a_database_waits_for_its_host_directory() {
+    for (target, waits) in [("/var/lib/mysql", true), ("/uploads", false)] {
+        let mut world = World::upgraded(2);
+        let source = MountSource::Bind { path: "/srv/db".into(), propagation: String::new(), create: false };
+        let db = world.create(mounting("db", 1, Mount { source, target: target.into(), read_only: false }));
+        world.settle();
+        world.node_state(world.only(db).node.unwrap().0, NodeState::Down);
+        world.pass(10 * MINUTE);
+        assert_eq!(world.only(db).status.err.contains("\"swarm service release db\""), waits, "{target}");
+        assert_eq!(world.only(db).is_up(), !waits, "{target}");
+    }
 }
