@@ -1,4 +1,5 @@
 import base64
+import time
 
 from harness.process import check
 from harness.project import Project
@@ -19,6 +20,8 @@ class RabbitMQ(Project):
 
     def initialize(self, host: str) -> None:
         self.request_json(host, "PUT", QUEUE, {"durable": True})
+        # RabbitMQ's schema database buffers its log for up to 2 s, so an earlier kill loses the queue.
+        time.sleep(3)
 
     def write(self, host: str, record: str) -> None:
         message = {
