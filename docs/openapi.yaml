@@ -203,7 +203,7 @@ paths:
         - {$ref: "#/parameters/id"}
         - {name: body, in: body, required: true, schema: {$ref: "#/definitions/Quota"}}
       responses:
-        "200": {description: Set, schema: {type: object, properties: {Warnings: {type: array, items: {type: string}}}}}
+        "200": {description: Set, schema: {type: object, properties: {Warnings: {type: array, items: {type: string}}, WarningCodes: {$ref: "#/definitions/WarningCodes"}}}}
         default: {$ref: "#/responses/error"}
   /quotas/{id}:
     delete:
@@ -478,6 +478,7 @@ paths:
               ID: {type: string}
               Version: {type: string}
               Warnings: {type: array, items: {type: string}}
+              WarningCodes: {$ref: "#/definitions/WarningCodes"}
         default: {$ref: "#/responses/error"}
   /swarm/backup:
     post:
@@ -824,7 +825,7 @@ paths:
       responses:
         "200":
           description: Started. The status is 409 if an active run is in the way.
-          schema: {type: object, properties: {Iteration: {type: integer}, Warnings: {type: array, items: {type: string}}}}
+          schema: {type: object, properties: {Iteration: {type: integer}, Warnings: {type: array, items: {type: string}}, WarningCodes: {$ref: "#/definitions/WarningCodes"}}}
         default: {$ref: "#/responses/error"}
   /services/{id}/one-off:
     post:
@@ -860,7 +861,7 @@ paths:
           description: The job
           schema:
             type: object
-            properties: {ID: {type: string}, Name: {type: string}, Warnings: {type: array, items: {type: string}}}
+            properties: {ID: {type: string}, Name: {type: string}, Warnings: {type: array, items: {type: string}}, WarningCodes: {$ref: "#/definitions/WarningCodes"}}
         default: {$ref: "#/responses/error"}
   /containers/{id}/forward:
     post:
@@ -985,7 +986,7 @@ paths:
       x-access: stack write
       parameters: [{$ref: "#/parameters/id"}]
       responses:
-        "200": {description: A warning for each failure, schema: {type: object, properties: {Warnings: {type: array, items: {type: string}}}}}
+        "200": {description: A warning for each failure, schema: {type: object, properties: {Warnings: {type: array, items: {type: string}}, WarningCodes: {$ref: "#/definitions/WarningCodes"}}}}
         default: {$ref: "#/responses/error"}
   /stacks/{id}/file:
     get:
@@ -1418,6 +1419,7 @@ paths:
                     Size: {type: integer}
               SpaceReclaimed: {type: integer, description: Bytes; an upper bound in a dry run}
               Warnings: {type: array, items: {type: string}}
+              WarningCodes: {$ref: "#/definitions/WarningCodes"}
         default: {$ref: "#/responses/error"}
   /cluster-images/{name}:
     delete:
@@ -1458,6 +1460,7 @@ paths:
               FreeBytes: {type: object, description: "With `copies`, the free space for volumes by node ID"}
               HostDirectoryTasks: {type: object, description: "For each task that needs a host directory, the ID of the node that has it"}
               Warnings: {type: array, items: {type: string}}
+              WarningCodes: {$ref: "#/definitions/WarningCodes"}
         default: {$ref: "#/responses/error"}
   /cluster-volumes/{id}:
     get:
@@ -1695,6 +1698,7 @@ paths:
               Volumes: {type: array, items: {$ref: "#/definitions/VolumeRestore"}}
               Errors: {type: array, items: {type: string}}
               Warnings: {type: array, items: {type: string}}
+              WarningCodes: {$ref: "#/definitions/WarningCodes"}
         default: {$ref: "#/responses/error"}
   /swarm/backup/fetch:
     post:
@@ -1921,6 +1925,7 @@ definitions:
       Error: {type: string, description: Why the last round failed}
       Problem: {type: string, description: What the status reports}
       Warnings: {type: array, items: {type: string}, description: "For a promotion: completed services whose changes the copy may lack"}
+      WarningCodes: {$ref: "#/definitions/WarningCodes"}
   AuditRecord:
     type: object
     required: [ID, Time, User, Address, Dashboard, Node, Action, Object, Stack, Fields, Detail, Result, Status, Count]
@@ -2149,6 +2154,7 @@ definitions:
     properties:
       ID: {type: string}
       Warnings: {type: array, items: {type: string}, description: Include the services that the run will interrupt}
+      WarningCodes: {$ref: "#/definitions/WarningCodes"}
   MaintenanceRun:
     type: object
     properties:
@@ -2290,6 +2296,7 @@ definitions:
             ID: {type: string}
             Name: {type: string}
       Warnings: {type: array, items: {type: string}}
+      WarningCodes: {$ref: "#/definitions/WarningCodes"}
   Stack:
     type: object
     required: [ID, Version, Name, Revisions]
@@ -2333,6 +2340,10 @@ definitions:
       ResolveImage: {type: string, description: "always, changed or never. The default is always, and changed with the dialect compose."}
       Dialect: {type: string, enum: [stack, compose], description: "Reads the file as swarm stack deploy does (the default), or as swarm deploy does"}
       Keep: {type: boolean, description: "Stores the file, of at most 256 KiB, with the stack. Otherwise a stored one is deleted."}
+  WarningCodes:
+    description: The code of each of the `Warnings`, in the same order
+    type: array
+    items: {type: string}
   StackFileNote:
     type: object
     properties:
@@ -2341,6 +2352,7 @@ definitions:
       Column: {type: integer}
       Path: {type: string, description: "The key, such as services.web.ports"}
       Message: {type: string}
+      Code: {type: string, description: Of a warning}
   StackFilePlan:
     type: object
     properties:
@@ -2509,6 +2521,7 @@ definitions:
     required: [Objects]
     properties:
       Warnings: {type: array, items: {type: string}, description: Those of the image policy}
+      WarningCodes: {$ref: "#/definitions/WarningCodes"}
       Objects:
         type: array
         items:
@@ -2660,6 +2673,7 @@ definitions:
             Packets: {type: integer, format: int64}
             SecondsAgo: {type: integer}
       Warnings: {type: array, items: {type: string}}
+      WarningCodes: {$ref: "#/definitions/WarningCodes"}
   ClusterImage:
     type: object
     description: One version of a cluster image. A service is pinned to it as `Name@Digest`.
@@ -2684,6 +2698,7 @@ definitions:
       Services: {type: array, items: {type: string}, description: In lists only}
       InUse: {type: boolean, description: "A service, task or kept revision names it; in lists only"}
       Warnings: {type: array, items: {type: string}, description: After an upload only}
+      WarningCodes: {$ref: "#/definitions/WarningCodes"}
   Retention:
     type: object
     description: Counts, by the names Last, Hourly, Daily, Weekly, Monthly and Yearly
@@ -2800,6 +2815,7 @@ definitions:
       Images: {type: array, items: {type: object, properties: {Name: {type: string}, HasEnded: {type: boolean}}}}
       Stacks: {type: array, items: {$ref: "#/definitions/RestoredStack"}}
       Warnings: {type: array, items: {type: string}}
+      WarningCodes: {$ref: "#/definitions/WarningCodes"}
       Errors: {type: array, items: {type: string}}
   RestoredStack:
     type: object
@@ -2841,6 +2857,7 @@ definitions:
       KeptOn: {type: string, x-nullable: true, description: The node that keeps the previous copy}
       Restore: {type: integer, x-nullable: true, description: The restore that also runs newer migrations again}
       Warnings: {type: array, items: {type: string}, description: "Of the whole request, in its first entry"}
+      WarningCodes: {$ref: "#/definitions/WarningCodes"}
   ClusterVolume:
     type: object
     description: A volume that no node is recorded to hold has only Name and Copies.
@@ -3023,6 +3040,8 @@ definitions:
               Endpoints: {type: array, items: {type: string}, description: The named endpoints whose probe it passes}
           Pause: {type: string, enum: [changing, paused], description: "How far its node has carried out the service's pause; absent while it is not frozen"}
           Conflicts: {type: array, items: {type: string}, description: The project files that keep a container's changes in place of the project's version}
+          Warnings: {type: array, items: {type: string}}
+          WarningCodes: {$ref: "#/definitions/WarningCodes"}
   Service:
     type: object
     additionalProperties: true

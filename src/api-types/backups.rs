@@ -1,5 +1,6 @@
 //! The bodies of the routes for a stack's backups and for restores.
 
+use crate::warnings::Warnings;
 use serde::{Deserialize, Serialize};
 use swarm_core::backup::coverage;
 use swarm_core::model::{RestoreScope, RestoreStep};
@@ -87,7 +88,8 @@ pub struct Restore {
     pub started: String,
     pub images: Vec<RestoredImage>,
     pub stacks: Vec<RestoredStack>,
-    pub warnings: Vec<String>,
+    #[serde(flatten)]
+    pub warnings: Warnings,
     /// Those of its stacks too.
     pub errors: Vec<String>,
 }

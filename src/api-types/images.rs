@@ -1,5 +1,6 @@
 //! The responses about registries' images.
 
+use crate::warnings::Warnings;
 use serde::{Deserialize, Serialize};
 use swarm_core::image::outdated::{Lookup, Verdict};
 
@@ -15,7 +16,8 @@ pub enum TagStatus {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct Fetched {
-    pub warnings: Vec<String>,
+    #[serde(flatten)]
+    pub warnings: Warnings,
 }
 
 /// In `GET /outdated-images`: one deployed version of a tag. A text that does not apply is empty.

@@ -13,6 +13,7 @@ pub mod lookup;
 pub mod notifications;
 pub mod records;
 pub mod standbys;
+pub mod warnings;
 
 pub use error::ApiError;
 

@@ -1,5 +1,6 @@
 //! The bodies of the routes for standby volumes.
 
+use crate::warnings::Warnings;
 use serde::{Deserialize, Serialize};
 use swarm_core::WallTime;
 use swarm_core::standby::{Group, promotion, status};
@@ -28,8 +29,8 @@ pub struct StandbyGroup {
     /// What `swarm status` reports about it, or empty.
     pub problem: String,
     /// Only in the response to a promotion: about completed services whose changes the copy may lack.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub warnings: Vec<String>,
+    #[serde(flatten)]
+    pub warnings: Warnings,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -72,7 +73,7 @@ impl StandbyGroup {
             misfit: group.misfit(view).unwrap_or_default(),
             error: failed.map(|standby| standby.error.clone()).unwrap_or_default(),
             problem: status::problem(view, group, now).map(|problem| problem.message).unwrap_or_default(),
-            warnings: Vec::new(),
+            warnings: Warnings::default(),
         }
     }
 }

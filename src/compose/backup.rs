@@ -11,6 +11,7 @@ use std::collections::BTreeSet;
 use swarm_core::control::backup::check_schedules;
 use swarm_core::model::{BackupMode, BackupPolicy, MountSource, Retention, ServiceSpec, clean_path, kept_volume_path};
 use swarm_core::spec;
+use swarm_core::warning::WarningCode;
 
 /// The `x-backup` of a volume.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -125,7 +126,12 @@ pub(crate) fn remove_fragment(root: &mut Node, report: &mut Report) {
         Some(key) => format!("{key} belongs in the x-backup of one volume"),
         None => return,
     };
-    report.warn(node.pos, "x-backup", format!("it does not back up the project, because {why}"));
+    report.warn(
+        WarningCode::Unprotected,
+        node.pos,
+        "x-backup",
+        format!("it does not back up the project, because {why}"),
+    );
     root.as_map_mut().and_then(|map| map.remove("x-backup"));
 }
 
@@ -167,7 +173,9 @@ pub(crate) fn attach(context: &mut Context<'_>, services: &mut [StackService]) -
         match backup.attach(services) {
             Ok(true) => {}
             Ok(false) if !is_mounted && context.report.is_compose() => unattached.push(backup),
-            Ok(false) if named.is_empty() => context.report.warn(node.pos, &path, VolumeBackup::NOT_MOUNTED),
+            Ok(false) if named.is_empty() => {
+                context.report.warn(WarningCode::Unprotected, node.pos, &path, VolumeBackup::NOT_MOUNTED)
+            }
             Ok(false) => {
                 let message = format!("no service \"{}\" mounts the volume", brief(&named));
                 context.report.error(node.pos, &join(&path, "service"), message);

@@ -12,6 +12,7 @@ use super::value::{Entry, Node, Pos, Value};
 use std::collections::BTreeSet;
 use swarm_core::Sensitive;
 use swarm_core::platform::ImagePlatform;
+use swarm_core::warning::WarningCode;
 
 /// The inputs of a build. Equal values give the same image.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -264,7 +265,12 @@ impl<'a> Reader<'a, '_> {
         for item in self.node.get("secrets").map_or(&[][..], Node::items) {
             for key in ["uid", "gid", "mode"].into_iter().filter(|key| item.get(key).is_some()) {
                 let message = format!("{key} is ignored; set it in the Dockerfile's RUN --mount");
-                self.context.report.warn(item.pos, &join(&self.path, "build.secrets"), message);
+                self.context.report.warn(
+                    WarningCode::SettingIgnored,
+                    item.pos,
+                    &join(&self.path, "build.secrets"),
+                    message,
+                );
             }
             let (key, target) = (text(item, "source"), text(item, "target"));
             match self.secret(&key) {

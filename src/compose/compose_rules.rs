@@ -10,6 +10,7 @@ use super::value::{Entry, Map, Node, Value};
 use super::{depends, literal, merge};
 use std::collections::{BTreeMap, BTreeSet};
 use swarm_core::model::clean_path;
+use swarm_core::warning::WarningCode;
 
 /// The kernel's default CFS period, in microseconds.
 const CPU_PERIOD_DEFAULT: u64 = 100_000;
@@ -189,7 +190,7 @@ fn mounts_of(
         }
         let message =
             format!("only the volumes listed for {} are shared, not those that its image declares", brief(name));
-        report.warn(item.pos, path, message);
+        report.warn(WarningCode::DataApart, item.pos, path, message);
         for mount in taken.iter_mut().filter_map(Node::as_map_mut).filter(|_| mode == "ro") {
             mount.put("read_only", item.pos, Node::new(item.pos, Value::Bool(true)));
         }

@@ -14,6 +14,7 @@ use swarm_core::model::{
     ContainerSpec, DnsConfig, EndpointProbe, HOST_GATEWAY, HealthConfig, Mount, MountSource, Probe, ProbeAction, Ulimit,
 };
 use swarm_core::spec::is_tmpfs_option;
+use swarm_core::warning::WarningCode;
 
 pub(crate) fn container(context: &mut Context<'_>, service: &str, node: &Node, path: &str) -> ContainerSpec {
     let mut mounts = mounts(context, service, node, path);
@@ -374,7 +375,12 @@ fn tmpfs(context: &mut Context<'_>, node: &Node, path: &str) -> Vec<Mount> {
                     true
                 }
                 name => {
-                    context.report.warn(item.pos, &at, format!("the option {} is ignored", brief(name)));
+                    context.report.warn(
+                        WarningCode::SettingIgnored,
+                        item.pos,
+                        &at,
+                        format!("the option {} is ignored", brief(name)),
+                    );
                     true
                 }
             };

@@ -6,19 +6,19 @@ use std::sync::Arc;
 use swarm_core::database::is_database;
 use swarm_core::model::*;
 use swarm_core::spec::writes_host_directory;
+use swarm_core::warning::{Warning, WarningCode};
 
 /// Applies the defaults, and attaches the backups and standbys. Returns the warnings. Managers of earlier releases cannot
 /// back up the volumes that images declare.
-pub fn complete(stack: &mut Stack, has_image_volumes: bool) -> Result<Vec<String>, String> {
+pub fn complete(stack: &mut Stack, has_image_volumes: bool) -> Result<Vec<Warning>, String> {
     apply(stack);
     let mut warnings = attach_backups(stack)?;
     if let Some(backup) = stack.project_backup.take() {
         backup.attach(&mut stack.services, has_image_volumes);
     }
-    let with_key = |text: String| format!("x-standby: {text}");
-    warnings.extend(
-        std::mem::take(&mut stack.standbys).attach(&mut stack.services).map_err(with_key)?.into_iter().map(with_key),
-    );
+    let of_standbys = std::mem::take(&mut stack.standbys).attach(&mut stack.services);
+    let of_standbys = of_standbys.map_err(|why| format!("x-standby: {why}"))?;
+    warnings.extend(of_standbys.into_iter().map(|warning| warning.about("x-standby")));
     Ok(warnings)
 }
 
@@ -122,13 +122,13 @@ fn can_run_twice(StackService { spec, networks, .. }: &StackService) -> bool {
 
 /// Attaches the `x-backup` of the volumes that have only now got their names. `SLOT` in a name stands for every slot.
 /// Returns the warnings.
-pub fn attach_backups(stack: &mut Stack) -> Result<Vec<String>, String> {
+pub fn attach_backups(stack: &mut Stack) -> Result<Vec<Warning>, String> {
     let mut warnings = Vec::new();
     for mut backup in std::mem::take(&mut stack.unattached_backups) {
         backup.policy.volume = backup.policy.volume.replace(".SLOT-", ".{{.Task.Slot}}-");
         let failed = |why: String| format!("{}: x-backup: {why}", backup.place);
         if !backup.attach(&mut stack.services).map_err(failed)? {
-            warnings.push(format!("{}: {}", backup.place, VolumeBackup::NOT_MOUNTED));
+            warnings.push(WarningCode::Unprotected.with(VolumeBackup::NOT_MOUNTED).about(&backup.place));
         }
     }
     Ok(warnings)

@@ -14,6 +14,7 @@ use super::{Dialect, merge, networks};
 use std::collections::{BTreeMap, BTreeSet};
 use swarm_core::model::{Dependency, DependencyCondition};
 use swarm_core::spec;
+use swarm_core::warning::WarningCode;
 
 const CONDITIONS: [(&str, DependencyCondition); 3] = [
     ("service_started", DependencyCondition::Started),
@@ -50,7 +51,7 @@ pub(super) fn normal(normal: &mut Normal<'_>, node: Node, path: &str) -> Option<
                 };
                 if let Some(restart) = member.get("restart").filter(|restart| restart.as_bool() == Some(true)) {
                     let words = "ignored; tasks are not restarted when a dependency restarts";
-                    normal.report.warn_once(restart.pos, &join(&here, "restart"), words);
+                    normal.report.warn_once(WarningCode::NoEffect, restart.pos, &join(&here, "restart"), words);
                 }
                 if !normal.report.is_compose() {
                     drop_defaults(&mut member);
@@ -159,7 +160,7 @@ pub(super) fn dependencies(context: &mut Context<'_>, service: &Node, path: &str
                 "{} is restarted whenever it exits, so it never completes; set restart: \"no\" on it",
                 entry.key
             );
-            context.report.warn(entry.pos, &join(&path, &entry.key), message);
+            context.report.warn(WarningCode::LikelyMistake, entry.pos, &join(&path, &entry.key), message);
         }
         found.push(Dependency { service: context.service_name(&entry.key), condition, optional });
     }
@@ -209,7 +210,12 @@ fn drop_cycles(services: &[Entry], report: &mut Report) -> Dropped {
         for entry in named.entries() {
             if index.get(entry.key.as_str()).is_some_and(|other| waits[*other]) {
                 let message = format!("{} is not waited for, because of a dependency cycle", brief(&entry.key));
-                report.warn(entry.pos, &join(&join("services", &service.key), "depends_on"), message);
+                report.warn(
+                    WarningCode::LikelyMistake,
+                    entry.pos,
+                    &join(&join("services", &service.key), "depends_on"),
+                    message,
+                );
                 dropped.entry(service.key.clone()).or_default().insert(entry.key.clone());
             }
         }

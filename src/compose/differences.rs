@@ -10,6 +10,7 @@ use super::value::{Node, Value};
 use super::{Dialect, Files, emit, schema};
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
+use swarm_core::warning::WarningCode;
 
 /// Keys that are not compared: their effect is compared elsewhere, or has a warning of its own.
 const SKIPPED: [&str; 2] = ["env_file", "driver_opts"];
@@ -107,7 +108,7 @@ fn warn_of_key(path: &str, key: &str, owner: &Node, theirs: Option<&Node>, repor
             let why =
                 if files.contains(&pos) { ", which resolve references, comments and quotes in env files" } else { "" };
             if !report.has_warning(pos, &format!("{name} ")) {
-                report.warn(pos, path, format!("{name} {OTHER_VALUE}{why}"));
+                report.warn(WarningCode::OtherMeaning, pos, path, format!("{name} {OTHER_VALUE}{why}"));
             }
         }
         return;
@@ -119,7 +120,12 @@ fn warn_of_key(path: &str, key: &str, owner: &Node, theirs: Option<&Node>, repor
             _ if is_ordered => "write it as a list of arguments",
             _ => "compare with docker compose config",
         };
-        report.warn(pos, path, format!("docker compose and swarm deploy read this differently; {remedy}"));
+        report.warn(
+            WarningCode::OtherMeaning,
+            pos,
+            path,
+            format!("docker compose and swarm deploy read this differently; {remedy}"),
+        );
     }
 }
 

@@ -10,6 +10,7 @@ use super::parse::brief;
 use super::report::{ComposeError, NOTES_MAX, Note, Warning};
 use super::{Dialect, SourceFile};
 use std::collections::{BTreeMap, BTreeSet};
+use swarm_core::warning::WarningCode;
 
 /// Most bytes of one file of variables.
 const FILE_BYTES_MAX: usize = 1024 * 1024;
@@ -73,7 +74,9 @@ pub fn variables_in(
         for (name, _) in differing.take(NOTES_MAX.saturating_sub(told.warnings.len())) {
             let (file, line) = told.places.get(name).cloned().unwrap_or_default();
             let message = format!("{OTHER_VALUE}; put the value in single quotes");
-            told.warnings.push(Warning(Note { file: files[file].name.clone(), ..told.note(line, name, message) }));
+            told.warnings.push(
+                WarningCode::OtherMeaning.at(Note { file: files[file].name.clone(), ..told.note(line, name, message) }),
+            );
         }
     }
     told.finish(environment)
@@ -176,7 +179,7 @@ impl<'a> Reader<'a> {
             };
             let stray = super::lookalike(text).filter(is_stray).map(|(_, why)| why);
             if let Some(why) = stray.clone().filter(|_| self.told.warnings.len() < NOTES_MAX) {
-                self.told.warnings.push(Warning(self.told.note(line, "", why)));
+                self.told.warnings.push(WarningCode::LikelyMistake.at(self.told.note(line, "", why)));
             }
             if let Err(message) = self.statement() {
                 self.told.error(line, stray.unwrap_or(message));
@@ -310,7 +313,7 @@ impl<'a> Reader<'a> {
         for unset in unset.into_iter().take(NOTES_MAX.saturating_sub(self.told.warnings.len())) {
             let message = format!("the variable {unset} is not set; an empty string is used");
             let note = self.told.note(line, name, message);
-            self.told.warnings.push(Warning(note));
+            self.told.warnings.push(WarningCode::VariableUnset.at(note));
         }
         Ok(value)
     }

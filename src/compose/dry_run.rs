@@ -103,8 +103,8 @@ impl Rehearsal<'_, '_> {
             let key = place.1.strip_prefix("networks.").unwrap_or_default();
             if let Some(entry) = self.context.root.get("networks").and_then(|networks| networks.as_map()?.entry(key)) {
                 for warning in swarm_core::spec::ignored_in_network(&spec) {
-                    let (pos, path, message) = locate("networks", entry, &warning);
-                    self.context.report.warn(pos, &path, message);
+                    let (pos, path, message) = locate("networks", entry, &warning.note.message);
+                    self.context.report.warn(warning.code, pos, &path, message);
                 }
             }
             let id = NetworkId(self.id());
@@ -173,12 +173,15 @@ impl Rehearsal<'_, '_> {
                         let mut warnings = swarm_core::spec::ignored_in_service(&spec);
                         for (at, to) in spec.task.networks.iter().enumerate() {
                             let interface = InterfaceConfig::of_options(&to.driver_options);
-                            warnings
-                                .extend(interface.warnings().map(|text| format!("TaskTemplate.Networks[{at}].{text}")));
+                            warnings.extend(
+                                interface
+                                    .warnings()
+                                    .map(|warning| warning.code.with(format!("TaskTemplate.Networks[{at}].{warning}"))),
+                            );
                         }
                         for warning in warnings {
-                            let (pos, path, message) = locate("services", entry, &warning);
-                            self.context.report.warn(pos, &path, message);
+                            let (pos, path, message) = locate("services", entry, &warning.note.message);
+                            self.context.report.warn(warning.code, pos, &path, message);
                         }
                     }
                     // Only the cluster knows the ports of its proxy.

@@ -9,6 +9,7 @@ use super::schema;
 use super::value::{Map, Node, Pos, Value};
 use std::net::IpAddr;
 use swarm_core::model::Protocol;
+use swarm_core::warning::WarningCode;
 
 /// Most ports one service may publish: what ranges expand to.
 const PORTS_MAX: usize = 10_000;
@@ -50,7 +51,7 @@ const ONE_OF_RANGE: &str = "the first port of the range is published; Compose wo
 /// For one container port, Compose publishes one port of a range, and `docker stack` all of them.
 fn first_of_range(normal: &mut Normal<'_>, mut ports: Vec<Port>, pos: Pos, path: &str) -> Vec<Port> {
     if normal.report.is_compose() && matches!(&ports[..], [first, second, ..] if first.target == second.target) {
-        normal.report.warn(pos, path, ONE_OF_RANGE);
+        normal.report.warn(WarningCode::OtherMeaning, pos, path, ONE_OF_RANGE);
         ports = vec![ports.swap_remove(0)];
     }
     ports
@@ -75,7 +76,7 @@ fn long_ports(normal: &mut Normal<'_>, mut item: Node, here: &str) -> Option<Vec
     entry.node.value = Value::Int(i64::from(first));
     let port = long_port(normal, item, here)?;
     if normal.report.is_compose() && first < last {
-        normal.report.warn(port.pos, here, ONE_OF_RANGE);
+        normal.report.warn(WarningCode::OtherMeaning, port.pos, here, ONE_OF_RANGE);
         return Some(vec![port]);
     }
     let published = |number: u16| {
@@ -286,7 +287,12 @@ fn short_volume(normal: &mut Normal<'_>, text: &str, pos: Pos, here: &str) -> Op
             }
             // Hints for Docker Desktop's file sharing, and SELinux labels, which our containers do not need.
             "cached" | "delegated" | "consistent" | "z" | "Z" if normal.report.is_compose() => {}
-            option => normal.report.warn(pos, here, format!("the option {} is ignored", brief(option))),
+            option => normal.report.warn(
+                WarningCode::SettingIgnored,
+                pos,
+                here,
+                format!("the option {} is ignored", brief(option)),
+            ),
         }
     }
     Some(Node::new(pos, Value::Map(map)))

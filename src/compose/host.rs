@@ -9,6 +9,7 @@ use super::interpolate::join;
 use super::parse::brief;
 use super::value::Node;
 use swarm_core::model::{Device, Hook, HostAccess, IpcMode, Namespace, PullPolicy, Seccomp, UsernsMode};
+use swarm_core::warning::WarningCode;
 
 /// What `security_opt` says.
 #[derive(Default)]
@@ -49,7 +50,7 @@ fn userns(context: &mut Context<'_>, node: &Node, path: &str) -> UsernsMode {
     let known = UsernsMode::NAMES.into_iter().find(|(name, _)| name.eq_ignore_ascii_case(text));
     if known.is_none() {
         let message = "ignored, so the container's root is the host's; use auto for a user namespace of its own";
-        context.report.warn(node.pos, &join(path, "userns_mode"), message);
+        context.report.warn(WarningCode::SettingIgnored, node.pos, &join(path, "userns_mode"), message);
     }
     known.map_or(UsernsMode::Host, |(_, mode)| mode)
 }
@@ -244,7 +245,12 @@ pub(crate) fn pull_policy(context: &mut Context<'_>, node: &Node, path: &str) ->
         "build" => "the service has nothing to build; add build:".to_owned(),
         periodic if matches!(periodic, "daily" | "weekly") || periodic.starts_with("every_") => {
             if context.report.is_compose() {
-                context.report.warn(node.pos, &join(path, "pull_policy"), "pulls are not periodic; always is used");
+                context.report.warn(
+                    WarningCode::OtherMeaning,
+                    node.pos,
+                    &join(path, "pull_policy"),
+                    "pulls are not periodic; always is used",
+                );
                 return PullPolicy::Always;
             }
             "is not supported; use always".to_owned()

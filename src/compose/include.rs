@@ -15,6 +15,7 @@ use super::value::{Map, Node, Value};
 use super::{SourceFile, Variables, marks, merge, paths, variables_in};
 use std::ops::Range;
 use std::sync::Arc;
+use swarm_core::warning::WarningCode;
 
 /// Deepest chain of files that include one another; people write one or two.
 const DEPTH_MAX: usize = 16;
@@ -146,7 +147,7 @@ impl Reader<'_> {
         match variables_in(self.report.dialect, &sources, &around.env) {
             Ok(Variables { environment, warnings, references }) => {
                 references.iter().for_each(|name| self.report.inputs.variable(name, &environment));
-                warnings.iter().for_each(|warning| self.report.warn(at, &path, warning.to_string()));
+                warnings.iter().for_each(|warning| self.report.warn(warning.code, at, &path, warning.to_string()));
                 // Each include keeps a copy.
                 let bytes = environment.iter().map(|(name, value)| VALUE_BYTES + name.len() + value.len()).sum();
                 self.report.spend(bytes, at, &path)?;
@@ -163,7 +164,7 @@ impl Reader<'_> {
     fn put_in(&mut self, mut included: Node, into: &mut Node, later: Range<usize>) {
         if let Some(name) = included.get("name").filter(|name| !name.is_zero()) {
             let words = "ignored; the stack name comes from the including file";
-            self.report.warn(name.pos, "name", words);
+            self.report.warn(WarningCode::NoEffect, name.pos, "name", words);
         }
         let Some(into) = into.as_map_mut() else { return };
         let is_compose = self.report.is_compose();

@@ -8,6 +8,7 @@ use super::parse::brief;
 use super::report::Report;
 use super::value::{Node, Value};
 use std::collections::{BTreeMap, BTreeSet};
+use swarm_core::warning::WarningCode;
 
 /// Deepest nesting of `${A:-${B:-…}}`.
 const NESTING_MAX: usize = 32;
@@ -45,7 +46,7 @@ pub(crate) fn expand_tree(node: &mut Node, path: &str, env: &Environment, report
                 if dropped {
                     let message =
                         "a $ that does not start a variable is dropped, as by docker stack; write $$ to keep it";
-                    report.warn(node.pos, path, message);
+                    report.warn(WarningCode::OtherMeaning, node.pos, path, message);
                 }
                 result = Ok(lenient);
             }
@@ -62,7 +63,12 @@ pub(crate) fn expand_tree(node: &mut Node, path: &str, env: &Environment, report
             }
             for name in unset {
                 if !report.is_compose() || report.unset.insert(name.clone()) {
-                    report.warn(node.pos, path, format!("the variable {name} is not set; an empty string is used"));
+                    report.warn(
+                        WarningCode::VariableUnset,
+                        node.pos,
+                        path,
+                        format!("the variable {name} is not set; an empty string is used"),
+                    );
                 }
             }
         }

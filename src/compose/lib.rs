@@ -92,6 +92,7 @@ use origin::Origins;
 use read::Reader;
 use report::Report;
 use std::collections::BTreeMap;
+use swarm_core::warning::WarningCode;
 use value::{Node, Pos};
 
 /// Most files of one stack.
@@ -282,7 +283,7 @@ fn canonical(
         depends::break_cycles(root, report);
         for found in unsupported::find(root) {
             let message = format!("not supported, so the stack cannot be deployed: {}", found.instead);
-            report.warn(found.pos, &found.path, message);
+            report.warn(WarningCode::SettingIgnored, found.pos, &found.path, message);
         }
         Some(())
     })?;

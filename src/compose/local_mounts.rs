@@ -7,6 +7,7 @@ use super::paths;
 use super::value::Node;
 pub use swarm_core::model::MountChoice;
 use swarm_core::model::{Mount, MountSource};
+use swarm_core::warning::WarningCode;
 
 pub(crate) const KEY: &str = "x-mounts";
 
@@ -78,7 +79,7 @@ pub(crate) fn record(context: &mut Context<'_>, service: &str, item: &Node, moun
     if !context.report.is_compose() {
         let message = "nodes look for this relative path on their own disk; swarm deploy uploads it";
         let message = format!("{}: {message}", shown(context, source));
-        return base.map(|_| context.report.warn(item.pos, at, message));
+        return base.map(|_| context.report.warn(WarningCode::NotUploaded, item.pos, at, message));
     }
     let path = paths::join(&super::literal::unescape(source.as_text()?), subpath);
     let name = name(context, &path, base)?;
@@ -113,7 +114,12 @@ fn choice(context: &mut Context<'_>, node: Option<&Node>) -> Option<MountChoice>
 pub(crate) fn check_choices(context: &mut Context<'_>) {
     let Some(choices) = context.root.as_map().and_then(|root| root.entry(KEY)) else { return };
     if !context.report.is_compose() {
-        return context.report.warn(choices.pos, KEY, "ignored; it applies only to swarm deploy");
+        return context.report.warn(
+            WarningCode::SettingIgnored,
+            choices.pos,
+            KEY,
+            "ignored; it applies only to swarm deploy",
+        );
     }
     let mounted: std::collections::BTreeSet<_> = context.local_mounts.iter().map(|mount| mount.path.clone()).collect();
     for entry in choices.node.entries() {
@@ -129,7 +135,12 @@ pub(crate) fn check_choices(context: &mut Context<'_>) {
         let is_on_node = chosen == Some(MountChoice::Host) && name(context, &entry.key, None).is_none();
         if chosen.is_some() && !is_on_node && !mounted.contains(&entry.key) {
             let name = name(context, &entry.key, None).unwrap_or_else(|| entry.key.clone());
-            context.report.warn(entry.pos, KEY, format!("ignored; no service mounts {} from the client", brief(&name)));
+            context.report.warn(
+                WarningCode::LikelyMistake,
+                entry.pos,
+                KEY,
+                format!("ignored; no service mounts {} from the client", brief(&name)),
+            );
         }
     }
 }

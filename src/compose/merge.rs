@@ -10,6 +10,7 @@ use super::interpolate::join;
 use super::report::Report;
 use super::schema::{Key, Kind, Merge};
 use super::value::{Map, Mark, Node, Value};
+use swarm_core::warning::WarningCode;
 
 /// Puts `over` on top of `base`; both have the shape of the mapping `keys`.
 pub(crate) fn merge(dialect: Dialect, keys: &[Key], base: Node, over: Node) -> Node {
@@ -74,7 +75,7 @@ pub(super) fn warn_of_other_volumes(base: &Node, over: &Node, report: &mut Repor
         {
             let message = "replaces the external volume of an earlier file, as with docker stack; to keep using \
                            that volume, remove this definition";
-            report.warn(entry.pos, &join("volumes", &entry.key), message);
+            report.warn(WarningCode::OtherMeaning, entry.pos, &join("volumes", &entry.key), message);
         }
     }
 }

@@ -8,6 +8,7 @@ use super::report::{Report, closest};
 use super::schema::{Key, Kind, Standing};
 use super::value::{Entry, Map, Node, Pos, Value, float_text_up_to};
 use super::{forms, near_miss, schema, units, words};
+use swarm_core::warning::WarningCode;
 
 /// Brings `node` into the form of `kind`. `None`: it is wrong, and `report` says why.
 pub(crate) fn normal(kind: &Kind, node: Node, path: &str, report: &mut Report) -> Option<Node> {
@@ -198,7 +199,7 @@ impl Normal<'_> {
         match split {
             Ok((words, warning)) => {
                 if let Some(warning) = warning {
-                    self.report.warn(node.pos, path, warning);
+                    self.report.warn(WarningCode::OtherMeaning, node.pos, path, warning);
                 }
                 let words = words.into_iter().map(|word| Node::text(node.pos, word)).collect();
                 Some(Node::new(node.pos, Value::List(words)))
@@ -314,12 +315,22 @@ impl Normal<'_> {
                         self.report.error(pos, path, message);
                         return None;
                     }
-                    self.report.warn(pos, path, format!("unknown extension, ignored ({meant})"));
+                    self.report.warn(
+                        WarningCode::LikelyMistake,
+                        pos,
+                        path,
+                        format!("unknown extension, ignored ({meant})"),
+                    );
                 }
                 return Some(node);
             }
             if schema::is_open(keys) {
-                self.report.warn(pos, path, format!("ignored: {}", Self::unknown(keys, name)));
+                self.report.warn(
+                    WarningCode::LikelyMistake,
+                    pos,
+                    path,
+                    format!("ignored: {}", Self::unknown(keys, name)),
+                );
                 return Some(node);
             }
             self.report.error(pos, path, Self::unknown(keys, name));
@@ -334,8 +345,8 @@ impl Normal<'_> {
             written.is_some_and(|text| key.fine.contains(&text)) && (in_compose.is_some() || key.in_compose.is_none());
         match *in_compose.unwrap_or(&key.standing) {
             Standing::Honoured => {}
-            Standing::Ignored(_) | Standing::Refused(_) if is_fine => {}
-            Standing::Ignored(instead) => self.report.warn(pos, path, instead),
+            Standing::Ignored(..) | Standing::Refused(_) if is_fine => {}
+            Standing::Ignored(code, instead) => self.report.warn(code, pos, path, instead),
             Standing::Refused(instead) => {
                 self.report.error(pos, path, format!("not supported: {instead}"));
                 return None;

@@ -12,6 +12,7 @@ use super::value::{Entry, Map, Mark, Node, Pos, Value};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use saphyr_parser::{Event, Parser, ScalarStyle, Tag};
 use std::collections::{BTreeMap, BTreeSet};
+use swarm_core::warning::WarningCode;
 
 /// Most bytes of one compose file; larger ones are a mistake.
 pub(crate) const FILE_BYTES_MAX: usize = 4 * 1024 * 1024;
@@ -103,6 +104,7 @@ pub(crate) fn parse(text: &str, file: usize, report: &mut Report) -> Option<Node
                     break;
                 } else if documents > 1 {
                     builder.report.warn(
+                        WarningCode::SettingIgnored,
                         pos,
                         "",
                         "only the first YAML document of a file is read; put the rest into a file of its own",
@@ -330,7 +332,12 @@ impl Builder<'_> {
             let tag = brief(&tag.to_string());
             return Err(self.stop(pos, format!("the tag {tag} is not supported (did you mean !{meant}?)")));
         }
-        self.report.warn(pos, "", "an unknown YAML tag is ignored; quote the value if the ! is part of it");
+        self.report.warn(
+            WarningCode::LikelyMistake,
+            pos,
+            "",
+            "an unknown YAML tag is ignored; quote the value if the ! is part of it",
+        );
         Ok(())
     }
 

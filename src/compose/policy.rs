@@ -5,6 +5,7 @@ use super::interpolate::join;
 use super::value::Node;
 use std::str::FromStr;
 use swarm_core::model::{Party, Policy, PolicyRule};
+use swarm_core::warning::WarningCode;
 
 /// That of `owner`, which is at `path`.
 pub(crate) fn policy(context: &mut Context<'_>, owner: &Node, path: &str) -> Option<Policy> {
@@ -42,7 +43,7 @@ fn in_full(context: &mut Context<'_>, party: Party, rule: &Node, at: &str) -> Pa
     if !name.contains('_') {
         let message =
             format!("{name} is not a service of the stack; it is treated as the full name of an external service");
-        context.report.warn(rule.pos, at, message);
+        context.report.warn(WarningCode::LikelyMistake, rule.pos, at, message);
     }
     party
 }

@@ -12,6 +12,7 @@ use super::report::Report;
 use super::schema::Kind;
 use super::value::{Node, Pos};
 use std::collections::{BTreeMap, BTreeSet};
+use swarm_core::warning::WarningCode;
 
 const VARIABLE: &str = "COMPOSE_PROFILES";
 
@@ -48,7 +49,7 @@ impl Profiles {
     pub fn check(&self, root: &Node, report: &mut Report) {
         for name in self.active.difference(&self.known).filter(|name| *name != "*") {
             let message = format!("the enabled profile {} matches no service", brief(name));
-            report.warn(Pos::default(), "", message);
+            report.warn(WarningCode::LikelyMistake, Pos::default(), "", message);
         }
         let services = root.get("services");
         for entry in services.map_or(&[][..], Node::entries) {

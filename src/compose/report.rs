@@ -7,56 +7,18 @@ use super::budget::{Budget, EXPANDED_BYTES_MAX};
 use super::local_mounts::Base;
 use super::value::Pos;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
+use swarm_core::warning::WarningCode;
+pub use swarm_core::warning::{Note, Warning};
 
 /// Most errors, and most warnings, kept of one run; a person reads no more, and a hostile file must not grow them without end.
 pub(crate) const NOTES_MAX: usize = 1000;
 /// Longer paths and messages are cut off.
 const NOTE_BYTES_MAX: usize = 4096;
 
-/// One line about one place of a file: `stack.yml:12:7: services.web.prots: unknown key (did you mean ports?)`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Note {
-    /// Name of the file as it was given.
-    pub file: String,
-    /// From 1; 0 when it is about the file as a whole.
-    pub line: usize,
-    /// From 1, in characters.
-    pub column: usize,
-    /// Keys from the top of the file, joined by dots; empty for the file as a whole.
-    pub path: String,
-    /// What is wrong and what to do.
-    pub message: String,
-}
-
-impl fmt::Display for Note {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.file)?;
-        if self.line > 0 {
-            write!(f, ":{}:{}", self.line, self.column)?;
-        }
-        f.write_str(": ")?;
-        if !self.path.is_empty() {
-            write!(f, "{}: ", self.path)?;
-        }
-        f.write_str(&self.message)
-    }
-}
-
 /// Why a file cannot be used. Nothing was made or changed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct ComposeError(pub Note);
-
-/// What is left out or taken differently than written; the stack can be deployed.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Warning(pub Note);
-
-impl fmt::Display for Warning {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
-}
 
 /// A character of a file that looks like another.
 #[derive(Debug)]
@@ -83,7 +45,7 @@ pub(crate) struct Report {
     pub unset: BTreeSet<String>,
     pub inputs: super::Inputs,
     errors: Vec<(Pos, Note)>,
-    warnings: Vec<(Pos, Note)>,
+    warnings: Vec<(Pos, Warning)>,
     seen: BTreeSet<(Pos, String)>,
     pub budget: Budget,
 }
@@ -148,21 +110,21 @@ impl Report {
         self.errors.extend(note.map(|note| (pos, note)));
     }
 
-    pub fn warn(&mut self, pos: Pos, path: &str, message: impl Into<String>) {
+    pub fn warn(&mut self, code: WarningCode, pos: Pos, path: &str, message: impl Into<String>) {
         let note = self.note(self.warnings.len(), pos, path, message.into());
-        self.warnings.extend(note.map(|note| (pos, note)));
+        self.warnings.extend(note.map(|note| (pos, code.at(note))));
     }
 
     /// In a project, only the first place gets this warning.
-    pub fn warn_once(&mut self, pos: Pos, path: &str, message: &str) {
-        if !self.is_compose() || self.warnings.iter().all(|(_, note)| note.message != message) {
-            self.warn(pos, path, message);
+    pub fn warn_once(&mut self, code: WarningCode, pos: Pos, path: &str, message: &str) {
+        if !self.is_compose() || self.warnings.iter().all(|(_, warning)| warning.note.message != message) {
+            self.warn(code, pos, path, message);
         }
     }
 
     /// Whether a warning at `pos` contains `text`.
     pub fn has_warning(&self, pos: Pos, text: &str) -> bool {
-        self.warnings.iter().any(|(at, note)| *at == pos && note.message.contains(text))
+        self.warnings.iter().any(|(at, warning)| *at == pos && warning.note.message.contains(text))
     }
 
     pub fn failed(&self) -> bool {
@@ -177,7 +139,7 @@ impl Report {
             if has_error || (!found.is_quoted && (failed || found.is_syntax)) {
                 self.error(pos, "", found.message);
             } else if !found.is_quoted {
-                self.warn(pos, "", found.message);
+                self.warn(WarningCode::LikelyMistake, pos, "", found.message);
             }
         }
         if self.failed() {
@@ -185,7 +147,7 @@ impl Report {
             return Err(self.errors.into_iter().map(|(_, note)| ComposeError(note)).collect());
         }
         self.warnings.sort_by_key(|(pos, _)| *pos);
-        Ok(self.warnings.into_iter().map(|(_, note)| Warning(note)).collect())
+        Ok(self.warnings.into_iter().map(|(_, warning)| warning).collect())
     }
 }
 

@@ -14,6 +14,7 @@ use super::report::Report;
 use super::value::{Entry, Map, Mark, Node, Value};
 use super::{Files, SourceFile, compose_rules, dotenv, paths, words};
 use swarm_core::seccomp;
+use swarm_core::warning::WarningCode;
 
 /// Most bytes of an environment file.
 const ENV_FILE_BYTES_MAX: usize = 1024 * 1024;
@@ -131,12 +132,12 @@ impl Resolver<'_> {
                 break;
             }
             let message = format!("{} is ignored for an external resource, which already exists", odd.key);
-            self.report.warn(odd.pos, path, message);
+            self.report.warn(WarningCode::NoEffect, odd.pos, path, message);
         }
         if let Some(driver) = member.entry("template_driver").filter(|entry| !entry.node.is_zero()) {
             let message =
                 "template_driver is ignored for an external resource: it was set when the resource was created";
-            self.report.warn(driver.pos, path, message);
+            self.report.warn(WarningCode::NoEffect, driver.pos, path, message);
         }
         if inner.is_some() && member.get("name").is_some_and(|name| !name.is_zero()) {
             self.report.error(external.pos, path, "both external.name and name are given; write only name");
@@ -217,7 +218,7 @@ impl Resolver<'_> {
                 let name = brief(&entry.key);
                 let message =
                     format!("{name} is empty, so it takes its value from your environment, as with docker stack");
-                self.report.warn(entry.pos, &join(path, "environment"), message);
+                self.report.warn(WarningCode::OtherMeaning, entry.pos, &join(path, "environment"), message);
                 entry.node = Node::text(entry.node.pos, value.clone());
             }
         }
@@ -272,7 +273,12 @@ impl Resolver<'_> {
             if file.get("format").is_none() && value.as_deref().is_some_and(is_quoted) {
                 let name = brief(&name);
                 let words = "are part of the value, as with docker stack; remove them, or set format: raw next to path";
-                self.report.warn(file.pos, path, format!("the quotes around the value of {name} {words}"));
+                self.report.warn(
+                    WarningCode::OtherMeaning,
+                    file.pos,
+                    path,
+                    format!("the quotes around the value of {name} {words}"),
+                );
             }
             let inherited = around.env.get(&name).filter(|_| value.is_none());
             if self.report.spend(inherited.map_or(0, String::len), file.pos, path).is_none() {
@@ -320,7 +326,9 @@ impl Resolver<'_> {
                     errors.iter().for_each(|error| self.report.error(file.pos, path, error.to_string()));
                     dotenv::Variables::default()
                 });
-                read.warnings.iter().for_each(|warning| self.report.warn(file.pos, path, warning.to_string()));
+                read.warnings
+                    .iter()
+                    .for_each(|warning| self.report.warn(warning.code, file.pos, path, warning.to_string()));
                 for name in read.references.iter().filter(|name| own.is_some_and(|own| !own.contains_key(*name))) {
                     self.report.inputs.variable(name, &self.origins.of(file.pos).env);
                 }
@@ -367,7 +375,7 @@ impl Resolver<'_> {
         let Some(SourceFile { name, text }) = self.source(file, path) else { return Vec::new() };
         let values = text.lines().zip(1..).filter(|(text, _)| !text.trim_start().starts_with('#'));
         for (line, (_, why)) in values.filter_map(|(text, line)| Some((line, super::lookalike(text.trim_start())?))) {
-            self.report.warn(file.pos, path, format!("{name}:{line}: {why}"));
+            self.report.warn(WarningCode::LikelyMistake, file.pos, path, format!("{name}:{line}: {why}"));
         }
         words::env_file(&text).unwrap_or_else(|(line, why)| {
             self.report.error(file.pos, path, format!("{name}:{line}: {why}"));

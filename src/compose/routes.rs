@@ -9,6 +9,7 @@ use super::value::Node;
 use swarm_core::SecretId;
 use swarm_core::model::*;
 use swarm_core::spec::{BadRoute, route_list};
+use swarm_core::warning::WarningCode;
 
 /// Brings `tls` into its canonical form: a word, or a mapping of secrets. Tools that read YAML 1.1 turn `off` into
 /// `false`.
@@ -43,7 +44,12 @@ pub(crate) fn add(context: &mut Context<'_>, service: &Node, path: &str, endpoin
                 "{} is the port that is published on the hosts, but a route needs the container's port; did you mean {target}?",
                 route.port
             );
-            context.report.warn(item.get("port").unwrap_or(item).pos, &join(&at(index), "port"), message);
+            context.report.warn(
+                WarningCode::LikelyMistake,
+                item.get("port").unwrap_or(item).pos,
+                &join(&at(index), "port"),
+                message,
+            );
         }
     }
 }

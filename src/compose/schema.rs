@@ -35,8 +35,8 @@ impl Key {
         self
     }
 
-    const fn but_compose_ignores(mut self, why: &'static str) -> Self {
-        self.in_compose = Some(Standing::Ignored(why));
+    const fn but_compose_ignores(mut self, code: WarningCode, why: &'static str) -> Self {
+        self.in_compose = Some(Standing::Ignored(code, why));
         self
     }
 
@@ -52,7 +52,7 @@ impl Key {
 pub(crate) enum Standing {
     Honoured,
     /// Accepted with a warning: the text says what to do instead.
-    Ignored(&'static str),
+    Ignored(WarningCode, &'static str),
     /// An error: the text says what to do instead.
     Refused(&'static str),
 }
@@ -155,6 +155,7 @@ pub(crate) enum Kind {
 use Kind::*;
 use objects::{CONFIG, NETWORK, SECRET, VOLUME};
 pub(crate) use objects::{PROJECT_BACKUP, TLS_SECRETS};
+use swarm_core::warning::WarningCode;
 
 const fn merged(name: &'static str, kind: Kind, merge: Merge) -> Key {
     Key { name, kind, standing: Standing::Honoured, in_compose: None, merge, keep: false, fine: &[] }
@@ -172,7 +173,14 @@ pub(crate) const fn kept(name: &'static str, kind: Kind) -> Key {
 
 const fn ignored(name: &'static str, kind: Kind, instead: &'static str) -> Key {
     let mut key = key(name, kind);
-    key.standing = Standing::Ignored(instead);
+    key.standing = Standing::Ignored(WarningCode::SettingIgnored, instead);
+    key
+}
+
+/// As [`ignored`], for a key that nobody misses.
+const fn no_effect(name: &'static str, kind: Kind, why: &'static str) -> Key {
+    let mut key = key(name, kind);
+    key.standing = Standing::Ignored(WarningCode::NoEffect, why);
     key
 }
 
@@ -212,7 +220,7 @@ pub(crate) static SERVICE: &[Key] = &[
     merged("command", Words, Merge::Replace),
     merged("configs", FileReferences, Merge::By("source")),
     key("container_name", Text),
-    ignored("credential_spec", Anything, "ignored; applies only to Windows containers"),
+    no_effect("credential_spec", Anything, "ignored; applies only to Windows containers"),
     key("depends_on", DependsOn),
     key("deploy", ObjectOrNull(DEPLOY)),
     key("cpus", Scalar),
@@ -235,7 +243,7 @@ pub(crate) static SERVICE: &[Key] = &[
     key("image", Text),
     kept("init", Bool),
     key("ipc", Text),
-    ignored("isolation", Text, "ignored; applies only to Windows containers").but_fine(&["default"]),
+    no_effect("isolation", Text, "ignored; applies only to Windows containers").but_fine(&["default"]),
     key("label_file", TextOrTexts),
     key("labels", Pairs { nulls: false }),
     key("links", Texts),
@@ -281,7 +289,7 @@ pub(crate) static SERVICE: &[Key] = &[
     key("cgroup", Text),
     refused("cpu_count", "use deploy.resources.limits.cpus").but_compose_takes(Int),
     refused("cpu_percent", "use deploy.resources.limits.cpus")
-        .but_compose_ignores("ignored; applies only to Windows containers"),
+        .but_compose_ignores(WarningCode::NoEffect, "ignored; applies only to Windows containers"),
     refused("cpu_period", "use deploy.resources.limits.cpus").but_compose_takes(Int),
     refused("cpu_quota", "use deploy.resources.limits.cpus").but_compose_takes(Int),
     refused("cpu_rt_period", "remove it"),
@@ -299,7 +307,8 @@ pub(crate) static SERVICE: &[Key] = &[
     key("memswap_limit", Scalar),
     refused("models", "remove it"),
     refused("net", "use networks"),
-    refused("oom_kill_disable", "remove it").but_compose_ignores("ignored; cgroup v2 cannot disable the OOM killer"),
+    refused("oom_kill_disable", "remove it")
+        .but_compose_ignores(WarningCode::SettingIgnored, "ignored; cgroup v2 cannot disable the OOM killer"),
     key("post_start", List(&Object(HOOK))),
     key("pre_start", List(&Object(INIT_CONTAINER))),
     key("pre_stop", List(&Object(HOOK))),
@@ -472,9 +481,9 @@ pub(crate) static ATTACHMENT: &[Key] = &[
     key("ipv6_address", Text),
     key("mac_address", Text),
     refused("x-policy", "set it on the service, or on the network's top-level definition"),
-    refused("gw_priority", "remove it").but_compose_ignores(NO_NETWORK_ORDER),
+    refused("gw_priority", "remove it").but_compose_ignores(WarningCode::SettingIgnored, NO_NETWORK_ORDER),
     refused("link_local_ips", "remove it"),
-    refused("priority", "remove it").but_compose_ignores(NO_NETWORK_ORDER),
+    refused("priority", "remove it").but_compose_ignores(WarningCode::SettingIgnored, NO_NETWORK_ORDER),
 ];
 
 /// One secret or config of a service, long form.
@@ -496,7 +505,7 @@ pub(crate) static PORT: &[Key] = &[
     key("published", Count),
     key("protocol", Choice(&["tcp", "udp", "sctp"])),
     key("x-proxy-protocol", Bool),
-    ignored("app_protocol", Text, "ignored; ports are forwarded regardless of the application protocol"),
+    no_effect("app_protocol", Text, "ignored; ports are forwarded regardless of the application protocol"),
 ];
 
 /// One mount of a service, long form.
@@ -505,7 +514,7 @@ pub(crate) static MOUNT: &[Key] = &[
     key("source", Text),
     key("target", Text),
     key("read_only", Bool),
-    ignored("consistency", Text, "ignored; mounts are always consistent"),
+    no_effect("consistency", Text, "ignored; mounts are always consistent"),
     kept("bind", Object(MOUNT_BIND)),
     kept("volume", Object(MOUNT_VOLUME)),
     kept("tmpfs", Object(MOUNT_TMPFS)),
@@ -515,7 +524,7 @@ pub(crate) static MOUNT: &[Key] = &[
 static MOUNT_BIND: &[Key] = &[
     key("propagation", Choice(&["private", "rprivate", "shared", "rshared", "slave", "rslave"])),
     kept("create_host_path", Bool),
-    ignored("selinux", Text, "ignored; SELinux labels are not changed"),
+    no_effect("selinux", Text, "ignored; SELinux labels are not changed"),
     ignored("recursive", Anything, "ignored; mounts below the source are always included").but_fine(&["enabled"]),
 ];
 

@@ -20,6 +20,7 @@ use swarm_core::model::{
     UpdateOrder,
 };
 use swarm_core::spec::unheeded_log_options;
+use swarm_core::warning::WarningCode;
 
 /// Mode of a secret's or config's file when nothing is said (docker: 0444).
 const FILE_MODE_DEFAULT: u32 = 0o444;
@@ -59,7 +60,12 @@ pub(crate) fn service(context: &mut Context<'_>, entry: &Entry) -> StackService 
         let long = deploy.and_then(|deploy| deploy.get("restart_policy")?.get("condition"));
         let key = if long.is_some() { "deploy.restart_policy.condition" } else { "restart" };
         let pos = long.or(node.get("restart")).map_or(entry.pos, |written| written.pos);
-        context.report.warn(pos, &join(&path, key), "a job's completed tasks are never restarted; on-failure is used");
+        context.report.warn(
+            WarningCode::OtherMeaning,
+            pos,
+            &join(&path, key),
+            "a job's completed tasks are never restarted; on-failure is used",
+        );
         restart.condition = RestartCondition::OnFailure;
     }
     let mut spec = ServiceSpec {
@@ -112,7 +118,12 @@ pub(crate) fn service(context: &mut Context<'_>, entry: &Entry) -> StackService 
             // Docker rejects the first and ignores the second.
             match key {
                 "update_config" => context.report.error(node.pos, &join(&at, key), message),
-                _ => context.report.warn(node.pos, &join(&at, key), format!("ignored: {message}")),
+                _ => context.report.warn(
+                    WarningCode::SettingIgnored,
+                    node.pos,
+                    &join(&at, key),
+                    format!("ignored: {message}"),
+                ),
             }
             spec.rollback = None;
         }
@@ -144,7 +155,7 @@ pub(crate) fn service(context: &mut Context<'_>, entry: &Entry) -> StackService 
 fn compose_service(context: &mut Context<'_>, entry: &Entry, deploy_path: &str) -> Option<ComposeService> {
     let (role, path) = (entry.node.get("deploy").and_then(|deploy| deploy.get("x-role")), join(deploy_path, "x-role"));
     if !context.report.is_compose() {
-        context.report.warn(role?.pos, &path, "ignored; only \"swarm deploy\" uses it");
+        context.report.warn(WarningCode::SettingIgnored, role?.pos, &path, "ignored; only \"swarm deploy\" uses it");
         return None;
     }
     let sources = texts(&entry.node, "volumes_from");
@@ -290,7 +301,12 @@ fn restart(context: &mut Context<'_>, service: &Entry, path: &str, is_job: bool)
     if let Some(policy) = deploy.and_then(|deploy| deploy.get("restart_policy")) {
         let at = join(path, "deploy.restart_policy");
         if let Some(short) = short {
-            context.report.warn(short.pos, &join(path, "restart"), "ignored; deploy.restart_policy takes precedence");
+            context.report.warn(
+                WarningCode::NoEffect,
+                short.pos,
+                &join(path, "restart"),
+                "ignored; deploy.restart_policy takes precedence",
+            );
         }
         let words = [
             ("any", RestartCondition::Any),
@@ -348,7 +364,7 @@ fn placement(context: &mut Context<'_>, node: Option<&Node>, at: &str) -> Placem
         preferences.clone().filter_map(|item| item.get("spread")).find(|n| n.as_text() == Some("node.id"))
     {
         let message = "node.id has no effect: tasks are spread over the nodes anyway";
-        context.report.warn(spread.pos, &join(at, "preferences"), message);
+        context.report.warn(WarningCode::NoEffect, spread.pos, &join(at, "preferences"), message);
     }
     Placement {
         constraints: texts(node, "constraints"),
@@ -389,7 +405,12 @@ fn platform(context: &mut Context<'_>, node: Option<&Node>, at: &str) -> Option<
         return None;
     }
     if let Some(variant) = variant.filter(|variant| (architecture, *variant) != ("arm64", "v8")) {
-        context.report.warn(node.pos, at, format!("the variant {} is ignored for scheduling", brief(variant)));
+        context.report.warn(
+            WarningCode::SettingIgnored,
+            node.pos,
+            at,
+            format!("the variant {} is ignored for scheduling", brief(variant)),
+        );
     }
     Some(Platform { os: os.to_owned(), architecture: architecture.to_owned() })
 }
@@ -409,7 +430,7 @@ fn log_driver(context: &mut Context<'_>, node: Option<&Node>, at: &str) -> Optio
     let driver = LogDriver { name, options: pairs(node.get("options")) };
     for (key, words) in unheeded_log_options(&driver) {
         let pos = node.get("options").and_then(|options| options.get(key)).map_or(node.pos, |option| option.pos);
-        context.report.warn(pos, &join(at, &format!("options.{key}")), words);
+        context.report.warn(WarningCode::SettingIgnored, pos, &join(at, &format!("options.{key}")), words);
     }
     Some(driver)
 }

@@ -7,6 +7,7 @@ use super::interpolate::join;
 use super::normal::{Normal, alone, single};
 use super::schema::{self, Kind};
 use super::value::{Map, Node, Pos, Value};
+use swarm_core::warning::WarningCode;
 
 impl Normal<'_> {
     pub(super) fn hosts(&mut self, node: Node, path: &str) -> Option<Node> {
@@ -46,6 +47,7 @@ impl Normal<'_> {
                         Some((name, address)) => items.push(host(item.pos, name, address)),
                         None => {
                             self.report.warn(
+                                WarningCode::LikelyMistake,
                                 item.pos,
                                 &format!("{path}[{index}]"),
                                 "ignored; it has no address, write NAME:ADDRESS",
@@ -149,7 +151,12 @@ impl Normal<'_> {
     /// `true`, `false`, or `{name: …}`, which stays a mapping until the name of the object is settled.
     pub(super) fn external(&mut self, node: Node, path: &str) -> Option<Node> {
         if node.as_map().is_some() {
-            self.report.warn(node.pos, path, "external.name is deprecated; write external: true and name: beside it");
+            self.report.warn(
+                WarningCode::NoEffect,
+                node.pos,
+                path,
+                "external.name is deprecated; write external: true and name: beside it",
+            );
             return self.object(schema::EXTERNAL, node, path);
         }
         self.boolean(node, path)
@@ -167,7 +174,7 @@ impl Normal<'_> {
             let is_known = entry.key.starts_with("x-") || schema::BUILD.iter().any(|key| key.name == entry.key);
             if !is_known {
                 let message = format!("ignored: {}", Self::unknown(schema::BUILD, &entry.key));
-                self.report.warn(entry.pos, &join(path, &entry.key), message);
+                self.report.warn(WarningCode::LikelyMistake, entry.pos, &join(path, &entry.key), message);
             }
             is_known
         });

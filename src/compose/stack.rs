@@ -18,6 +18,7 @@ use swarm_core::model::{
     CONFIG_BYTES_MAX, ConfigReference, ConfigSpec, FileTarget, IpamSubnet, NetworkDriver, NetworkSpec, NetworkTarget,
     RouteTls, SECRET_BYTES_MAX, SecretReference, SecretSpec, ServiceSpec, TlsSecrets,
 };
+use swarm_core::warning::WarningCode;
 use swarm_core::{ConfigId, NetworkId, SecretId, Sensitive, spec};
 
 /// What the files describe. Names are final.
@@ -166,7 +167,12 @@ fn stack_name<'a>(root: &'a Node, given: Option<&'a str>, report: &mut Report) -
         && node.as_text() != Some(name)
         && !report.is_compose()
     {
-        report.warn(node.pos, "name", format!("the stack is deployed as {name}, the name in the file is not used"));
+        report.warn(
+            WarningCode::OtherMeaning,
+            node.pos,
+            "name",
+            format!("the stack is deployed as {name}, the name in the file is not used"),
+        );
     }
     if let Err(refusal) = spec::stack_name(name) {
         let pos = written.map_or(root.pos, |node| node.pos);
@@ -212,7 +218,9 @@ pub(crate) fn build(
     if !context.report.is_compose() {
         let pos = root.get("x-standby").or(root.get("volumes")).map_or(root.pos, |node| node.pos);
         match std::mem::take(&mut standbys).attach(&mut services) {
-            Ok(warnings) => warnings.into_iter().for_each(|warning| context.report.warn(pos, "x-standby", warning)),
+            Ok(warnings) => warnings
+                .into_iter()
+                .for_each(|warning| context.report.warn(warning.code, pos, "x-standby", warning.note.message)),
             Err(why) => context.report.error(pos, "x-standby", why),
         }
     }
@@ -299,7 +307,7 @@ fn network(context: &mut Context<'_>, name: String, node: &Node, path: &str) -> 
         let word = driver.as_text().unwrap_or_default();
         if word == "bridge" && !context.report.is_compose() {
             let message = "a bridge network is local to one host; an overlay network is created instead";
-            context.report.warn(driver.pos, &join(path, "driver"), message);
+            context.report.warn(WarningCode::OtherMeaning, driver.pos, &join(path, "driver"), message);
         } else if let Some(trouble) = driver_trouble(word) {
             context.report.error(driver.pos, &join(path, "driver"), trouble);
         }

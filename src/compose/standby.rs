@@ -12,6 +12,8 @@ use swarm_core::model::{
     LABEL_PLACEMENT, MountSource, PLACEMENT_REPLACEABLE, ServiceSpec, StandbyPolicy, kept_volume_path,
 };
 use swarm_core::spec;
+use swarm_core::warning::Warning;
+use swarm_core::warning::WarningCode;
 
 const KEY: &str = "x-standby";
 
@@ -44,7 +46,12 @@ pub(crate) fn read(context: &mut Context<'_>) -> Standbys {
 pub(crate) fn remove_fragment(root: &mut Node, report: &mut super::report::Report) {
     let Some(node) = root.get(KEY).filter(|node| !node.is_reset()) else { return };
     if ["every", "auto_promote_within", "max_freeze", "max_rate", "except"].iter().all(|key| node.get(key).is_none()) {
-        report.warn(node.pos, KEY, "it gives the project's volumes no standby, because it has no key such as every");
+        report.warn(
+            WarningCode::Unprotected,
+            node.pos,
+            KEY,
+            "it gives the project's volumes no standby, because it has no key such as every",
+        );
         root.as_map_mut().and_then(|map| map.remove(KEY));
     }
 }
@@ -73,7 +80,7 @@ impl Standbys {
     ///
     /// # Errors
     /// If a volume cannot have a standby, or a policy does not suit a service.
-    pub fn attach(&self, services: &mut [StackService]) -> Result<Vec<String>, String> {
+    pub fn attach(&self, services: &mut [StackService]) -> Result<Vec<Warning>, String> {
         let (mut specs, mut warnings): (Vec<&mut ServiceSpec>, _) =
             (services.iter_mut().map(|it| &mut it.spec).collect(), Vec::new());
         for (name, policy) in &self.volumes {
@@ -87,7 +94,9 @@ impl Standbys {
                          options or x-placement: any, and belong to one slot, or to a service whose replicas stay on one node"
                     ));
                 }
-                None => warnings.push(format!("no service mounts volume {name}, so it has no standby")),
+                None => warnings.push(
+                    WarningCode::Unprotected.with(format!("no service mounts volume {name}, so it has no standby")),
+                ),
             }
         }
         // A volume's own policy goes first, and holds for its whole group.
@@ -100,17 +109,21 @@ impl Standbys {
         {
             let service = &spec.name;
             warnings.extend(unowned(spec).map(|name| {
-                format!("{service} has no standby, because each node of its replicas has its own volume {name}")
+                WarningCode::Unprotected.with(format!(
+                    "{service} has no standby, because each node of its replicas has its own volume {name}"
+                ))
             }));
         }
         for spec in specs.iter().filter(|spec| spec.task.standby.is_some()) {
             let (service, container) = (&spec.name, &spec.task.container);
             spec::standby(spec).map_err(|why| format!("service {service}: {why}"))?;
             warnings.extend(spec::placed_sources(container).filter(|name| self.except.contains(*name)).map(|name| {
-                format!("volume {name} is copied despite except, because {service} needs all its volumes; if it is a cache, give it x-placement: any")
+                WarningCode::SettingIgnored.with(format!("volume {name} is copied despite except, because {service} needs all its volumes; if it is a cache, give it x-placement: any"))
             }));
             warnings.extend(spec::host_paths(container).filter(|(mount, _)| !mount.read_only).map(|(_, path)| {
-                format!("the host directory {path} of {service} has no standby; mount it with :ro, or use a volume")
+                WarningCode::Unprotected.with(format!(
+                    "the host directory {path} of {service} has no standby; mount it with :ro, or use a volume"
+                ))
             }));
         }
         Ok(warnings)

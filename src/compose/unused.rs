@@ -10,6 +10,7 @@ use super::stack::driver_trouble;
 use super::value::{Entry, Node};
 use swarm_core::model::{CNI_OPTION, IPVLAN_MODE_OPTION, Labels, MTU_OPTION, PARENT_OPTION, ROUTED_OPTION};
 use swarm_core::spec::volume_options;
+use swarm_core::warning::WarningCode;
 
 const NOT_USED: &str = "no service uses it, so it is not created";
 
@@ -25,7 +26,7 @@ pub(crate) fn warn(context: &mut Context<'_>) {
             && let Some(trouble) = driver_trouble(driver.as_text().unwrap_or_default())
         {
             let path = format!("networks.{}.driver", entry.key);
-            context.report.warn(driver.pos, &path, format!("{trouble}; {NOT_USED}"));
+            context.report.warn(WarningCode::NoEffect, driver.pos, &path, format!("{trouble}; {NOT_USED}"));
         }
         let known: &[&str] = match driver.and_then(Node::as_text) {
             Some("macvlan") => &[PARENT_OPTION, "macvlan_mode"],
@@ -36,7 +37,7 @@ pub(crate) fn warn(context: &mut Context<'_>) {
         for option in entry.node.get("driver_opts").map_or(&[][..], Node::entries) {
             if !known.contains(&option.key.as_str()) {
                 let path = join(&format!("networks.{}.driver_opts", entry.key), &option.key);
-                context.report.warn(option.pos, &path, format!("is not supported; {NOT_USED}"));
+                context.report.warn(WarningCode::NoEffect, option.pos, &path, format!("is not supported; {NOT_USED}"));
             }
         }
     }
@@ -49,7 +50,12 @@ pub(crate) fn warn(context: &mut Context<'_>) {
         if let Err(why) = volume_options(&driver, &options) {
             let key = if volume_options(&driver, &Labels::new()).is_err() { "driver" } else { "driver_opts" };
             let pos = entry.node.get(key).map_or(entry.pos, |node| node.pos);
-            context.report.warn(pos, &format!("volumes.{}.{key}", entry.key), format!("{why}; {NOT_USED}"));
+            context.report.warn(
+                WarningCode::NoEffect,
+                pos,
+                &format!("volumes.{}.{key}", entry.key),
+                format!("{why}; {NOT_USED}"),
+            );
         }
     }
 }

@@ -96,7 +96,7 @@ impl Scene {
         let (hosts, text) = (self.cluster.hosts.len(), said(&output));
         eprintln!("{text}");
         assert!(text.contains(&format!("maintenance completed, {hosts} of {hosts} nodes done")));
-        assert!(text.contains("Warning: service shop_db will be down") && !text.contains("shop_web will"));
+        assert!(text.contains("warning: service shop_db will be down") && !text.contains("shop_web will"));
         let mut runs = self.runs();
         runs.sort_unstable();
         assert_eq!(runs, self.cluster.hosts.iter().map(|host| host.index).collect::<Vec<_>>());

@@ -210,7 +210,7 @@ fn every_crate_of_src_is_in_the_import_table() {
 }
 
 /// The lowest modules of core, in order. Each may use those before it, and every other module may use them all.
-const CORE_BASE: [&str; 5] = ["sensitive", "time", "ids", "platform", "model"];
+const CORE_BASE: [&str; 7] = ["sensitive", "time", "ids", "platform", "codes", "warning", "model"];
 
 /// Every other module of core, and what it may use beside [`CORE_BASE`].
 const CORE_IMPORTS: &[(&str, &[&str])] = &[
@@ -288,7 +288,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
     ("feature", &["spec", "store"]),
     ("group", &["copies", "feature", "spec", "store", "template", "volume"]),
     ("guard", &["calendar", "database", "spec", "store"]),
-    ("hazard", &["copies", "database", "guard", "scheduler", "spec", "store", "template", "volume"]),
+    ("hazard", &["copies", "database", "guard", "plan", "scheduler", "spec", "store", "template", "volume"]),
     (
         "health",
         &[

@@ -11,6 +11,7 @@ use std::time::Duration;
 use swarm_core::model::*;
 use swarm_core::spec::unheeded_log_options;
 use swarm_core::store::View;
+use swarm_core::warning::{Warning, WarningCode};
 use swarm_core::{ConfigId, SecretId, feature};
 
 type Read<T> = Result<T, ApiError>;
@@ -25,7 +26,7 @@ const SECCOMP: [(&str, Option<Seccomp>); 3] =
     [("default", Some(Seccomp::Default)), ("unconfined", Some(Seccomp::Unconfined)), ("custom", None)];
 
 /// Reads a container spec. `Privileged` and `ShmSize` are ours, beyond the API.
-pub(super) fn read_container(mut object: Object, view: &View, warnings: &mut Vec<String>) -> Read<ContainerSpec> {
+pub(super) fn read_container(mut object: Object, view: &View, warnings: &mut Vec<Warning>) -> Read<ContainerSpec> {
     let privileges = read_privileges(&mut object, view, warnings)?;
     object.word("Isolation", &[("", ()), ("default", ())])?;
     let spec = ContainerSpec {
@@ -66,15 +67,15 @@ pub(super) fn read_container(mut object: Object, view: &View, warnings: &mut Vec
 }
 
 /// What a container gets of a Docker that is not there.
-fn docker_socket(mount: &Mount) -> Option<String> {
+fn docker_socket(mount: &Mount) -> Option<Warning> {
     let MountSource::Bind { path, .. } = &mount.source else { return None };
     let on_nodes = "on nodes without Docker, swarm's API socket is mounted instead, with full access";
-    is_docker_socket(path).then(|| format!("{path}: {on_nodes}"))
+    is_docker_socket(path).then(|| WarningCode::OtherMeaning.with(format!("{path}: {on_nodes}")))
 }
 
 /// An otherwise empty spec with the settings of `Privileges`. No SELinux label is ever applied, so labelling may be
 /// disabled but not configured.
-fn read_privileges(object: &mut Object, view: &View, warnings: &mut Vec<String>) -> Read<ContainerSpec> {
+fn read_privileges(object: &mut Object, view: &View, warnings: &mut Vec<Warning>) -> Read<ContainerSpec> {
     let mut spec = ContainerSpec::default();
     let Some(mut privileges) = object.object("Privileges")? else { return Ok(spec) };
     if let Some(mut seccomp) = privileges.object("Seccomp")? {
@@ -93,7 +94,9 @@ fn read_privileges(object: &mut Object, view: &View, warnings: &mut Vec<String>)
             // The first release accepted this without storing it, so it must not fail during an upgrade.
             match feature::require(view, "disabling AppArmor") {
                 Ok(()) => APPARMOR_UNCONFINED.clone_into(&mut spec.apparmor_profile),
-                Err(why) => warnings.push(format!("{} is ignored: {why}", armor.path("Mode"))),
+                Err(why) => {
+                    warnings.push(WarningCode::SettingIgnored.with(format!("{} is ignored: {why}", armor.path("Mode"))))
+                }
             }
         }
         armor.finish()?;
@@ -117,7 +120,7 @@ fn write_privileges(spec: &ContainerSpec) -> Fields {
     Fields::new().filled("Seccomp", seccomp).filled("AppArmor", armor).filled("NoNewPrivileges", spec.no_new_privileges)
 }
 
-pub(super) fn read_mount(mut object: Object, warnings: &mut Vec<String>) -> Read<Mount> {
+pub(super) fn read_mount(mut object: Object, warnings: &mut Vec<Warning>) -> Read<Mount> {
     let source = object.string("Source")?;
     let target = object.string("Target")?;
     let read_only = object.bool("ReadOnly")?;
@@ -125,7 +128,7 @@ pub(super) fn read_mount(mut object: Object, warnings: &mut Vec<String>) -> Read
     match consistency.as_str() {
         "" | "default" | "consistent" => {}
         "cached" | "delegated" => {
-            warnings.push(format!("{} has no effect on Linux", object.path("Consistency")));
+            warnings.push(WarningCode::NoEffect.with(format!("{} has no effect on Linux", object.path("Consistency"))));
         }
         _ => return Err(ApiError::bad(format!("{}: invalid consistency {consistency}", object.path("Consistency")))),
     }
@@ -189,8 +192,11 @@ fn read_tmpfs(object: &mut Object) -> Read<MountSource> {
 }
 
 /// Tells of log options that are taken and do nothing.
-pub(super) fn warn_of_log(driver: &LogDriver, warnings: &mut Vec<String>) {
-    warnings.extend(unheeded_log_options(driver).map(|(key, words)| format!("log option {key}: {words}")));
+pub(super) fn warn_of_log(driver: &LogDriver, warnings: &mut Vec<Warning>) {
+    warnings.extend(
+        unheeded_log_options(driver)
+            .map(|(key, words)| WarningCode::SettingIgnored.with(format!("log option {key}: {words}"))),
+    );
 }
 
 pub(super) fn read_health(object: &mut Object) -> Read<Option<HealthConfig>> {

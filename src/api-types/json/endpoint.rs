@@ -6,6 +6,7 @@ use crate::error::ApiError;
 use crate::records::ContainerNetwork;
 use std::net::IpAddr;
 use swarm_core::model::{Family, InterfaceConfig, NetworkWish, mac_address, parse_mac};
+use swarm_core::warning::{Warning, WarningCode};
 
 type Read<T> = Result<T, ApiError>;
 
@@ -15,7 +16,7 @@ pub(super) fn read_networks(
     networking: Option<Object>,
     mode: &str,
     mac: String,
-    warnings: &mut Vec<String>,
+    warnings: &mut Vec<Warning>,
 ) -> Read<Vec<NetworkWish>> {
     let is_alone = matches!(mode, "host" | "none") || mode.starts_with("container:");
     let plain = |name: &str| if name == "default" { "bridge".to_owned() } else { name.to_owned() };
@@ -52,12 +53,15 @@ pub(super) fn read_networks(
     checked.map_err(|(_, error)| ApiError::bad(error.to_string()))?;
     if is_alone {
         if wishes[0].interface != InterfaceConfig::default() {
-            warnings.push(format!("MAC address and endpoint options are discarded when using {mode} network mode"));
+            warnings.push(
+                WarningCode::SettingIgnored
+                    .with(format!("MAC address and endpoint options are discarded when using {mode} network mode")),
+            );
         }
         return Ok(Vec::new());
     }
     for NetworkWish { network, interface, .. } in &wishes {
-        warnings.extend(interface.warnings().map(|warning| format!("network {network}: {warning}")));
+        warnings.extend(interface.warnings().map(|warning| warning.about(format_args!("network {network}"))));
     }
     Ok(wishes)
 }

@@ -25,11 +25,12 @@ use serde_json::Value;
 use std::net::IpAddr;
 use swarm_core::model::*;
 use swarm_core::standalone::networks::{HOST, NONE};
+use swarm_core::warning::{Warning, WarningCode};
 
 type Read<T> = Result<T, ApiError>;
 
 /// What is asked for, and warnings about what has no effect.
-pub fn read_standalone(mut config: Object) -> Read<(StandaloneSpec, Vec<String>)> {
+pub fn read_standalone(mut config: Object) -> Read<(StandaloneSpec, Vec<Warning>)> {
     let mut warnings = Vec::new();
     let mut host = match config.object("HostConfig")? {
         Some(host) => host,
@@ -66,7 +67,10 @@ pub fn read_standalone(mut config: Object) -> Read<(StandaloneSpec, Vec<String>)
     access::check_userns(&spec)?;
     let publishes = !(spec.ports.is_empty() && spec.port_ranges.is_empty());
     if matches!(spec.network_mode.as_str(), "host" | "none") && publishes {
-        warnings.push(format!("Published ports are discarded when using {} network mode", spec.network_mode));
+        warnings.push(
+            WarningCode::SettingIgnored
+                .with(format!("Published ports are discarded when using {} network mode", spec.network_mode)),
+        );
         (spec.ports, spec.port_ranges) = (Vec::new(), Vec::new());
     }
     Ok((spec, warnings))
@@ -123,7 +127,7 @@ pub const LISTS: [&str; 15] = [
 ];
 
 /// API `HostConfig`: how the host treats it.
-fn read_host(host: &mut Object, spec: &mut StandaloneSpec, warnings: &mut Vec<String>) -> Read<()> {
+fn read_host(host: &mut Object, spec: &mut StandaloneSpec, warnings: &mut Vec<Warning>) -> Read<()> {
     let given = AS_GIVEN.into_iter().filter_map(|name| Some((name.to_owned(), host.peek(name)?.clone())));
     spec.as_given = given.filter(|(_, value)| !says_nothing(value)).collect();
     // An empty list stays a list, and null stays null.
@@ -141,7 +145,7 @@ fn read_host(host: &mut Object, spec: &mut StandaloneSpec, warnings: &mut Vec<St
         ("Annotations", "discarded: runtime annotations are not supported"),
     ] {
         if !says_nothing(&host.take(name)?) {
-            warnings.push(format!("{name} {why}"));
+            warnings.push(WarningCode::SettingIgnored.with(format!("{name} {why}")));
         }
     }
     let binds = host.strings("Binds")?;

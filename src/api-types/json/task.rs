@@ -81,7 +81,7 @@ pub fn write_task(task: &Task, view: &View, now: WallTime, shared: &mut Shared, 
             let warnings = swarm_core::control::image_volume_warnings(task).map(|(warning, _)| warning);
             let warnings = warnings.chain(swarm_core::control::conflict_warning(task));
             status(task, &obstacle(task, view, now), fields)
-                .filled("Warnings", warnings.collect::<Vec<_>>())
+                .filled_warnings(&warnings.collect::<Vec<_>>())
                 .filled("Conflicts", task.status.conflicts.clone())
         })
         .set("DesiredState", desired_word(task))

@@ -21,6 +21,7 @@ use swarm_core::hazard::Hazard;
 use swarm_core::model::{LABEL_NAMESPACE, Labels, stack_of};
 use swarm_core::store::{Change, Txn, View};
 use swarm_core::trust::{Credential, admit_client};
+use swarm_core::warning::{Warning, WarningCode};
 use swarm_core::{feature, guard};
 
 /// The dashboard sends the first, and `swarm ui` the second.
@@ -79,7 +80,7 @@ struct Draft {
     is_uncertain: bool,
     is_finished: bool,
     /// A warning message for each guard that the request's committed transactions have weakened.
-    weakened: Vec<String>,
+    weakened: Vec<Warning>,
     /// Recorded with its first transaction.
     accepted: Vec<Hazard>,
 }
@@ -276,7 +277,11 @@ impl Entry {
         }
         draft.is_committed |= result.is_ok();
         let weakened = records.iter().filter(|record| result.is_ok() && record.action == WEAKEN);
-        draft.weakened.extend(weakened.map(|record| format!("service {}: {}", record.object, record.detail)));
+        draft
+            .weakened
+            .extend(weakened.map(|record| {
+                WarningCode::GuardWeakened.with(format!("service {}: {}", record.object, record.detail))
+            }));
         drop(draft);
         for record in records.into_iter().filter(|_| result.is_ok()) {
             if is_carried {

@@ -5,6 +5,7 @@ use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use swarm_core::image_policy::{Finding, HookRequest, HookResponse};
 use swarm_core::model::{AdmissionHook, ImagePolicy, ImageRule};
+use swarm_core::warning::Warning;
 
 /// Every method has a time limit of its own.
 pub trait ImageTrust: Send + Sync + 'static {
@@ -22,5 +23,5 @@ pub trait ImageTrust: Send + Sync + 'static {
     fn ask_hook<'a>(&'a self, hook: &'a AdmissionHook, request: &'a HookRequest) -> BoxFuture<'a, HookResponse>;
 
     /// Checks an image of this host for a new standalone container. Returns the warnings, or `Forbidden`.
-    fn admit_container<'a>(&'a self, image: &'a str) -> Answer<'a, Vec<String>>;
+    fn admit_container<'a>(&'a self, image: &'a str) -> Answer<'a, Vec<Warning>>;
 }

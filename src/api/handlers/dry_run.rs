@@ -11,6 +11,7 @@ use crate::json::{
 use crate::server::error::ApiError;
 use crate::server::lookup;
 use crate::server::request::{Call, Outcome, ok};
+use api_types::warnings::Warnings;
 use futures_util::future::OptionFuture;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -20,6 +21,7 @@ use swarm_core::access::{self, Scope};
 use swarm_core::model::{ConfigSpec, SecretSpec};
 use swarm_core::rehearsal::{Action, Deed, Outlook, Place, Rehearsal, Rehearsed};
 use swarm_core::store::{self, Event, Precondition, Txn, View};
+use swarm_core::warning::Warning;
 use swarm_core::{ConfigId, NetworkId, NodeId, SecretId, Sensitive, ServiceId, WallTime, control};
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
@@ -41,7 +43,7 @@ pub async fn answer(call: &Call, view: &View, txn: &Txn) -> Outcome {
 }
 
 /// As above, of several that are written one after the other, and with the image policy's warnings.
-pub async fn answer_with(call: &Call, view: &View, txns: &[Txn], warnings: Vec<String>) -> Outcome {
+pub async fn answer_with(call: &Call, view: &View, txns: &[Txn], warnings: Vec<Warning>) -> Outcome {
     let mut change = Change::new(call, view).await?;
     txns.iter().try_for_each(|txn| change.apply(txn))?;
     let report = match call.query.text("dryRun") {
@@ -86,16 +88,13 @@ pub async fn several(mut call: Call) -> Outcome {
 }
 
 /// See [`control::data_warnings`]. A stack's token does not see the other stacks' services that its routes may name.
-pub fn data_warnings(call: &Call, view: &View, txns: &[Txn]) -> Vec<String> {
+pub fn data_warnings(call: &Call, view: &View, txns: &[Txn]) -> Vec<Warning> {
     let whole = call.scope.stacks().and_then(|_| call.unscoped.cluster.known());
     control::data_warnings(whole.as_ref().unwrap_or(view), txns)
 }
 
-fn with_warnings(mut report: Value, warnings: Vec<String>) -> Outcome {
-    if !warnings.is_empty() {
-        report["Warnings"] = warnings.into();
-    }
-    ok(report)
+fn with_warnings(report: Value, warnings: Vec<Warning>) -> Outcome {
+    ok(if warnings.is_empty() { report } else { Warnings(warnings).put_into(report) })
 }
 
 struct Change {

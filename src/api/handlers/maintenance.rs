@@ -5,6 +5,7 @@ use crate::handlers::services::decide_and_submit;
 use crate::json::{Object, write_maintenance};
 use crate::server::lookup;
 use crate::server::request::{Call, Outcome, ok};
+use api_types::warnings::Warnings;
 use serde_json::json;
 use std::sync::{Mutex, PoisonError};
 use swarm_core::control::Refusal;
@@ -12,6 +13,7 @@ use swarm_core::control::maintenance::{self as control, TIMEOUT_DEFAULT};
 use swarm_core::maintenance::active;
 use swarm_core::model::{LockHolder, MaintenanceAction, MaintenanceSpec};
 use swarm_core::store::{Txn, View};
+use swarm_core::warning::Warning;
 use swarm_core::{NodeId, WallTime};
 
 /// The latest run, or with `id` one of the latest two.
@@ -30,7 +32,7 @@ pub async fn plan(mut call: Call) -> Outcome {
     let (request, view) = (Start::read(call.object().await?)?, call.view().await?);
     let (_, warnings) =
         control::start(&view, 0, request.spec.clone(), &request.nodes(&view)?, call.ports.cluster.now())?;
-    ok(json!({ "Warnings": warnings }))
+    ok(Warnings(warnings).put_into(json!({})))
 }
 
 pub async fn start(mut call: Call) -> Outcome {
@@ -117,14 +119,14 @@ async fn begin(call: &Call, request: Start) -> Outcome {
 async fn submit(
     call: &Call,
     new: Option<u64>,
-    decide: impl Fn(&View, WallTime) -> Result<(Txn, Vec<String>), ApiError>,
+    decide: impl Fn(&View, WallTime) -> Result<(Txn, Vec<Warning>), ApiError>,
 ) -> Outcome {
     let response = Mutex::new(json!({}));
     decide_and_submit(call, |view, now| {
         let (txn, warnings) = decide(view, now)?;
         let id = new.or(active(view).map(|run| run.id)).unwrap_or_default();
         *response.lock().unwrap_or_else(PoisonError::into_inner) =
-            json!({ "ID": format!("{id:016x}"), "Warnings": warnings });
+            Warnings(warnings).put_into(json!({ "ID": format!("{id:016x}") }));
         Ok(txn)
     })
     .await?;

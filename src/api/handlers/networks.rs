@@ -19,6 +19,7 @@ use crate::server::error::ApiError;
 use crate::server::filters::Filters;
 use crate::server::lookup;
 use crate::server::request::{Call, Outcome, created, empty, ok};
+use api_types::warnings::texts;
 use axum::http::StatusCode;
 use ipnet::IpNet;
 use serde_json::{Value, json};
@@ -152,7 +153,7 @@ pub async fn create(mut call: Call) -> Outcome {
     }
     let view = call.view().await?;
     let id = NetworkId(call.ports.cluster.random());
-    let warning = swarm_core::spec::ignored_in_network(&spec).join("; ");
+    let warning = texts(&swarm_core::spec::ignored_in_network(&spec)).join("; ");
     let txn = control::create_network(&view, spec, id, call.ports.cluster.now())?;
     call.submit(txn).await?;
     created(Fields::new().set("Id", id.to_string()).set("Warning", warning))

@@ -57,5 +57,5 @@ pub async fn create(mut call: Call, name: &str) -> Outcome {
     let txn = decide(spec)?;
     gate::pass(&call, &view, std::slice::from_ref(&txn), Default::default()).await?;
     call.submit(txn).await?;
-    created(response.filled("Warnings", warnings))
+    created(response.filled_warnings(&warnings))
 }

@@ -3,12 +3,14 @@
 use super::services::decide_and_submit;
 use crate::server::error::ApiError;
 use crate::server::request::{Call, Outcome, empty, ok};
+use api_types::warnings::Warnings;
 use axum::http::StatusCode;
 use serde_json::{Value, json};
 use swarm_core::control::set_quota;
 use swarm_core::model::StackQuota;
 use swarm_core::store::View;
 use swarm_core::store::quota::Usage;
+use swarm_core::warning::WarningCode;
 
 fn quotas(view: &View) -> impl Iterator<Item = &StackQuota> {
     view.cluster().into_iter().flat_map(|cluster| &cluster.quotas)
@@ -49,7 +51,7 @@ pub async fn set(mut call: Call, stack: &str) -> Outcome {
     let excess = Usage::of_stack(&view, stack).excess(&merged(&view), &Usage::default());
     let warning =
         excess.map(|excess| format!("stack {stack} is above this quota, with {excess}; its tasks keep running"));
-    ok(json!({ "Warnings": Vec::from_iter(warning) }))
+    ok(Warnings::all(WarningCode::LeftUnchanged, warning).put_into(json!({})))
 }
 
 pub async fn remove(call: Call, stack: &str) -> Outcome {

@@ -10,6 +10,7 @@ use crate::server::error::ApiError;
 use crate::server::filters::Filters;
 use crate::server::request::{Call, Outcome, created, empty, no_content, ok};
 use crate::server::{list, logs, lookup, version};
+use api_types::warnings::texts;
 use axum::http::StatusCode;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -20,6 +21,7 @@ use swarm_core::hazard::Evidence;
 use swarm_core::model::{Service, ServiceMode, TaskState};
 use swarm_core::store::{Conflict, ObjectRef, Precondition, Txn, View};
 use swarm_core::volume::lost_host;
+use swarm_core::warning::WarningCode;
 use swarm_core::{Sensitive, ServiceId, WallTime, control};
 
 const FILTERS: [&str; 5] = ["id", "label", "mode", "name", "runtime"];
@@ -139,7 +141,7 @@ async fn create_at_once(call: &Call, body: Object, auth: Option<Sensitive<String
     // The cluster may have an image policy by now.
     txn.preconditions.push(Precondition::Version(ObjectRef::Cluster, known.cluster()?.meta.version));
     match call.try_submit(txn).await {
-        Ok(()) => Some(created(Fields::new().set("ID", id.to_string()).filled("Warnings", reading.warnings))),
+        Ok(()) => Some(created(Fields::new().set("ID", id.to_string()).filled("Warnings", texts(&reading.warnings)))),
         Err(SubmitError::Conflict(_)) => None,
         Err(error @ SubmitError::Unavailable(_)) => Some(Err(error.into())),
     }
@@ -171,7 +173,7 @@ pub async fn create(mut call: Call) -> Outcome {
     }
     call.submit(txn).await?;
     reading.warnings.extend(warnings);
-    created(Fields::new().set("ID", id.to_string()).filled("Warnings", reading.warnings))
+    created(Fields::new().set("ID", id.to_string()).filled("Warnings", texts(&reading.warnings)))
 }
 
 pub async fn inspect(call: Call, name: &str) -> Outcome {
@@ -213,7 +215,7 @@ pub async fn update(mut call: Call, name: &str) -> Outcome {
                 return dry_run::answer_with(&call, &view, &[txn], warnings).await;
             }
             call.submit(txn).await?;
-            return ok(Fields::new().set("Warnings", warnings));
+            return ok(Fields::new().set("Warnings", texts(&warnings)));
         }
         other => return Err(ApiError::bad(format!("unrecognized rollback option {other}"))),
     }
@@ -246,7 +248,7 @@ pub async fn update(mut call: Call, name: &str) -> Outcome {
     }
     decide_and_submit(&call, decide).await?;
     reading.warnings.extend(warnings);
-    ok(Fields::new().set("Warnings", reading.warnings))
+    ok(Fields::new().set("Warnings", texts(&reading.warnings)))
 }
 
 /// Extension: runs a job now.
@@ -264,7 +266,7 @@ pub async fn run(call: Call, name: &str) -> Outcome {
         return dry_run::answer_with(&call, &view, &[txn], warnings).await;
     }
     decide_and_submit(&call, decide).await?;
-    ok(Fields::new().set("Iteration", iteration.load(Ordering::Relaxed)).filled("Warnings", warnings))
+    ok(Fields::new().set("Iteration", iteration.load(Ordering::Relaxed)).filled_warnings(&warnings))
 }
 
 /// Extension: has all tasks frozen or thawed. Their nodes confirm it in `Status.Pause`.
@@ -314,10 +316,10 @@ async fn pin(call: &Call, reading: &mut ServiceReading) {
     let image = images::reference(&container.image, "");
     match call.ports.local.distribution(&image, auth).await {
         Ok(found) => container.image = format!("{image}@{}", found.digest),
-        Err(failure) => reading.warnings.push(format!(
+        Err(failure) => reading.warnings.push(WarningCode::ImageAvailability.with(format!(
             "the digest of image {} is not recorded, so nodes may run different versions of it: {failure}",
             container.image
-        )),
+        ))),
     }
 }
 

@@ -27,6 +27,7 @@ use swarm_core::model::{
     ConfigSpec, ContentId, NetworkSpec, SecretSpec, ServiceMode, Stack, StackContent, StackRevision,
 };
 use swarm_core::store::{Conflict, View};
+use swarm_core::warning::{Warning, WarningCode};
 use swarm_core::{ConfigId, NetworkId, SecretId, Sensitive, StackId, copies};
 
 /// Bytes of a stack as JSON: as many secrets and configs as the cluster holds (48 MiB), in base64.
@@ -165,19 +166,21 @@ impl Wish {
                 deployment.keep_replicas(&mut spec);
                 let is_stopped = spec.mode == ServiceMode::Replicated { replicas: 0 };
                 warnings.extend(is_stopped.then(|| {
-                    format!(
+                    WarningCode::LeftUnchanged.with(format!(
                         "service {name}: stays at 0 replicas, because the stack gives no count; scale it to start it"
-                    )
+                    ))
                 }));
             }
-            warnings.extend(reading.warnings.into_iter().map(|warning| format!("service {}: {warning}", spec.name)));
+            warnings.extend(
+                reading.warnings.into_iter().map(|warning| warning.about(format_args!("service {}", spec.name))),
+            );
             spec.task.container.pull_auth = self.auths.get(&spec.name).cloned();
             pins.pin(&mut spec);
             specs.push(spec);
         }
         let level = swarm_core::feature::level(&view);
         if specs.iter().any(|spec| spec.compose.is_some()) && level < 4 {
-            warnings.push(swarm_core::model::ComposeService::UNSUPPORTED.to_owned());
+            warnings.push(swarm_core::model::ComposeService::unsupported());
         }
         specs.iter_mut().for_each(|spec| spec.limit_compose_to(level));
         deployment.services(specs, id)?;
@@ -225,7 +228,7 @@ pub async fn rollback(mut call: Call, name: &str) -> Outcome {
 }
 
 /// What is to be written, and what to tell the user about it.
-type Decided = Result<(Deployed, Vec<String>), ApiError>;
+type Decided = Result<(Deployed, Vec<Warning>), ApiError>;
 type Decide<'a> = dyn Fn(Deployment, &Admitted, &mut dyn FnMut() -> u128) -> Decided + Sync + 'a;
 
 /// Decides, checks the images against the policy, decides again if that has pinned any, and passes the gate. The second
@@ -236,7 +239,7 @@ async fn decide_and_admit(
     begin: impl Fn() -> Result<Deployment, Refusal>,
     project: Option<ProjectDeploy>,
     decide: &Decide<'_>,
-) -> Result<(Deployed, Vec<String>, Vec<String>), ApiError> {
+) -> Result<(Deployed, Vec<Warning>, Vec<Warning>), ApiError> {
     let begin = || begin().map(|begun| if call.scope.stacks().is_some() { begun.inheriting_backups() } else { begun });
     let decide = |pins: &Admitted| decide(begin()?, pins, &mut || call.ports.cluster.random());
     let first = decide(&Admitted::default())?;
@@ -334,8 +337,7 @@ async fn attempt(
             Err(error) => return Err(error.into()),
         }
     }
-    ok(write_deployed(&deployed).set("Time", rfc3339_ms(call.ports.cluster.now())).filled("Warnings", warnings))
-        .map(Some)
+    ok(write_deployed(&deployed).set("Time", rfc3339_ms(call.ports.cluster.now())).filled_warnings(&warnings)).map(Some)
 }
 
 fn write_deployed(deployed: &Deployed) -> Fields {

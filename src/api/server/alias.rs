@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use swarm_core::model::Task;
 use swarm_core::store::View;
+use swarm_core::warning::{Warning, WarningCode};
 use swarm_core::worker::has_run;
 
 /// Whether an alias goes before the IDs that start with `text`. A name such as `db` starts some ID by chance.
@@ -45,15 +46,15 @@ pub fn in_cluster<'a>(view: &'a View, alias: &str) -> Result<Option<&'a Arc<Task
 
 /// The warning for a standalone container that gets a task's alias as its name. That is no conflict, or a stack could
 /// keep others from using any name.
-pub async fn takeover_warning(call: &Call, name: &str) -> Result<Option<String>, ApiError> {
+pub async fn takeover_warning(call: &Call, name: &str) -> Result<Option<Warning>, ApiError> {
     let is_in_cluster = call.ports.cluster.known().is_some_and(|view| !matches!(in_cluster(&view, name), Ok(None)));
     let is_alias =
         is_in_cluster || !call.select_containers(Selection::Where(&|it| it.aliases.contains(name))).await?.is_empty();
     Ok(is_alias.then(|| {
-        format!(
+        WarningCode::LikelyMistake.with(format!(
             "a project's container is also called {name}; on this host, commands now reach the standalone container \
              by that name until you remove or rename it"
-        )
+        ))
     }))
 }
 

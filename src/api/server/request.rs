@@ -24,6 +24,7 @@ use swarm_core::Sensitive;
 use swarm_core::access::Scope;
 use swarm_core::fabric::FabricStatus;
 use swarm_core::store::{Txn, View};
+use swarm_core::warning::Warning;
 use tokio_util::sync::CancellationToken;
 
 /// Bytes of a JSON body: the largest legitimate one is a config of 1000 KiB in base64, with room for a large spec.
@@ -269,7 +270,7 @@ pub fn empty(status: StatusCode) -> Outcome {
 }
 
 /// A 204 response with warnings.
-pub fn no_content(warnings: impl IntoIterator<Item = String>) -> Outcome {
+pub fn no_content(warnings: impl IntoIterator<Item = Warning>) -> Outcome {
     let mut response = StatusCode::NO_CONTENT.into_response();
     add_warnings(response.headers_mut(), warnings);
     Ok(response)
@@ -279,9 +280,9 @@ pub fn no_content(warnings: impl IntoIterator<Item = String>) -> Outcome {
 const WARNING_HEADERS_MAX: usize = 10;
 
 /// For a response that has no body to carry them. Those beyond the limit go to the log, and a last header says so.
-pub fn add_warnings(headers: &mut HeaderMap, warnings: impl IntoIterator<Item = String>) {
+pub fn add_warnings(headers: &mut HeaderMap, warnings: impl IntoIterator<Item = Warning>) {
     let sent = headers.get_all(api_types::WARNING_HEADER).iter().count();
-    for (index, mut warning) in (sent..).zip(warnings) {
+    for (index, mut warning) in (sent..).zip(warnings.into_iter().map(|warning| warning.to_string())) {
         if index >= WARNING_HEADERS_MAX {
             tracing::warn!(warning, "a response has no room for this warning");
             if index > WARNING_HEADERS_MAX {
@@ -303,8 +304,9 @@ mod tests {
     #[test]
     fn a_response_has_ten_warnings_and_says_that_there_are_more() {
         for (count, expected) in [(10, 10), (11, 11), (500, 11)] {
-            let mut response = no_content((0..6).map(|it| it.to_string())).unwrap();
-            add_warnings(response.headers_mut(), (6..count).map(|it| it.to_string()));
+            let numbered = |number: i32| swarm_core::warning::WarningCode::Other.with(number.to_string());
+            let mut response = no_content((0..6).map(numbered)).unwrap();
+            add_warnings(response.headers_mut(), (6..count).map(numbered));
             let sent: Vec<_> = response.headers().get_all(api_types::WARNING_HEADER).iter().collect();
             assert_eq!((sent.len(), sent[9].to_str().unwrap()), (expected, "9"));
             assert!(sent[10..].iter().all(|it| it.to_str().unwrap().starts_with("more warnings")));

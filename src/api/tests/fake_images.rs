@@ -8,6 +8,7 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use swarm_core::image_policy::{Finding, HookRequest, HookResponse};
+use swarm_core::warning::Warning;
 use swarm_core::{Sensitive, model};
 
 fn progress(status: &str) -> Progress {
@@ -170,7 +171,7 @@ impl ImageTrust for FakeLocal {
         Box::pin(async { HookResponse::Decided { allowed: !request.image.contains(":bad"), message: String::new() } })
     }
 
-    fn admit_container<'a>(&'a self, _: &'a str) -> Answer<'a, Vec<String>> {
+    fn admit_container<'a>(&'a self, _: &'a str) -> Answer<'a, Vec<Warning>> {
         Box::pin(async { Ok(Vec::new()) })
     }
 }

@@ -386,5 +386,8 @@ async fn rarer_options_of_docker_run_are_accepted() {
     let options = ["noatime", "suid", "size=50%"].map(str::to_owned).to_vec();
     assert_eq!(spec.container.mounts[0].source, MountSource::Tmpfs { size_bytes: 0, mode: 0, options });
     assert!(spec.container.stop_grace() > Duration::from_secs(1 << 30));
-    assert_eq!(warnings, ["security option label=type:container_t is ignored: SELinux labels are not applied"]);
+    assert_eq!(
+        api_types::warnings::texts(&warnings),
+        ["security option label=type:container_t is ignored: SELinux labels are not applied"]
+    );
 }

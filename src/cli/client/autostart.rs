@@ -3,12 +3,14 @@
 use crate::client::Client;
 use crate::client::endpoint::{DEFAULT_HOST, Endpoint, Host};
 use crate::error::{CliError, Result};
+use crate::output::warnings::warn;
 use crate::platform;
 use std::fs::File;
 use std::io::{ErrorKind, Read as _, Seek as _, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
+use swarm_core::warning::WarningCode;
 
 /// How long a daemon may take until it answers: it opens its store and finds its containers first.
 const START_TIME_MAX: Duration = Duration::from_secs(60);
@@ -40,8 +42,9 @@ pub async fn connect_or_start(context: &crate::Context) -> Result<Client> {
     let log = run_dir().join("daemon.log");
     let mut child = spawn(host, &log)?;
     eprintln!("No daemon was running: started \"swarm daemon\" (process {}, log in {})", child.id(), log.display());
-    eprintln!(
-        "Warning: nothing restarts it after a reboot or a crash. Run it as a service, such as the packaged systemd unit."
+    warn(
+        WarningCode::HostSetup,
+        "nothing restarts it after a reboot or a crash; run it as a service, such as the packaged systemd unit",
     );
     let began = Instant::now();
     loop {

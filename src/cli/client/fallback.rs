@@ -7,9 +7,11 @@ use super::Client;
 use super::endpoint::{Endpoint, Host};
 use crate::error::{CliError, Result};
 use crate::json::text;
+use crate::output::warnings::warn;
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
+use swarm_core::warning::WarningCode;
 
 /// Before the next host is tried beside a silent one. On a terminal, ssh may be waiting for a passphrase.
 const HEAD_START: Duration = Duration::from_secs(3);
@@ -163,7 +165,7 @@ fn is_response(error: &CliError) -> bool {
 
 fn announce(all: &[Endpoint], chosen: usize, first_error: &CliError) -> Endpoint {
     if chosen > 0 {
-        eprintln!("warning: using {} instead of {}: {first_error}", all[chosen].host, all[0].host);
+        warn(WarningCode::ClientSetup, format!("using {} instead of {}: {first_error}", all[chosen].host, all[0].host));
     }
     all[chosen].clone()
 }

@@ -21,6 +21,7 @@ mod streams;
 
 use crate::client::endpoint::{Endpoint, Host};
 use crate::error::{CliError, Result};
+use crate::output::warnings::warn;
 use bytes::{Bytes, BytesMut};
 use futures_util::{Stream, StreamExt, stream::BoxStream};
 use http_body_util::{BodyExt, BodyStream, Full, StreamBody, combinators::UnsyncBoxBody};
@@ -30,6 +31,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode, utf8_percent_
 use serde_json::Value;
 use std::convert::Infallible;
 use swarm_core::error::chain;
+use swarm_core::warning::WarningCode;
 
 pub use streams::Streams;
 
@@ -91,7 +93,7 @@ impl Client {
         let software = headers.get("server").and_then(|value| value.to_str().ok()).unwrap_or_default();
         if client.endpoint.is_from_docker_host && ["Docker/", "Libpod/"].iter().any(|name| software.starts_with(name)) {
             static WARNED: std::sync::Once = std::sync::Once::new();
-            WARNED.call_once(|| eprintln!("warning: DOCKER_HOST leads to {software}, not to a swarm cluster; set SWARM_HOST, pass --context, or unset DOCKER_HOST"));
+            WARNED.call_once(|| warn(WarningCode::ClientSetup, format!("DOCKER_HOST leads to {software}, not to a swarm cluster; set SWARM_HOST, pass --context, or unset DOCKER_HOST")));
         }
         let header = headers.get("api-version").and_then(|value| value.to_str().ok());
         let server = header.and_then(|text| {
@@ -274,7 +276,7 @@ impl Client {
         let request = request.body(body).map_err(|error| CliError::usage(format!("request for {path}: {error}")))?;
         let response = self.endpoint.send(request).await?;
         for warning in response.headers().get_all(api_types::WARNING_HEADER) {
-            eprintln!("warning: {}", percent_decode(warning.as_bytes()).decode_utf8_lossy());
+            warn(WarningCode::Other, percent_decode(warning.as_bytes()).decode_utf8_lossy());
         }
         let status = response.status();
         // With 304, a container is already started or stopped as requested.

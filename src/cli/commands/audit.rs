@@ -6,11 +6,13 @@ use crate::error::{CliError, Result};
 use crate::json::{flag, int, list, text, texts};
 use crate::output::escape;
 use crate::output::table::{Output, Table, write_out};
+use crate::output::warnings::warn;
 use crate::units::{local_rfc3339, parse_moment, parse_time};
 use clap::Args;
 use futures_util::StreamExt as _;
 use hyper::Method;
 use serde_json::{Value, json};
+use swarm_core::warning::WarningCode;
 use time::OffsetDateTime;
 
 /// The API's limit for one page.
@@ -124,7 +126,7 @@ pub async fn run(context: &Context, args: AuditArgs) -> Result<()> {
         eprintln!("Showing the last {} records; use --tail all for the older ones.", records.len());
     }
     if flag(&page, "/Stale") {
-        eprintln!("warning: the cluster has no leader, so the newest records may be missing");
+        warn(WarningCode::Incomplete, "the cluster has no leader, so the newest records may be missing");
     }
     Ok(())
 }

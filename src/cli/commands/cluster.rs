@@ -8,10 +8,12 @@ use crate::client::autostart;
 use crate::error::{CliError, Result};
 use crate::json::{flag, set, set_some, text};
 use crate::output::table::write_out;
+use crate::output::warnings::warn;
 use clap::{Args, Subcommand, ValueEnum};
 use serde_json::{Value, json};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use swarm_core::warning::WarningCode;
 
 /// Port of managers (docker's).
 const PORT: u16 = 2377;
@@ -127,15 +129,15 @@ impl Addresses {
         let (given, used) = (port(advertised)?, port(&self.listen_addr)?);
         (given != used).then(|| {
             format!(
-                "Warning: the port {given} of --advertise-addr is ignored: other nodes connect to port {used}\n  \
-                 Remedy: set the port with --listen-addr; port forwarding must keep the port number"
+                "the port {given} of --advertise-addr is ignored: other nodes connect to port {used}; \
+                 set the port with --listen-addr; port forwarding must keep the port number"
             )
         })
     }
 
     fn warn(&self) {
         if let Some(warning) = self.ignored_port() {
-            eprintln!("{warning}");
+            warn(WarningCode::SettingIgnored, warning);
         }
     }
 
@@ -378,8 +380,11 @@ pub async fn join(context: &Context, args: JoinArgs) -> Result<()> {
     write_out(&format!("This node joined a swarm as a {role}.\n"));
     if let Some(address) = args.addresses.public_addr.as_ref().filter(|_| role == "worker") {
         let node = text(&info, "/Swarm/NodeID");
-        eprintln!(
-            "Warning: a worker cannot set its public address\n  Remedy: on a manager, run \"swarm node update --public-addr {address} {node}\""
+        warn(
+            WarningCode::HostSetup,
+            format!(
+                "a worker cannot set its public address; on a manager, run \"swarm node update --public-addr {address} {node}\""
+            ),
         );
         return Ok(());
     }

@@ -5,7 +5,9 @@ use crate::client::endpoint::EndpointArgs;
 use crate::client::fallback::{Fallback, cluster_of};
 use crate::error::{CliError, Result};
 use crate::output::table::write_out;
+use crate::output::warnings::warn;
 use clap::Args;
+use swarm_core::warning::WarningCode;
 
 /// A lost quorum makes a command try them all.
 const HOSTS_MAX: usize = 16;
@@ -64,6 +66,6 @@ pub(super) fn edit(name: &str, cluster: &str, change: impl FnOnce(&mut Vec<Strin
     if name != contexts::DEFAULT
         && let Err(error) = save()
     {
-        eprintln!("warning: cannot update the fallback managers of context {name}: {error}");
+        warn(WarningCode::Incomplete, format!("cannot update the fallback managers of context {name}: {error}"));
     }
 }

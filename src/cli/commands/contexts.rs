@@ -6,11 +6,13 @@ use crate::commands::common::{print_objects, tell};
 use crate::error::{CliError, Result};
 use crate::output::go_names::Object;
 use crate::output::table::{Output, Table, write_out};
+use crate::output::warnings::warn;
 use clap::{Args, Subcommand};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::io::IsTerminal as _;
 use std::path::{Path, PathBuf};
+use swarm_core::warning::WarningCode;
 
 const CONTEXTS: Table = Table {
     headers: &[
@@ -243,8 +245,9 @@ fn update(store: &Store, args: UpdateArgs) -> Result<()> {
         if let Some(promoted) = hosts.iter_mut().find(|host| **host == context.host) {
             *promoted = earlier;
         } else if context.host != earlier && !std::mem::take(hosts).is_empty() {
-            eprintln!(
-                "warning: the new host may be of another cluster, so the context has no fallback managers now; see \"swarm context fallback\""
+            warn(
+                WarningCode::ClientSetup,
+                "the new host may be of another cluster, so the context has no fallback managers now; see \"swarm context fallback\"",
             );
         }
     }

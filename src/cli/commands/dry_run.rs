@@ -4,6 +4,7 @@ use crate::error::{CliError, Result};
 use crate::json::{flag, int, list, text};
 use crate::output::diff::{all_differences, differences};
 use crate::output::table::{Output, Table, write_out};
+use crate::output::warnings::relay;
 use crate::units::go_duration;
 use clap::Args;
 use serde_json::{Value, json};
@@ -60,7 +61,7 @@ impl EndOptions {
     }
 
     fn write(self, told: &Value, page: &str) -> Result<()> {
-        crate::json::texts(told, "/Warnings").iter().for_each(|warning| eprintln!("{warning}"));
+        relay(told);
         write_out(page);
         if self.detailed_exitcode && has_changes(told) { Err(CliError::Exit(EXIT_CHANGES)) } else { Ok(()) }
     }

@@ -1,6 +1,7 @@
 //! Elected managers: the flags of `swarm init` and `swarm update`, and what other commands print about them.
 
 use crate::json::{flag, int};
+use crate::output::warnings::show;
 use crate::units::parse_duration_ns;
 use clap::Args;
 use serde_json::Value;
@@ -52,7 +53,5 @@ pub fn summary(spec: &Value) -> Option<String> {
 pub fn warn_of_autolock(spec: &Value, autolock: bool) {
     let autolock = autolock || flag(spec, "/EncryptionConfig/AutoLockManagers");
     let managers = ManagerPolicy { count: count(spec).unwrap_or(0), ..ManagerPolicy::default() };
-    if let Some(warning) = warning(&ClusterSpec { autolock, managers, ..ClusterSpec::default() }) {
-        eprintln!("Warning: {warning}");
-    }
+    show(&warning(&ClusterSpec { autolock, managers, ..ClusterSpec::default() }));
 }

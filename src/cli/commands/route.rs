@@ -9,11 +9,13 @@ use crate::error::{CliError, Result};
 use crate::json::{flag, int, list, text};
 use crate::output::escape;
 use crate::output::table::Table;
+use crate::output::warnings::warn;
 use crate::units::{human_duration, parse_time};
 use clap::Subcommand;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
+use swarm_core::warning::WarningCode;
 use time::OffsetDateTime;
 
 /// Nodes that are named in one message.
@@ -76,7 +78,7 @@ async fn ls(client: &Client, args: &ListArgs) -> Result<()> {
         list(&response, "/Routes").iter().map(|route| row(route, &response["Proxies"], now)).collect();
     ROUTES.print(&rows, &args.output())?;
     if !rows.is_empty() {
-        warn(errors);
+        warn_of_proxies(errors);
     }
     Ok(())
 }
@@ -135,10 +137,13 @@ fn proxy_error(error: &Value) -> String {
     escape::line(&format!("node {}: {}", text(error, "/Node"), text(error, "/Message"))).into_owned()
 }
 
-fn warn(proxy_errors: &[Value]) {
-    proxy_errors.iter().take(NAMED_MAX).for_each(|error| eprintln!("warning: {}", proxy_error(error)));
+fn warn_of_proxies(proxy_errors: &[Value]) {
+    proxy_errors.iter().take(NAMED_MAX).for_each(|error| warn(WarningCode::RouteDown, proxy_error(error)));
     if proxy_errors.len() > NAMED_MAX {
-        eprintln!("warning: {} more nodes do not serve routes; see \"swarm status\"", proxy_errors.len() - NAMED_MAX);
+        warn(
+            WarningCode::RouteDown,
+            format!("{} more nodes do not serve routes; see \"swarm status\"", proxy_errors.len() - NAMED_MAX),
+        );
     }
 }
 
@@ -164,7 +169,7 @@ pub async fn check_proxies(client: &Client, field: &str, owner: &str) -> Result<
         tokio::time::sleep(POLL_INTERVAL).await;
     };
     for error in certificate_errors(list(&response, "/Routes"), field, owner) {
-        eprintln!("warning: {}", escape::line(&error));
+        warn(WarningCode::RouteDown, error);
     }
     match list(&response, "/Proxies/Errors") {
         [] if response["Proxies"]["Nodes"] == 0 => Err(CliError::hinted(
@@ -178,7 +183,7 @@ pub async fn check_proxies(client: &Client, field: &str, owner: &str) -> Result<
             ))
         }
         errors => {
-            warn(errors);
+            warn_of_proxies(errors);
             Ok(())
         }
     }

@@ -5,11 +5,13 @@ use crate::error::Result;
 use crate::json::{int, list, text};
 use crate::output::escape;
 use crate::output::table::write_out;
+use crate::output::warnings::warn;
 use crate::units::{parse_moment, parse_time};
 use clap::{Args, ValueEnum};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::time::Duration;
+use swarm_core::warning::WarningCode;
 use time::OffsetDateTime;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -71,10 +73,9 @@ pub async fn run(client: &Client, args: &LogsArgs) -> Result<()> {
         let new = entries.iter().filter(|entry| time(entry) > floor && !seen.contains(&entry.to_string()));
         write_out(&new.map(|entry| line(entry, args.format)).collect::<String>());
         for node in list(&response, "/Missing").iter().filter(|node| warned.insert(text(node, "/ID").to_owned())) {
-            eprintln!(
-                "warning: the requests through node {} are missing: {}",
-                text(node, "/Name"),
-                text(node, "/Reason")
+            warn(
+                WarningCode::Incomplete,
+                format!("the requests through node {} are missing: {}", text(node, "/Name"), text(node, "/Reason")),
             );
         }
         if !args.follow {
@@ -83,7 +84,10 @@ pub async fn run(client: &Client, args: &LogsArgs) -> Result<()> {
         if newest.is_none() && entries.len() == tail as usize {
             floor = entries.first().and_then(time);
         } else if entries.len() == TAIL_MAX as usize {
-            eprintln!("warning: requests arrive too fast to show them all; select fewer with SERVICE or --errors");
+            warn(
+                WarningCode::Incomplete,
+                "requests arrive too fast to show them all; select fewer with SERVICE or --errors",
+            );
         }
         newest = newest.max(entries.last().and_then(time));
         seen = entries.iter().map(Value::to_string).collect();

@@ -5,12 +5,14 @@ use crate::commands::common::{natural, own_node};
 use crate::error::{CliError, Result};
 use crate::json::{int, list, text};
 use crate::output::table::{Output, Table, write_out, write_raw};
+use crate::output::warnings::line as warning_line;
 use crate::output::{escape, terminal};
 use crate::units::{binary_size, human_size, short_id};
 use clap::{Args, ValueEnum};
 use serde_json::{Value, json};
 use std::io::IsTerminal as _;
 use std::time::Duration;
+use swarm_core::warning::WarningCode;
 
 const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
 /// Nodes without data that get a warning of their own.
@@ -229,12 +231,12 @@ fn row(entry: &Value, rows: Rows, no_trunc: bool) -> Value {
 
 fn warnings(usage: &Value) -> Vec<String> {
     let missing = list(usage, "/Missing");
-    let warning = |node| format!("warning: no data: node {} {}", text(node, "/Name"), text(node, "/Reason"));
-    let mut lines: Vec<_> = missing.iter().take(WARNINGS_MAX).map(|node| escape::line(&warning(node)).into()).collect();
+    let message = |node| format!("no data: node {} {}", text(node, "/Name"), text(node, "/Reason"));
+    let mut messages: Vec<_> = missing.iter().take(WARNINGS_MAX).map(message).collect();
     if missing.len() > WARNINGS_MAX {
-        lines.push(format!("warning: no data from {} more nodes", missing.len() - WARNINGS_MAX));
+        messages.push(format!("no data from {} more nodes", missing.len() - WARNINGS_MAX));
     }
-    lines
+    messages.into_iter().map(|message| warning_line(&WarningCode::Incomplete.with(message))).collect()
 }
 
 /// Redraws the terminal. The table is cut to fit, since scrolling or wrapping would push the busiest rows out of view.

@@ -13,3 +13,4 @@ pub(crate) mod prompt;
 pub mod table;
 pub(crate) mod template;
 pub(crate) mod terminal;
+pub(crate) mod warnings;

@@ -1,7 +1,7 @@
 //! The keys of a service's `build`.
 
 use super::Kind::*;
-use super::{Key, Merge, ignored, key, merged};
+use super::{Key, Merge, key, merged, no_effect};
 
 const NO_ATTESTATIONS: &str = "ignored; the cluster does not store attestations";
 
@@ -28,7 +28,7 @@ pub(crate) static BUILD: &[Key] = &[
     key("ssh", Pairs { nulls: true }),
     key("tags", Texts),
     key("ulimits", Ulimits),
-    ignored("isolation", Text, "ignored; applies only to Windows containers").but_fine(&["default"]),
-    ignored("provenance", Anything, NO_ATTESTATIONS),
-    ignored("sbom", Anything, NO_ATTESTATIONS),
+    no_effect("isolation", Text, "ignored; applies only to Windows containers").but_fine(&["default"]),
+    no_effect("provenance", Anything, NO_ATTESTATIONS),
+    no_effect("sbom", Anything, NO_ATTESTATIONS),
 ];

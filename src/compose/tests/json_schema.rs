@@ -8,7 +8,7 @@ use serde_json::{Map, Value, json};
 fn mapping(keys: &[Key]) -> Value {
     let property = |key: &Key| {
         let mut value = value(&key.kind);
-        if let Standing::Ignored(why) | Standing::Refused(why) = key.in_compose.unwrap_or(key.standing) {
+        if let Standing::Ignored(_, why) | Standing::Refused(why) = key.in_compose.unwrap_or(key.standing) {
             value["deprecationMessage"] = why.into();
         }
         (key.name.to_owned(), value)

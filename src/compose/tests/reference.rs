@@ -244,15 +244,15 @@ fn page() -> String {
             let path = join(&parent, key.name);
             match key.in_compose {
                 None => harmless.extend(key.fine.iter().map(|value| format!("{path}: {value}"))),
-                Some(Standing::Ignored(message)) => compose_only.push((path.clone(), message)),
+                Some(Standing::Ignored(_, message)) => compose_only.push((path.clone(), message)),
                 Some(Standing::Honoured | Standing::Refused(_)) => {
                     let described = COMPOSE_ONLY.iter().find(|(described, _)| *described == path);
                     compose_only.push((path.clone(), described.expect("the key is in COMPOSE_ONLY").1));
                 }
             }
             match key.standing {
-                Standing::Ignored(_) | Standing::Refused(_) if key.in_compose.is_some() => {}
-                Standing::Ignored(message) => ignored.push((path, message.trim_start_matches("ignored; "))),
+                Standing::Ignored(..) | Standing::Refused(_) if key.in_compose.is_some() => {}
+                Standing::Ignored(_, message) => ignored.push((path, message.trim_start_matches("ignored; "))),
                 Standing::Refused(message) => rejected.push((path, message)),
                 Standing::Honoured => {
                     let is_restricted = RESTRICTED.iter().any(|(restricted, _)| *restricted == path);

@@ -1,6 +1,7 @@
 //! Basic types that know nothing of a cluster.
 
 pub mod backoff;
+pub(crate) mod codes;
 pub mod database_files;
 pub mod error;
 pub mod ids;
@@ -8,3 +9,4 @@ pub mod platform;
 pub mod sensitive;
 pub mod time;
 pub mod units;
+pub mod warning;

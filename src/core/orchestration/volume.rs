@@ -16,6 +16,7 @@ use crate::model::{
 };
 use crate::spec::{self, LocalVolume};
 use crate::store::{ObjectRef, View};
+use crate::warning::{Warning, WarningCode};
 use crate::{NodeId, VolumeId, group, pod, template};
 use std::sync::Arc;
 
@@ -40,20 +41,20 @@ pub fn owned_sources(spec: &ServiceSpec) -> impl Iterator<Item = &str> {
 }
 
 /// A warning if the spec lets a new task start on a volume while the old one still uses it.
-pub fn start_first_warning(spec: &ServiceSpec) -> Option<String> {
+pub fn start_first_warning(spec: &ServiceSpec) -> Option<Warning> {
     if let Some((place, (_, engine))) =
         spec::start_first(spec).zip(crate::database::directories(&spec.task.container).next())
     {
-        return Some(format!(
+        return Some(WarningCode::SettingIgnored.with(format!(
             "{place}.Order: ignored; {engine} is updated stop-first, because two servers corrupt its data"
-        ));
+        )));
     }
     let (place, name) =
         (spec::start_first(spec)?, owned_sources(spec).find(|name| !spec.task.container.has_files_in(name))?);
-    Some(format!(
+    Some(WarningCode::SharedDirectory.with(format!(
         "{place}.Order is start-first, so two tasks will use volume {name} at the same time; that can corrupt a \
          database: use stop-first"
-    ))
+    )))
 }
 
 /// The volumes that bind the task, by its service's current settings.

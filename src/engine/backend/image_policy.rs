@@ -8,6 +8,7 @@ use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use swarm_core::image_policy::{Finding, HookRequest, HookResponse};
 use swarm_core::model::{AdmissionHook, ImagePolicy, ImageRule};
+use swarm_core::warning::Warning;
 
 impl ImageTrust for BoundLocal {
     fn image_policy(&self) -> Arc<ImagePolicy> {
@@ -27,7 +28,7 @@ impl ImageTrust for BoundLocal {
         Box::pin(ask_hook(hook, request))
     }
 
-    fn admit_container<'a>(&'a self, name: &'a str) -> Answer<'a, Vec<String>> {
+    fn admit_container<'a>(&'a self, name: &'a str) -> Answer<'a, Vec<Warning>> {
         Box::pin(async move {
             // Creating the container reports a missing image, in the words at which clients pull it.
             let Ok(image) = self.engine.images.inspect(name) else { return Ok(Vec::new()) };

@@ -15,6 +15,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use swarm_core::image_policy::{Finding, HookRequest, Violation, names_in_use, repository};
 use swarm_core::model::{ImagePolicy, ImageRule, ImageRuleMode};
+use swarm_core::warning::Warning;
 
 /// This node's copy of the policy; clones share it.
 #[derive(Clone)]
@@ -60,7 +61,7 @@ impl Enforcer {
         name: &str,
         image: &Image,
         auth: Option<&RegistryAuth>,
-    ) -> Result<Vec<String>, Violation> {
+    ) -> Result<Vec<Warning>, Violation> {
         self.check_rules(name, image, auth, |_| true).await
     }
 
@@ -76,7 +77,7 @@ impl Enforcer {
     }
 
     /// [`Enforcer::check`] and the hook, for a new standalone container.
-    pub async fn check_new_container(&self, name: &str, image: &Image) -> Result<Vec<String>, Violation> {
+    pub async fn check_new_container(&self, name: &str, image: &Image) -> Result<Vec<Warning>, Violation> {
         let (mut warnings, policy) = (self.check(name, image, None).await?, self.policy());
         let names = names(name, image);
         if let Some(hook) = names.iter().chain([&image.id.to_string()]).find_map(|name| policy.hook_for(name)) {
@@ -93,7 +94,7 @@ impl Enforcer {
         image: &Image,
         auth: Option<&RegistryAuth>,
         applies: impl Fn(&ImageRule) -> bool,
-    ) -> Result<Vec<String>, Violation> {
+    ) -> Result<Vec<Warning>, Violation> {
         let (policy, names, mut warnings) = (self.policy(), names(name, image), Vec::new());
         for rule in policy.rules_for(&names) {
             if !applies(rule) {

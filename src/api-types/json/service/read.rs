@@ -11,6 +11,7 @@ use crate::json::object::Object;
 use std::collections::BTreeMap;
 use swarm_core::model::*;
 use swarm_core::store::View;
+use swarm_core::warning::Warning;
 
 type Read<T> = Result<T, ApiError>;
 
@@ -18,7 +19,7 @@ type Read<T> = Result<T, ApiError>;
 #[derive(Clone, Debug)]
 pub struct ServiceReading {
     pub spec: ServiceSpec,
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Warning>,
     /// It says what it wants beyond the API.
     pub extended: bool,
 }
@@ -66,7 +67,9 @@ pub fn read_service_spec(mut object: Object, view: &View) -> Read<ServiceReading
     warnings.extend(swarm_core::spec::ignored_in_service(&spec));
     for (at, to) in spec.task.networks.iter().enumerate() {
         let interface = InterfaceConfig::of_options(&to.driver_options);
-        warnings.extend(interface.warnings().map(|warning| format!("TaskTemplate.Networks[{at}].{warning}")));
+        warnings.extend(
+            interface.warnings().map(|warning| warning.code.with(format!("TaskTemplate.Networks[{at}].{warning}"))),
+        );
     }
     Ok(ServiceReading { spec, warnings, extended })
 }
@@ -105,7 +108,7 @@ fn read_mode(object: &mut Object) -> Read<ServiceMode> {
     }
 }
 
-fn read_task(mut object: Object, view: &View, is_job: bool, warnings: &mut Vec<String>) -> Read<TaskSpec> {
+fn read_task(mut object: Object, view: &View, is_job: bool, warnings: &mut Vec<Warning>) -> Read<TaskSpec> {
     object.word("Runtime", &[("", ()), ("container", ())])?;
     let container = match object.object("ContainerSpec")? {
         Some(container) => read_container(container, view, warnings)?,
@@ -265,7 +268,7 @@ fn read_driver_options(object: &mut Object) -> Read<BTreeMap<String, String>> {
     object.map("DriverOpts")
 }
 
-fn read_log_driver(mut object: Object, warnings: &mut Vec<String>) -> Read<LogDriver> {
+fn read_log_driver(mut object: Object, warnings: &mut Vec<Warning>) -> Read<LogDriver> {
     let driver = LogDriver { name: object.string("Name")?, options: object.map("Options")? };
     object.finish()?;
     warn_of_log(&driver, warnings);

@@ -7,6 +7,7 @@ use crate::json::object::Object;
 use swarm_core::model::*;
 use swarm_core::spec::{host_access, log_driver, log_values, security_profiles};
 use swarm_core::standalone::{cgroup, devices};
+use swarm_core::warning::{Warning, WarningCode};
 
 /// Characters of a security option that a refusal repeats: it may be a whole profile.
 const OPTION_CHARACTERS_MAX: usize = 60;
@@ -17,7 +18,7 @@ pub(super) fn read_security(
     host: &mut Object,
     container: &mut ContainerSpec,
     writable_cgroups: &mut Option<bool>,
-    warnings: &mut Vec<String>,
+    warnings: &mut Vec<Warning>,
 ) -> Read<()> {
     let place = host.path("SecurityOpt");
     for option in host.strings("SecurityOpt")? {
@@ -37,7 +38,10 @@ pub(super) fn read_security(
             Some(("label", "disable")) => {}
             Some(("label", _)) => {
                 let shown: String = option.chars().take(OPTION_CHARACTERS_MAX).collect();
-                warnings.push(format!("security option {shown} is ignored: SELinux labels are not applied"));
+                warnings.push(
+                    WarningCode::SettingIgnored
+                        .with(format!("security option {shown} is ignored: SELinux labels are not applied")),
+                );
             }
             _ => {
                 let shown: String = option.chars().take(OPTION_CHARACTERS_MAX).collect();
@@ -144,7 +148,7 @@ pub(super) fn read_log(host: &mut Object) -> Read<Option<LogDriver>> {
 }
 
 /// Checks a container's log driver together with what it inherits from `default`.
-pub fn check_log(own: &LogDriver, default: &LogDriver, warnings: &mut Vec<String>) -> Read<()> {
+pub fn check_log(own: &LogDriver, default: &LogDriver, warnings: &mut Vec<Warning>) -> Read<()> {
     let driver = swarm_core::logging::effective(Some(own), default);
     log_driver("HostConfig.LogConfig.Type", "HostConfig.LogConfig.Config", &driver)?;
     log_values("HostConfig.LogConfig.Config", &driver)?;

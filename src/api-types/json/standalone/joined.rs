@@ -4,6 +4,7 @@ use super::Read;
 use crate::error::ApiError;
 use crate::json::object::Object;
 use swarm_core::model::{StandaloneSpec, parse_link};
+use swarm_core::warning::{Warning, WarningCode};
 
 /// The container of `container:NAME`, which is taken away then; empty for another mode.
 pub(super) fn read_other(host: &mut Object, field: &str) -> Read<String> {
@@ -31,7 +32,7 @@ pub(super) fn read_volumes_from(host: &mut Object) -> Read<Vec<String>> {
 }
 
 /// Legacy links as `NAME:ALIAS`. On a user-defined network only the links of the endpoint count, as with Docker.
-pub(super) fn read_links(host: &mut Object, spec: &StandaloneSpec, warnings: &mut Vec<String>) -> Read<Vec<String>> {
+pub(super) fn read_links(host: &mut Object, spec: &StandaloneSpec, warnings: &mut Vec<Warning>) -> Read<Vec<String>> {
     let read = |text: &String| match parse_link(text) {
         Ok((name, alias)) => Ok(format!("{name}:{alias}")),
         Err(error) => Err(ApiError::bad(error.to_string())),
@@ -49,8 +50,11 @@ pub(super) fn read_links(host: &mut Object, spec: &StandaloneSpec, warnings: &mu
         _ if spec.network_of().is_some() => conflict("container type network"),
         mode => {
             if spec.networks.iter().all(|wish| wish.interface.links.is_empty()) {
-                warnings
-                    .push(format!("HostConfig.Links is ignored on network {mode}: it applies to the network bridge"));
+                warnings.push(
+                    WarningCode::SettingIgnored.with(format!(
+                        "HostConfig.Links is ignored on network {mode}: it applies to the network bridge"
+                    )),
+                );
             }
             Ok(Vec::new())
         }

@@ -9,6 +9,7 @@ use crate::server::error::ApiError;
 use crate::server::lookup;
 use crate::server::request::{Call, Outcome, ok};
 use api_types::backups::StackSnapshot;
+use api_types::warnings::Warnings;
 use axum::body::Body;
 use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
@@ -28,6 +29,7 @@ use swarm_core::image::replication::Replication;
 use swarm_core::model::{BackupTarget, PlatformImage, RestoreSource, TargetAccess};
 use swarm_core::store::View;
 use swarm_core::volume_move::plan::kept_name;
+use swarm_core::warning::WarningCode;
 use swarm_core::{NodeId, WallTime, copies, image, spec};
 
 fn conflict(message: String) -> ApiError {
@@ -188,7 +190,7 @@ pub async fn volumes(call: Call) -> Outcome {
     let node = node.map(|node| lookup::node(&view, node).map(|node| node.id)).transpose()?;
     let mut started = start(&call, &chosen, node, &mut warnings).await?;
     if let Some(first) = started.first_mut().filter(|_| !warnings.is_empty()) {
-        first["Warnings"] = warnings.into();
+        *first = Warnings::all(WarningCode::Restore, warnings).put_into(first.take());
     }
     ok(started)
 }
@@ -302,7 +304,8 @@ pub async fn everything(call: Call, name: &str) -> Outcome {
         )
     };
     warnings.extend(left.map(warning));
-    ok(json!({ "Images": loaded, "Volumes": started, "Errors": errors, "Warnings": warnings }))
+    let response = json!({ "Images": loaded, "Volumes": started, "Errors": errors });
+    ok(Warnings::all(WarningCode::Restore, warnings).put_into(response))
 }
 
 /// Makes this manager a holder of the image, and copies it on from there.

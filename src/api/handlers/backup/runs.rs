@@ -8,6 +8,7 @@ use crate::peer::volumes::catalog;
 use crate::server::error::ApiError;
 use crate::server::request::{Call, Outcome, empty, ok};
 use api_types::backups::{Restore, RestoreRequest, RestoreState, RestoredImage, RestoredStack, RestoredVolume};
+use api_types::warnings::Warnings;
 use axum::http::StatusCode;
 use serde_json::json;
 use swarm_core::backup::choice::Catalog;
@@ -15,6 +16,7 @@ use swarm_core::backup::restore::{self, advance, copy, members, plan};
 use swarm_core::health::readiness;
 use swarm_core::model::{Outbound, RestoreOrder, RestoreRun, RestoreScope, RestoreStep, StackRestore, VolumeRestore};
 use swarm_core::store::{Conflict, Txn, View};
+use swarm_core::warning::WarningCode;
 use swarm_core::{WallTime, copies, feature};
 
 /// Other writers of the cluster's record may get in between.
@@ -187,7 +189,7 @@ fn write(view: &View, run: &RestoreRun, now: WallTime) -> Restore {
         started: rfc3339_ms(run.started),
         images: run.images.iter().map(|it| RestoredImage { name: it.name.clone(), has_ended: it.has_ended }).collect(),
         stacks: run.stacks.iter().map(write_stack).collect(),
-        warnings: run.warnings.clone(),
+        warnings: Warnings::all(WarningCode::Restore, run.warnings.clone()),
         errors,
     }
 }

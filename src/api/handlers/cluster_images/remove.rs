@@ -5,11 +5,13 @@ use crate::Ports;
 use crate::backend::{Collected, Failure, Garbage};
 use crate::handlers::services::decide_and_submit;
 use crate::server::request::{Call, Outcome, ok};
+use api_types::warnings::Warnings;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use swarm_core::image::collect::{Collector, Stored};
 use swarm_core::store::{Store, View};
+use swarm_core::warning::WarningCode;
 use swarm_core::{NodeId, feature, image};
 
 fn ids(view: &View) -> BTreeSet<String> {
@@ -108,5 +110,6 @@ pub async fn prune(call: Call) -> Outcome {
             Err(error) => warnings.push(format!("node {node}: {error}")),
         }
     }
-    ok(json!({ "Versions": versions, "Images": images, "SpaceReclaimed": bytes, "Warnings": warnings }))
+    let response = json!({ "Versions": versions, "Images": images, "SpaceReclaimed": bytes });
+    ok(Warnings::all(WarningCode::Incomplete, warnings).put_into(response))
 }

@@ -7,6 +7,7 @@ use crate::handlers::images::upload as body;
 use crate::handlers::services::decide_and_submit;
 use crate::server::error::ApiError;
 use crate::server::request::{Call, Outcome, ok};
+use api_types::warnings::Warnings;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use serde_json::json;
 use std::collections::BTreeSet;
@@ -16,6 +17,7 @@ use swarm_core::image::copies::{COPIES, is_ready};
 use swarm_core::image::replication::Replication;
 use swarm_core::model::{ImageVersion, PlatformImage};
 use swarm_core::store::View;
+use swarm_core::warning::WarningCode;
 use swarm_core::{ImageNameId, NodeId, access, image};
 
 /// Layers in one request: 16 platforms of 127.
@@ -175,7 +177,5 @@ async fn finish(call: &Call, admitted: Admitted, mut platforms: Vec<PlatformImag
     let reference = format!("{name}@{}", ImageVersion::digest_of(ids.iter().map(String::as_str).collect()));
     let removed = || Failure::Conflict(format!("cluster image {name} was removed meanwhile"));
     let (record, version) = image::resolve(&view, &reference).ok_or_else(removed)?;
-    let mut response = write_version(&view, record, version);
-    response["Warnings"] = json!(warnings);
-    ok(response)
+    ok(Warnings::all(WarningCode::ImageAvailability, warnings).put_into(write_version(&view, record, version)))
 }

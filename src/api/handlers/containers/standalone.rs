@@ -7,10 +7,12 @@ use crate::server::alias;
 use crate::server::error::ApiError;
 use crate::server::filters::Filters;
 use crate::server::request::{Call, Outcome, created, empty, no_content, ok};
+use api_types::warnings::texts;
 use axum::http::StatusCode;
 use serde_json::json;
 use std::sync::Arc;
 use swarm_core::model::{KernelLimits, StandaloneSpec};
+use swarm_core::warning::{Warning, WarningCode};
 
 pub async fn create(mut call: Call) -> Outcome {
     check_platform(&call).await?;
@@ -28,7 +30,9 @@ pub async fn create(mut call: Call) -> Outcome {
                 "HostConfig.Runtime: unknown runtime \"{runtime}\": add it to runtimes in daemon.json"
             )));
         }
-        warnings.push("Runtime is ignored: containers run with the built-in runtime, not runc".to_owned());
+        warnings.push(
+            WarningCode::SettingIgnored.with("Runtime is ignored: containers run with the built-in runtime, not runc"),
+        );
     }
     if let Some(driver) = &spec.log_driver {
         check_log(driver, &call.ports.local.info().await?.log_driver, &mut warnings)?;
@@ -41,7 +45,7 @@ pub async fn create(mut call: Call) -> Outcome {
         warnings.extend(alias::takeover_warning(&call, &name).await?);
     }
     let id = call.ports.local.create_container(name, spec).await?;
-    created(Fields::new().set("Id", id).set("Warnings", warnings))
+    created(Fields::new().set("Id", id).set("Warnings", texts(&warnings)))
 }
 
 /// Puts ids in place of the names of other containers, which may change.
@@ -88,20 +92,20 @@ async fn link_target(call: &Call, name: &str) -> Result<String, ApiError> {
 }
 
 /// As docker does with shares of disks whose scheduler knows none.
-async fn discard_unknown(call: &Call, limits: &mut KernelLimits, warnings: &mut Vec<String>) -> Result<(), ApiError> {
+async fn discard_unknown(call: &Call, limits: &mut KernelLimits, warnings: &mut Vec<Warning>) -> Result<(), ApiError> {
     if limits.block_weight != 0 && !call.ports.local.info().await?.block_weights {
         limits.block_weight = 0;
         let words = "Your kernel does not support Block I/O weight or the cgroup is not mounted. Weight discarded.";
-        warnings.push(words.to_owned());
+        warnings.push(WarningCode::SettingIgnored.with(words));
     }
     Ok(())
 }
 
 /// The limit is stored, and applies once the host has the controller.
-async fn warn_of_memory(call: &Call, limit_bytes: i64, warnings: &mut Vec<String>) -> Result<(), ApiError> {
+async fn warn_of_memory(call: &Call, limit_bytes: i64, warnings: &mut Vec<Warning>) -> Result<(), ApiError> {
     if limit_bytes > 0 && call.ports.local.info().await?.lacks_memory_controller {
         let warning = "The memory limit has no effect: add cgroup_enable=memory to the host's kernel command line.";
-        warnings.push(warning.to_owned());
+        warnings.push(WarningCode::HostSetup.with(warning));
     }
     Ok(())
 }
@@ -183,7 +187,7 @@ pub async fn update(mut call: Call, id: &str) -> Outcome {
     warn_of_memory(&call, limits.resources.limit_memory_bytes, &mut warnings).await?;
     let limits = (limits != old.limits()).then_some(limits);
     call.ports.local.update(&container.id, limits, named.then_some(restart)).await?;
-    ok(json!({ "Warnings": warnings }))
+    ok(Fields::new().set("Warnings", texts(&warnings)))
 }
 
 /// Removes those that do not run. A task's that was made and not started is about to be.

@@ -11,6 +11,7 @@ use swarm_core::control::Refusal;
 use swarm_core::image_policy::{self, Finding, HookRequest, HookResponse, Violation, plain_text};
 use swarm_core::model::{Service, ServiceSpec};
 use swarm_core::store::{Txn, View};
+use swarm_core::warning::Warning;
 
 /// Services of one request that are checked at a time.
 const CONCURRENT_CHECKS: usize = 8;
@@ -32,7 +33,7 @@ pub(super) struct Checked {
     pub pinned: Option<String>,
     /// The ID of the key that has signed it.
     pub key: Option<String>,
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Warning>,
 }
 
 /// The result of checking the services of a request.
@@ -40,7 +41,7 @@ pub(super) struct Checked {
 pub struct Admitted {
     /// By service name, the images that had no digest.
     pins: BTreeMap<String, String>,
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Warning>,
 }
 
 impl Admitted {
@@ -73,7 +74,7 @@ pub async fn admit_spec(
     view: &View,
     spec: &mut ServiceSpec,
     decide: impl Fn(ServiceSpec) -> Result<Txn, Refusal>,
-) -> Result<Vec<String>, ApiError> {
+) -> Result<Vec<Warning>, ApiError> {
     if !is_active(view) {
         return Ok(Vec::new());
     }
@@ -86,7 +87,7 @@ pub async fn admit_spec(
 }
 
 /// Checks a job that is to run again as it is. Returns the warnings.
-pub async fn admit_run(call: &Call, view: &View, job: &Service) -> Result<Vec<String>, ApiError> {
+pub async fn admit_run(call: &Call, view: &View, job: &Service) -> Result<Vec<Warning>, ApiError> {
     Ok(admit_services(call, view, vec![job]).await?.warnings)
 }
 
@@ -102,7 +103,9 @@ async fn admit_services(call: &Call, view: &View, services: Vec<&Service>) -> Re
     while let Some((service, image, checked)) = checks.next().await {
         let checked =
             checked.map_err(|why| ApiError::new(StatusCode::FORBIDDEN, format!("service {service}: {why}")))?;
-        admitted.warnings.extend(checked.warnings.iter().map(|warning| format!("service {service}: {warning}")));
+        admitted
+            .warnings
+            .extend(checked.warnings.into_iter().map(|warning| warning.about(format_args!("service {service}"))));
         admitted.pins.extend(checked.pinned.filter(|pinned| pinned != image).map(|pinned| (service.clone(), pinned)));
     }
     Ok(admitted)

@@ -11,6 +11,7 @@ use crate::server::lookup;
 use crate::server::request::{Call, Outcome, empty, ok};
 use crate::server::role::require_manager;
 use admit::Subject;
+use api_types::warnings::texts;
 use axum::http::StatusCode;
 use swarm_core::image_policy::{HOOK_TIMEOUT_DEFAULT, PolicyError, parse_keys, parse_pattern};
 use swarm_core::model::{AdmissionHook, ImagePolicy, ImageRule, ImageRuleMode, SigningKey};
@@ -107,7 +108,7 @@ pub async fn check(mut call: Call) -> Outcome {
             .set("Allowed", true)
             .opt("Pinned", checked.pinned)
             .opt("SignedBy", checked.key)
-            .set("Messages", checked.warnings),
+            .set("Messages", texts(&checked.warnings)),
         Err(violation) => fields.set("Allowed", false).set("Messages", vec![violation.to_string()]),
     })
 }

@@ -3,9 +3,11 @@
 use super::overlay::{AT_ONCE, ask};
 use crate::server::lookup;
 use crate::server::request::{Call, Outcome, ok};
+use api_types::warnings::Warnings;
 use futures_util::{StreamExt as _, stream};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
+use swarm_core::warning::WarningCode;
 
 /// In one answer: the latest.
 const FLOWS_MAX: usize = 4096;
@@ -42,5 +44,5 @@ pub async fn list(call: Call, name: &str) -> Outcome {
         flows.sort_by_key(|flow: &Value| flow["SecondsAgo"].as_u64());
         flows.truncate(FLOWS_MAX);
     }
-    ok(json!({ "Packets": packets, "Flows": flows, "Warnings": warnings }))
+    ok(Warnings::all(WarningCode::Incomplete, warnings).put_into(json!({ "Packets": packets, "Flows": flows })))
 }

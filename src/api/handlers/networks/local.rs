@@ -8,6 +8,7 @@ use crate::server::error::ApiError;
 use crate::server::filters::Filters;
 use crate::server::lookup;
 use crate::server::request::{Call, Outcome, created, empty};
+use api_types::warnings::texts;
 use axum::http::StatusCode;
 use ipnet::IpNet;
 use serde_json::Value;
@@ -45,7 +46,7 @@ pub async fn create(call: Call, spec: NetworkSpec) -> Outcome {
         let pools = view.cluster().map(|cluster| cluster.spec.address_pools.clone()).unwrap_or_default();
         taken.pools = pools.into_iter().map(IpNet::V4).collect();
     }
-    let warning = ignored_in_network(&spec).join("; ");
+    let warning = texts(&ignored_in_network(&spec)).join("; ");
     let id = call.ports.local.create_network(spec, taken).await?;
     created(Fields::new().set("Id", id.to_string()).set("Warning", warning))
 }
@@ -138,7 +139,7 @@ pub async fn connect(mut call: Call, network: &str) -> Outcome {
     let container = container(&call, &text).await?;
     // The response has no body to carry them.
     for warning in wish.interface.warnings() {
-        tracing::warn!(container = container.id, network = wish.network, warning, "ignored an endpoint driver option");
+        tracing::warn!(container = container.id, network = wish.network, %warning, "ignored an endpoint driver option");
     }
     call.ports.local.connect(&container.id, wish).await?;
     empty(StatusCode::OK)

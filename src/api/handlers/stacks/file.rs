@@ -21,6 +21,7 @@ use swarm_core::feature;
 use swarm_core::image_policy::repository;
 use swarm_core::model::{NetworkSpec, PastedFile, PullPolicy, StackRevision};
 use swarm_core::store::View;
+use swarm_core::warning::WarningCode;
 use tokio::sync::Semaphore;
 
 const FILE: &str = "stack.yml";
@@ -136,7 +137,7 @@ impl Input {
         }
         if self.dialect == Dialect::Compose {
             let warnings = defaults::complete(&mut loaded.stack, true).map_err(|error| vec![unplaced(error)])?;
-            loaded.warnings.extend(warnings.into_iter().map(unplaced).map(Warning));
+            loaded.warnings.extend(warnings);
         }
         let mut request = stack_request(&loaded.stack).map_err(|error| vec![unplaced(error.to_string())])?;
         request["Prune"] = self.prune.into();
@@ -215,7 +216,7 @@ pub async fn plan(mut call: Call, name: &str) -> Outcome {
         Ok(parsed) => parsed,
         Err(errors) => return ok(write_notes(&errors, &[])),
     };
-    let mut warnings: Vec<Note> = loaded.warnings.iter().map(|warning| warning.0.clone()).collect();
+    let mut warnings = loaded.warnings.clone();
     let images = look_up(&call, &known, &loaded, resolve, &mut warnings).await;
     pin(&mut request, &images);
     let view = call.view().await?;
@@ -235,8 +236,8 @@ pub async fn plan(mut call: Call, name: &str) -> Outcome {
             swarm_core::access::check(&call.unscoped.cluster.read().await?, &call.scope, txn)?;
         }
         // Only now, because a warning about a volume that the token may not use would name another stack's service.
-        let plain = |warning: String| warning.strip_prefix("warning: ").map_or_else(|| warning.clone(), str::to_owned);
-        warnings.extend(more.into_iter().chain(of_policy).map(|warning| locate(&loaded, plain(warning))));
+        let located = |warning: Warning| warning.code.at(locate(&loaded, warning.to_string()));
+        warnings.extend(more.into_iter().chain(of_policy).map(located));
         Ok::<_, ApiError>((dry_run::report(&call, &view, &deployed.txns).await?, fingerprint))
     };
     match planned.await {
@@ -277,7 +278,13 @@ pub async fn apply(mut call: Call, name: &str) -> Outcome {
 }
 
 /// The digest and platforms of each service's image. An image that cannot be resolved gets a warning.
-async fn look_up(call: &Call, view: &View, loaded: &Loaded, resolve: Resolve, warnings: &mut Vec<Note>) -> Vec<Value> {
+async fn look_up(
+    call: &Call,
+    view: &View,
+    loaded: &Loaded,
+    resolve: Resolve,
+    warnings: &mut Vec<Warning>,
+) -> Vec<Value> {
     let mut wanted = Vec::new();
     for spec in loaded.stack.services.iter().map(|service| &service.spec) {
         let image = &spec.task.container.image;
@@ -321,7 +328,7 @@ async fn look_up(call: &Call, view: &View, loaded: &Loaded, resolve: Resolve, wa
             None => "the lookup timed out",
         };
         let message = format!("cannot pin {image} to a digest, so nodes may run different versions of it: {why}");
-        warnings.push(about(loaded, "services", service, "image", &message));
+        warnings.push(WarningCode::ImageAvailability.at(about(loaded, "services", service, "image", &message)));
     }
     images
 }
@@ -335,15 +342,15 @@ fn stored_login(view: &View, loaded: &Loaded, image: &str) -> Option<RegistryAut
 }
 
 /// A deploy changes only the policy of a network that exists.
-fn unchanged_network(view: &View, loaded: &Loaded, wanted: &NetworkSpec) -> Option<Note> {
+fn unchanged_network(view: &View, loaded: &Loaded, wanted: &NetworkSpec) -> Option<Warning> {
     let old = &view.network_by_name(&wanted.name)?.spec;
     let why = "the network exists with other settings and is left unchanged; remove it first to recreate it";
     let differs = *old != NetworkSpec { policy: old.policy.clone(), ..wanted.clone() };
-    differs.then(|| about(loaded, "networks", &wanted.name, "", why))
+    differs.then(|| WarningCode::LeftUnchanged.at(about(loaded, "networks", &wanted.name, "", why)))
 }
 
 fn unplaced(message: String) -> Note {
-    Note { file: String::new(), line: 0, column: 0, path: String::new(), message }
+    Note { message, ..Note::default() }
 }
 
 fn locate(loaded: &Loaded, message: String) -> Note {
@@ -360,7 +367,7 @@ fn about(loaded: &Loaded, section: &str, name: &str, key: &str, message: &str) -
         .unwrap_or_else(|| unplaced(format!("{name}: {message}")))
 }
 
-fn write_notes(errors: &[Note], warnings: &[Note]) -> Fields {
+fn write_notes(errors: &[Note], warnings: &[Warning]) -> Fields {
     let write = |note: &Note| {
         Fields::new()
             .filled("File", note.file.as_str())
@@ -369,6 +376,8 @@ fn write_notes(errors: &[Note], warnings: &[Note]) -> Fields {
             .filled("Path", note.path.as_str())
             .set("Message", note.message.as_str())
     };
-    let all = |notes: &[Note]| notes.iter().map(write).collect::<Vec<_>>();
-    Fields::new().set("Errors", all(errors)).set("Warnings", all(warnings))
+    let errors: Vec<_> = errors.iter().map(write).collect();
+    let warnings: Vec<_> =
+        warnings.iter().map(|warning| write(&warning.note).set("Code", warning.code.name())).collect();
+    Fields::new().set("Errors", errors).set("Warnings", warnings)
 }

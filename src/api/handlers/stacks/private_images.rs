@@ -6,11 +6,13 @@ use crate::executors::images::keep;
 use crate::peer::client::to_json;
 use crate::server::request::{Call, Outcome, ok};
 use api_types::images::Fetched;
+use api_types::warnings::Warnings;
 use futures_util::{StreamExt as _, stream};
 use std::collections::BTreeMap;
 use swarm_core::image::fetcher::Fetch;
 use swarm_core::image::kept::{self, Missing};
 use swarm_core::model::stack_of;
+use swarm_core::warning::WarningCode;
 
 const CONCURRENT_FETCHES: usize = 4;
 
@@ -37,5 +39,6 @@ pub async fn fetch(call: Call, name: &str) -> Outcome {
     let others = services
         .flat_map(|service| kept::unkeepable(&view, service))
         .map(|image| no_copy(image, "it has no digest, or is for an init container"));
-    ok(to_json(&Fetched { warnings: failures.into_iter().flatten().chain(others).collect() })?)
+    let warnings = Warnings::all(WarningCode::ImageAvailability, failures.into_iter().flatten().chain(others));
+    ok(to_json(&Fetched { warnings })?)
 }

@@ -14,6 +14,7 @@ use crate::peer::binaries::binaries_of;
 use crate::peer::fan_out;
 use crate::server::error::ApiError;
 use crate::server::request::{Call, Outcome, ok};
+use api_types::warnings::Warnings;
 use serde_json::{Value, json};
 use staging::Staging;
 use std::ops::RangeInclusive;
@@ -159,7 +160,7 @@ pub async fn start(mut call: Call) -> Outcome {
     })
     .await?;
     staging.keep();
-    ok(json!({ "ID": format!("{id:016x}"), "Version": binary.version, "Warnings": warnings }))
+    ok(Warnings(warnings).put_into(json!({ "ID": format!("{id:016x}"), "Version": binary.version })))
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ use crate::server::error::ApiError;
 use crate::server::filters::Filters;
 use crate::server::lookup;
 use crate::server::request::{Call, Outcome, empty, no_content, ok};
+use api_types::warnings::Warnings;
 use axum::http::StatusCode;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,6 +19,7 @@ use swarm_core::copies::CopyState;
 use swarm_core::model::{CopyContent, CopyStamp, MovePhase, NodeState, Volume};
 use swarm_core::store::View;
 use swarm_core::volume_move::plan;
+use swarm_core::warning::{Warning, WarningCode};
 use swarm_core::{NodeId, VolumeId, feature, volume};
 
 /// For an inventory with sizes, for which the node walks its volumes.
@@ -83,14 +85,15 @@ pub async fn list(call: Call) -> Outcome {
     let bound = view.tasks().filter(|task| task.is_wanted() && !task.status.state.is_terminal());
     let bound: BTreeMap<_, _> =
         bound.filter_map(|task| Some((task.id.to_string(), volume::host_anchor(&view, task)?.to_string()))).collect();
-    let mut response = json!({ "Volumes": volumes.into_values().collect::<Vec<_>>(), "HostDirectoryTasks": bound, "Warnings": warnings });
+    let response = json!({ "Volumes": volumes.into_values().collect::<Vec<_>>(), "HostDirectoryTasks": bound });
+    let mut response = Warnings(warnings).put_into(response);
     if let Some(inventories) = inventories {
         response["FreeBytes"] = inventories.iter().map(|(node, found)| (node.to_string(), found.free_bytes)).collect();
     }
     ok(response)
 }
 
-async fn inventories(call: &Call, view: &View, warnings: &mut Vec<String>) -> BTreeMap<NodeId, Inventory> {
+async fn inventories(call: &Call, view: &View, warnings: &mut Vec<Warning>) -> BTreeMap<NodeId, Inventory> {
     let nodes: Vec<_> = view.nodes().map(|node| (node.id, node.status.state)).collect();
     let requests = fan_out::each(nodes, |(node, state)| async move {
         match state {
@@ -104,7 +107,10 @@ async fn inventories(call: &Call, view: &View, warnings: &mut Vec<String>) -> BT
     for (node, response) in requests.await {
         match response {
             Ok(inventory) => drop(found.insert(node, inventory)),
-            Err(why) => warnings.push(format!("the volumes of node {} are not listed: {why}", view.node_name(node))),
+            Err(why) => warnings.push(
+                WarningCode::Incomplete
+                    .with(format!("the volumes of node {} are not listed: {why}", view.node_name(node))),
+            ),
         }
     }
     found
@@ -115,7 +121,7 @@ fn copies(
     view: &View,
     name: &str,
     inventories: &BTreeMap<NodeId, Inventory>,
-    warnings: &mut Vec<String>,
+    warnings: &mut Vec<Warning>,
 ) -> Vec<Value> {
     let record = view.volume_by_name(name);
     let holder = record.map(|volume| volume.node);
@@ -145,12 +151,19 @@ fn copies(
         })
     };
     if let Some(volume) = record {
-        warnings.extend(swarm_core::copies::problem(view, volume).filter(|_| volume.moving.is_none()));
+        warnings.extend(
+            swarm_core::copies::problem(view, volume)
+                .filter(|_| volume.moving.is_none())
+                .map(|problem| WarningCode::Interruption.with(problem)),
+        );
         let is_separate = |node: &&NodeId| matches!(state(**node), CopyState::Separate | CopyState::GivenUp);
         let separate = others.iter().filter(is_separate).map(|node| view.node_name(*node));
         let (separate, holder) = (separate.collect::<Vec<_>>().join(", "), view.node_name(volume.node));
         if !separate.is_empty() {
-            warnings.push(format!("volume {name} is held by {holder}, and separate copies exist on {separate}"));
+            warnings.push(
+                WarningCode::DataApart
+                    .with(format!("volume {name} is held by {holder}, and separate copies exist on {separate}")),
+            );
         }
     }
     holder.into_iter().chain(others).map(write).collect()

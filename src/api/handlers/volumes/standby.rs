@@ -7,11 +7,13 @@ use crate::peer::client::to_json;
 use crate::server::error::ApiError;
 use crate::server::request::{Call, Outcome, ok};
 use api_types::standbys::StandbyGroup;
+use api_types::warnings::Warnings;
 use axum::http::StatusCode;
 use futures_util::future::{join_all, try_join_all};
 use swarm_core::control::volume::find;
 use swarm_core::standby::{Group, group_of, groups, promotion, space};
 use swarm_core::store::{Txn, View};
+use swarm_core::warning::{Warning, WarningCode};
 
 pub async fn list(call: Call) -> Outcome {
     let (view, now) = (call.view().await?, call.ports.cluster.now());
@@ -33,7 +35,7 @@ pub async fn promote(call: Call, name: &str) -> Outcome {
         let conflict = |message: String| ApiError::new(StatusCode::CONFLICT, message);
         let start = if call.query.flag("hostIsOff") { promotion::with_host_off } else { promotion::manual };
         let txn = start(view, &group, now).map_err(|refusal| conflict(refusal.to_string()))?;
-        let warnings = promotion::warnings(view, &group, now);
+        let warnings = Warnings::all(WarningCode::NotRunAgain, promotion::warnings(view, &group, now));
         let shown = StandbyGroup { warnings, ..StandbyGroup::of(view, &group, now) };
         let expected = call.query.text("node");
         match shown.copy.as_ref().filter(|copy| !expected.is_empty() && copy.node_id != expected) {
@@ -55,11 +57,11 @@ pub async fn promote(call: Call, name: &str) -> Outcome {
 }
 
 /// Warnings about the standbys that `txns` add and that would not fit.
-pub async fn space_warnings(call: &Call, view: &View, txns: &[Txn]) -> Vec<String> {
+pub async fn space_warnings(call: &Call, view: &View, txns: &[Txn]) -> Vec<Warning> {
     let warning = |group: Group| async move {
         let unknown = |why| Some(format!("cannot tell whether its standby fits: {why}; see \"swarm volume standbys\""));
         let why = shortage(call, view, &group).await.unwrap_or_else(unknown)?;
-        Some(format!("warning: volume {}: {why}", group.names.join(", ")))
+        Some(WarningCode::Unprotected.with(format!("volume {}: {why}", group.names.join(", "))))
     };
     join_all(space::added(view, txns).into_iter().map(warning)).await.into_iter().flatten().collect()
 }

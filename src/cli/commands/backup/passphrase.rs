@@ -3,10 +3,12 @@
 
 use crate::error::{CliError, Result};
 use crate::output::prompt;
+use crate::output::warnings::warn;
 use clap::Args;
 use std::io::{IsTerminal as _, Read as _};
 use std::path::{Path, PathBuf};
 use swarm_core::Sensitive;
+use swarm_core::warning::WarningCode;
 
 pub const PASSPHRASE_VARIABLE: &str = "SWARM_BACKUP_PASSPHRASE";
 const BYTES_MIN: usize = 12;
@@ -55,7 +57,10 @@ impl PassphraseArgs {
             return Err(CliError::usage("the passphrases differ"));
         }
         if std::str::from_utf8(&passphrase).is_err() {
-            eprintln!("warning: the passphrase is not Unicode text, so it cannot be typed; keep its file");
+            warn(
+                WarningCode::LikelyMistake,
+                "the passphrase is not Unicode text, so it cannot be typed; keep its file",
+            );
         }
         Ok(Sensitive::new(passphrase))
     }

@@ -9,8 +9,8 @@ use crate::client::{Client, Query, autostart, segment};
 use crate::commands::common::tell;
 use crate::error::{CliError, Result};
 use crate::json::{list, set, text, texts};
-use crate::output::escape;
 use crate::output::table::write_out;
+use crate::output::warnings::relay;
 use crate::units::parse_moment;
 use api_types::backups::{RestoreRequest, RestoredVolume};
 use clap::Args;
@@ -85,7 +85,7 @@ pub async fn volumes(client: &Client, args: VolumeArgs) -> Result<()> {
     let names = args.names.iter().map(|name| ("name", Some(name.as_str())));
     let query: Vec<_> = names.chain(options.map(|(key, value)| (key, value.as_deref()))).collect();
     let started = client.post("/cluster-volumes/restore", &query, None).await?;
-    texts(&started, "/0/Warnings").iter().for_each(|warning| eprintln!("warning: {}", escape::line(warning)));
+    relay(&started[0]);
     if let Some(id) = started[0]["Restore"].as_u64().filter(|_| !args.detach) {
         return runs::follow(client, id, false).await;
     }
@@ -170,7 +170,7 @@ async fn restore_lost(client: &Client, name: &str, at: Option<&str>) -> Result<V
     watch.end(name, Some(&format!("cluster images restored: {}; volumes to restore: {}", images.len(), volumes.len())));
     drop(watch);
     let mut failures = follow(client, volumes).await?;
-    texts(&started, "/Warnings").iter().for_each(|warning| eprintln!("warning: {}", escape::line(warning)));
+    relay(&started);
     failures.extend(texts(&started, "/Errors").into_iter().map(CliError::usage));
     Ok(failures)
 }

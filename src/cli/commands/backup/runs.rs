@@ -10,6 +10,7 @@ use crate::client::{Client, segment};
 use crate::commands::common::tell;
 use crate::error::{CliError, Result};
 use crate::output::table::{Table, write_out};
+use crate::output::warnings;
 use crate::output::{escape, prompt};
 use crate::units::{ago, human_size};
 use api_types::backups::{Restore, RestoreRequest, RestoreState, RestoredStack, RestoredVolume, StackSnapshot};
@@ -161,7 +162,7 @@ fn show(restore: &Restore) {
         lines.push(format!("cluster images to restore: {}; volumes to restore: {volumes}", restore.images.len()));
     }
     lines.iter().for_each(|line| write_out(&format!("{}\n", escape::line(line))));
-    restore.warnings.iter().for_each(|warning| eprintln!("warning: {}", escape::line(warning)));
+    warnings::show(&restore.warnings.0);
 }
 
 /// Waits until the restore has ended, and fails unless the services run. `is_shown`: the user has seen its plan.
@@ -178,7 +179,7 @@ pub(super) async fn follow(client: &Client, id: u64, mut is_shown: bool) -> Resu
             watch = Watch::new(check);
             show(&restore);
         }
-        warned.get_or_insert(restore.warnings.len());
+        warned.get_or_insert(restore.warnings.0.len());
         if restore.state != RestoreState::Running {
             break restore;
         }
@@ -193,11 +194,7 @@ pub(super) async fn follow(client: &Client, id: u64, mut is_shown: bool) -> Resu
         watch.end(&stack.name, (stack.step == RestoreStep::Done).then_some("its services run"));
     }
     drop(watch);
-    restore
-        .warnings
-        .iter()
-        .skip(warned.unwrap_or(0))
-        .for_each(|warning| eprintln!("warning: {}", escape::line(warning)));
+    warnings::show(restore.warnings.0.iter().skip(warned.unwrap_or(0)));
     let stopped = restore.stacks.iter().filter(|stack| stack.is_left_stopped).map(|stack| {
         let hint =
             format!("restore it again or remove it; \"swarm backup cancel {id}\" starts it on the data that it has");

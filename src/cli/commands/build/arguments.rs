@@ -4,6 +4,7 @@ use super::builder::Tool;
 use crate::error::{CliError, Result};
 use compose::{Build, Dockerfile, SecretSource};
 use swarm_core::Sensitive;
+use swarm_core::warning::{Warning, WarningCode};
 
 /// What is the same for every platform of a build.
 #[derive(Debug, Default)]
@@ -12,7 +13,7 @@ pub struct Arguments {
     /// Variables that carry secrets, which must not be on a command line.
     pub env: Vec<(String, Sensitive<String>)>,
     /// What the builder cannot do, where the image is correct without it.
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Warning>,
 }
 
 /// One field of buildx's comma-separated options.
@@ -111,15 +112,20 @@ impl Arguments {
             self.flag("pull", "always");
         }
         if !build.no_cache && !build.no_cache_filter.is_empty() {
-            self.warnings.push(format!("{tool} has no no_cache_filter, so all stages are built without the cache"));
+            self.warnings.push(
+                WarningCode::SettingIgnored
+                    .with(format!("{tool} has no no_cache_filter, so all stages are built without the cache")),
+            );
             self.flag("no-cache", "true");
         }
         for (name, caches) in [("cache-from", &build.cache_from), ("cache-to", &build.cache_to)] {
             for cache in caches {
                 let has_tag = cache.rsplit('/').next().is_some_and(|last| last.contains(':'));
                 if has_tag || cache.contains(['=', '@']) {
-                    self.warnings
-                        .push(format!("{name} {cache} is ignored: {tool} takes only a repository without a tag"));
+                    self.warnings.push(
+                        WarningCode::SettingIgnored
+                            .with(format!("{name} {cache} is ignored: {tool} takes only a repository without a tag")),
+                    );
                 } else {
                     self.flag(name, cache);
                 }

@@ -4,6 +4,7 @@ use super::arguments::{Arguments, csv_field};
 use super::siblings::Reference;
 use super::{platforms, process};
 use crate::error::{CliError, Result};
+use crate::output::warnings::warn;
 use crate::platform;
 use clap::ValueEnum;
 use std::fmt;
@@ -13,6 +14,7 @@ use std::path::Path;
 use std::process::Stdio;
 use swarm_core::constraint::architecture;
 use swarm_core::platform::ImagePlatform;
+use swarm_core::warning::WarningCode;
 use tokio::process::Command;
 
 /// Names the builder when `--builder` does not.
@@ -121,8 +123,9 @@ impl Builder {
             }
         }
         if let Some(found) = last_resort {
-            eprintln!(
-                "warning: no Docker daemon was found, so buildx runs BuildKit in a privileged container on the swarm host"
+            warn(
+                WarningCode::ClientSetup,
+                "no Docker daemon was found, so buildx runs BuildKit in a privileged container on the swarm host",
             );
             return Ok(found);
         }

@@ -8,6 +8,7 @@ use crate::client::Client;
 use crate::commands::image::cluster::{self, Uploaded};
 use crate::error::{CliError, Result};
 use crate::output::table::write_out;
+use crate::output::warnings::warn;
 use compose::{Build, Dockerfile, SecretSource, is_remote_context};
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -15,6 +16,7 @@ use std::io::{Seek as _, Write as _};
 use std::path::{Path, PathBuf};
 use swarm_core::constraint::architecture;
 use swarm_core::platform::ImagePlatform;
+use swarm_core::warning::WarningCode;
 
 /// One image to build.
 #[derive(Debug)]
@@ -83,7 +85,10 @@ impl Step<'_> {
         let mut arguments =
             Arguments::new(builder.tool, &Build { pull: self.build.pull && !skips_pull, ..self.build.clone() })?;
         arguments.warnings.extend(skips_pull.then(|| {
-            format!("it uses another service's image, so {} does not pull its other base images again", builder.tool)
+            WarningCode::SettingIgnored.with(format!(
+                "it uses another service's image, so {} does not pull its other base images again",
+                builder.tool
+            ))
         }));
         Ok(arguments)
     }
@@ -107,7 +112,7 @@ pub async fn build_and_upload(client: &Client, jobs: &[Job], settings: &Settings
     let builder = Builder::find(settings.options.builder).await?;
     let arguments = steps.iter().map(|step| step.arguments(builder)).collect::<Result<Vec<_>>>()?;
     for (index, (step, mut arguments)) in steps.iter().zip(arguments).enumerate() {
-        arguments.warnings.iter().for_each(|warning| eprintln!("warning: {}: {warning}", step.name));
+        arguments.warnings.iter().for_each(|warning| warn(warning.code, format!("{}: {warning}", step.name)));
         for (reference, base) in &step.bases {
             let failed =
                 |why: String| CliError::usage(format!("cannot build {} on {}: {why}", step.name, steps[*base].name));

@@ -8,11 +8,13 @@ use crate::commands::tasks::Names;
 use crate::error::{CliError, Result};
 use crate::json::{int, set, text};
 use crate::output::terminal::{self, Size};
+use crate::output::warnings::warn;
 use crate::units::short_id;
 use clap::Args;
 use serde_json::{Value, json};
 use std::io::IsTerminal as _;
 use std::path::PathBuf;
+use swarm_core::warning::WarningCode;
 
 #[derive(Debug, Args)]
 pub struct ExecOptions {
@@ -87,7 +89,7 @@ pub async fn in_service(client: &Client, args: ServiceExecArgs) -> Result<()> {
     eprintln!("{description}");
     let input = crate::platform::duplicate(&std::io::stdin()).and_then(|file| file.metadata());
     if !args.options.interactive && input.is_ok_and(|it| it.is_file() && it.len() > 0) {
-        eprintln!("warning: the command does not get the file on standard input; add -i to pass it");
+        warn(WarningCode::LikelyMistake, "the command does not get the file on standard input; add -i to pass it");
     }
     args.options.run(client, container_of(&task)?, command).await
 }

@@ -4,13 +4,15 @@
 //! operator releases it.
 
 use super::follow::{self, retried};
-use super::{new_id, warn};
+use super::new_id;
 use crate::client::endpoint::Host;
 use crate::client::{Client, segment};
 use crate::error::{CliError, EXIT_USAGE, Result};
-use crate::json::{text, texts};
+use crate::json::text;
 use crate::output::escape;
 use crate::output::table::write_out;
+use crate::output::warnings::relay;
+use crate::output::warnings::warn;
 use crate::platform::{self, Signal, Signals};
 use crate::units::parse_duration_ns;
 use clap::Args;
@@ -19,6 +21,7 @@ use std::ffi::OsString;
 use std::io::{self, IsTerminal as _};
 use std::process::ExitStatus;
 use std::time::Duration;
+use swarm_core::warning::WarningCode;
 
 /// Between attempts to take a lock that is held.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -125,7 +128,7 @@ async fn acquire(client: &Client, request: &Value, id: &str, no_wait: bool) -> R
             response => break response?,
         }
     };
-    warn(&texts(&granted, "/Warnings"));
+    relay(&granted);
     let may_run = |run: &Value| text(run, "/Nodes/0/State") == "running";
     follow::until(client, id, progress, may_run).await.map(drop)
 }
@@ -134,7 +137,7 @@ async fn acquire(client: &Client, request: &Value, id: &str, no_wait: bool) -> R
 async fn release(client: &Client, id: &str) -> Result<()> {
     match retried(async || client.post("/maintenance/release", &[("id", Some(id))], None).await).await {
         Err(error) if error.is_not_found() => {
-            eprintln!("Warning: the lock had been released already");
+            warn(WarningCode::LikelyMistake, "the lock had been released already");
             Ok(())
         }
         Err(error) => Err(error),

@@ -8,10 +8,12 @@ pub use follow::follow;
 use crate::client::Client;
 use crate::commands::common::own_node;
 use crate::error::{CliError, Result};
-use crate::json::{flag, list, text, texts};
+use crate::json::{flag, list, text};
 use crate::output::table::{Output, Table, write_out};
+use crate::output::warnings::{relay, show};
 use crate::output::{escape, prompt};
 use crate::units::parse_duration_ns;
+use api_types::warnings::Warnings;
 use clap::{ArgGroup, Args};
 use serde_json::{Value, json};
 use std::io::IsTerminal as _;
@@ -76,7 +78,7 @@ pub async fn run(client: &Client, args: MaintainArgs) -> Result<()> {
         Some((_, verb)) => {
             let force = [("force", args.force.then_some("1"))];
             let run = client.post(&format!("/maintenance/{verb}"), &force, None).await?;
-            warn(&texts(&run, "/Warnings"));
+            relay(&run);
             run
         }
         None if args.follow => client.get("/maintenance").await?,
@@ -106,8 +108,8 @@ async fn start(client: &Client, args: &MaintainArgs) -> Result<Option<Value>> {
     }
     let request =
         json!({ "ID": new_id(), "All": args.all, "Nodes": nodes, "Force": args.force, "Timeout": args.timeout });
-    let planned = texts(&client.post("/maintenance/plan", &[], Some(&request)).await?, "/Warnings");
-    warn(&planned);
+    let Warnings(planned) = Warnings::of(&client.post("/maintenance/plan", &[], Some(&request)).await?);
+    show(&planned);
     if args.dry_run {
         write_out("Dry run: the run can start. Nothing was changed.\n");
         return Ok(None);
@@ -116,18 +118,12 @@ async fn start(client: &Client, args: &MaintainArgs) -> Result<Option<Value>> {
         return Err(CliError::usage("maintenance was not started"));
     }
     let run = follow::retried(async || client.post("/maintenance/start", &[], Some(&request)).await).await?;
-    let mut warnings = texts(&run, "/Warnings");
-    warnings.retain(|warning| !planned.contains(warning));
-    warn(&warnings);
+    show(Warnings::of(&run).0.iter().filter(|warning| !planned.contains(warning)));
     Ok(Some(run))
 }
 
 fn new_id() -> String {
     format!("{:016x}", rand::random::<u64>())
-}
-
-fn warn(warnings: &[String]) {
-    warnings.iter().for_each(|warning| eprintln!("Warning: {}", escape::line(warning)));
 }
 
 async fn status(client: &Client, as_json: bool) -> Result<()> {

@@ -2,8 +2,9 @@
 
 use crate::client::{Client, Query, segment};
 use crate::error::{CliError, Result};
-use crate::json::{int, list, text, texts};
+use crate::json::{int, list, text};
 use crate::output::table::{align, write_out};
+use crate::output::warnings::relay;
 use crate::units::human_duration;
 use clap::Args;
 
@@ -66,6 +67,6 @@ pub async fn denied(client: &Client, args: DeniedArgs) -> Result<()> {
     if unlisted > 0 {
         eprintln!("{unlisted} more packets were denied, over an hour ago or in too many flows to list");
     }
-    texts(&answer, "/Warnings").iter().for_each(|warning| eprintln!("warning: {warning}"));
+    relay(&answer);
     Ok(())
 }

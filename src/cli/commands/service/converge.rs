@@ -16,11 +16,14 @@ use crate::commands::{node, tasks};
 use crate::error::{CliError, Result};
 use crate::json::{int, list, object, text};
 use crate::output::progress::Board;
+use crate::output::warnings::show;
 use crate::units::{go_duration, parse_time};
+use api_types::warnings::Warnings;
 use serde_json::Value;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
+use swarm_core::warning::{Warning, WarningCode};
 use time::OffsetDateTime;
 
 /// Time between two looks at the service (docker's).
@@ -64,7 +67,7 @@ async fn watch(client: &Client, id: &str, options: WaitOptions, asked: bool) -> 
     if let Some(board) = board {
         board.into_inner().finish();
     }
-    warnings.iter().for_each(|warning| eprintln!("{warning}"));
+    show(&warnings);
     if result.is_err() {
         last_lines::print(client, id, since.unwrap_or(0), &failed).await;
     }
@@ -135,8 +138,9 @@ pub async fn wait_all(client: &Client, services: &[Waited], quiet: bool, timeout
         watches.retain(|(position, _)| !ended.contains(position));
         // The others may depend on the one that will not run.
         if is_hopeless && !watches.is_empty() {
-            warnings
-                .insert("warning: stopped waiting for the other services; the cluster goes on with them".to_owned());
+            warnings.insert(
+                WarningCode::Incomplete.with("stopped waiting for the other services; the cluster goes on with them"),
+            );
             break;
         }
         if !watches.is_empty() {
@@ -147,7 +151,7 @@ pub async fn wait_all(client: &Client, services: &[Waited], quiet: bool, timeout
     if let Some(board) = board {
         board.into_inner().finish();
     }
-    warnings.iter().for_each(|warning| eprintln!("{warning}"));
+    show(&warnings);
     for (id, (since, failed)) in suspects.into_iter().take(EXPLAINED_MAX) {
         last_lines::print(client, id, since.unwrap_or(0), &failed).await;
     }
@@ -177,7 +181,7 @@ struct Watch<'a> {
     /// It has failed, and nothing that the cluster does will change that.
     is_permanent: bool,
     /// Of its tasks; printed when the wait is over.
-    warnings: BTreeSet<String>,
+    warnings: BTreeSet<Warning>,
     /// See [`unapplied::paths`].
     unapplied: BTreeSet<String>,
     /// It is a one-shot, or another service waits for it to complete, so it is not done while it runs.
@@ -470,12 +474,12 @@ impl<'a> Watch<'a> {
         let newest = all.iter().filter(has_failed).max_by_key(|task| text(task, "/Status/Timestamp"));
         newest.into_iter().for_each(|task| text(task, "/ID").clone_into(&mut self.suspect.1));
         self.last_error = newest.map(|task| text(task, "/Status/Err").to_owned()).unwrap_or_default();
-        let warnings = all.iter().flat_map(|task| crate::json::texts(task, "/Status/Warnings"));
+        let warnings = all.iter().flat_map(|task| Warnings::of(&task["Status"]).0);
         // Its data is not meant to last.
-        let warnings = warnings.filter(|warning| !(self.is_awaited && warning.starts_with("the image declares")));
+        let warnings = warnings.filter(|warning| !(self.is_awaited && warning.code == WarningCode::DataNotKept));
         self.last_error_at = newest.and_then(|task| parse_time(text(task, "/Status/Timestamp")));
         self.warnings
-            .extend(warnings.map(|warning| format!("warning: service {}: {warning}", text(service, "/Spec/Name"))));
+            .extend(warnings.map(|warning| warning.about(format_args!("service {}", text(service, "/Spec/Name")))));
         self.unapplied = unapplied::paths(service, all);
         let progress = progress(service, all, nodes);
         match self.is_awaited && stays_stopped(service) && !mode(service).ends_with("job") {

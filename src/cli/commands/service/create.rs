@@ -8,8 +8,9 @@ use crate::commands::common::pairs;
 use crate::commands::dry_run::{DRY_RUN, DryRunOptions};
 use crate::commands::route::check_proxies;
 use crate::error::{CliError, Result};
-use crate::json::{list_mut, set, text, texts};
+use crate::json::{list_mut, set, text};
 use crate::output::table::write_out;
+use crate::output::warnings::relay;
 use clap::Args;
 use serde_json::{Value, json};
 use std::path::PathBuf;
@@ -111,9 +112,7 @@ pub async fn run(client: &Client, args: CreateArgs) -> Result<()> {
         return args.dry_run.print(&told);
     }
     let created = client.post_with_headers("/services/create", &[], &headers, &spec).await?;
-    for warning in texts(&created, "/Warnings") {
-        eprintln!("{warning}");
-    }
+    relay(&created);
     let id = text(&created, "/ID");
     write_out(&format!("{id}\n"));
     converge::wait(client, id, args.options.wait).await?;

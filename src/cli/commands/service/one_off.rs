@@ -11,12 +11,15 @@ use crate::error::{CliError, Result};
 use crate::json::{set, text, texts};
 use crate::output::table::write_out;
 use crate::output::terminal;
+use crate::output::warnings::relay;
+use crate::output::warnings::warn;
 use crate::platform::{Signal, Signals};
 use clap::Args;
 use serde_json::{Value, json};
 use std::cell::Cell;
 use std::io::IsTerminal as _;
 use std::time::{Duration, Instant};
+use swarm_core::warning::WarningCode;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Docker's exit code for a command that could not be run.
@@ -167,7 +170,7 @@ impl<'a> Job<'a> {
         let created = client.post_with_headers(&route, &[], headers, request).await.map_err(|error| {
             error.if_unknown_route("this cluster does not support one-off tasks", "upgrade swarm on all nodes")
         })?;
-        texts(&created, "/Warnings").iter().for_each(|warning| eprintln!("{warning}"));
+        relay(&created);
         let [id, name] = ["/ID", "/Name"].map(|field| text(&created, field).to_owned());
         Ok(Self { client, id, name, timeout, is_started: Cell::new(false) })
     }
@@ -194,7 +197,7 @@ impl<'a> Job<'a> {
         if self.is_started.get() && !is_over {
             eprintln!("the command may still be running; see \"swarm service logs {}\"", self.name);
         } else if let Err(error) = self.client.delete(&path(&self.id), &[]).await {
-            eprintln!("warning: cannot remove {}: {error}", self.name);
+            warn(WarningCode::Incomplete, format!("cannot remove {}: {error}", self.name));
         }
         result.map(drop)
     }

@@ -2,9 +2,11 @@
 
 use crate::error::{CliError, Result};
 use crate::json::{object_mut, set, set_some};
+use crate::output::warnings::warn;
 use crate::units::parse_bytes;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
+use swarm_core::warning::WarningCode;
 
 /// Widest range of ports in one flag; each becomes an entry of the service.
 const RANGE_MAX: u16 = 1000;
@@ -302,7 +304,7 @@ pub fn pair_lines(path: &Path) -> Result<Vec<String>> {
             if at < key.len() {
                 return Err(CliError::usage(message));
             }
-            eprintln!("warning: {message}");
+            warn(WarningCode::LikelyMistake, message);
         }
         if key.is_empty() || key.contains(char::is_whitespace) {
             // The line is not shown: its value may be a secret.

@@ -10,10 +10,12 @@ use crate::error::{CliError, Result};
 use crate::json::text;
 use crate::output::escape;
 use crate::output::table::write_out;
+use crate::output::warnings::warn;
 use clap::Args;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
+use swarm_core::warning::WarningCode;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Nodes that confirm within this time are not mentioned.
@@ -83,7 +85,10 @@ async fn wait(client: &Client, id: &str, paused: bool, quiet: bool, stall: &Stal
         let names = node::names(client).await?;
         if pending.nodes.is_empty() {
             let nodes = describe(&pending.lost, &names);
-            eprintln!("Warning: tasks of {name} that were replaced may still be running on {nodes}");
+            warn(
+                WarningCode::Incomplete,
+                format!("tasks of {name} that were replaced may still be running on {nodes}"),
+            );
             return Ok(());
         }
         let (nodes, now) = (describe(&pending.nodes, &names), Instant::now());

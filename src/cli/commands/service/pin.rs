@@ -7,8 +7,10 @@ use crate::client::registry_auth;
 use crate::client::{Client, image_segment};
 use crate::error::{CliError, Result};
 use crate::json::{list, text};
+use crate::output::warnings;
 use api_types::json::Pinned;
 use serde_json::Value;
+use swarm_core::warning::WarningCode;
 
 /// Asks for an image; none when there is no answer, which is told.
 pub async fn ask(client: &Client, image: &str) -> Option<Pinned> {
@@ -23,7 +25,8 @@ pub async fn ask_again(client: &Client, image: &str, was_pinned: bool, option: &
 
 /// `images` could not be pinned.
 pub fn warn(images: &str, error: &CliError) {
-    eprintln!("cannot pin {images} to a digest, so nodes may run different versions of it: {error}");
+    let message = format!("cannot pin {images} to a digest, so nodes may run different versions of it: {error}");
+    warnings::warn(WarningCode::ImageAvailability, message);
 }
 
 /// As [`ask_again`], but leaves the warning to the caller.

@@ -6,8 +6,9 @@ use super::stall::Stall;
 use super::{converge, find, one_off, path};
 use crate::client::{Client, filter};
 use crate::error::{CliError, Result};
-use crate::json::{int, list, text, texts};
+use crate::json::{int, list, text};
 use crate::output::table::write_out;
+use crate::output::warnings::relay;
 use clap::Args;
 use std::time::{Duration, Instant};
 
@@ -40,7 +41,7 @@ pub async fn run(client: &Client, args: RunArgs) -> Result<()> {
     let service = find(client, &args.service).await?;
     let id = text(&service, "/ID");
     let started = client.post(&format!("{}/run", path(id)), &[], None).await?;
-    texts(&started, "/Warnings").iter().for_each(|warning| eprintln!("{warning}"));
+    relay(&started);
     write_out(&format!("{}\n", args.service));
     if args.wait.detach || !is_scheduled(&service) {
         return converge::wait(client, id, args.wait).await;

@@ -11,8 +11,9 @@ use crate::commands::common::tell;
 use crate::commands::dry_run::{DRY_RUN, DryRunOptions};
 use crate::commands::route::check_proxies;
 use crate::error::{CliError, Result};
-use crate::json::{drop_empty, int, list_mut, object, set, text, texts};
+use crate::json::{drop_empty, int, list_mut, object, set, text};
 use crate::output::table::write_out;
+use crate::output::warnings::relay;
 use crate::units::parse_count;
 use clap::Args;
 use serde_json::{Value, json};
@@ -148,8 +149,8 @@ async fn write(client: &Client, service: &Value, headers: &[(&str, String)], how
     query.extend(how);
     let answer = client.post_with_headers(&path, &query, headers, &service["Spec"]).await?;
     // Those of a dry run are printed with its report.
-    for warning in texts(&answer, "/Warnings").into_iter().filter(|_| !how.contains(&DRY_RUN)) {
-        eprintln!("{warning}");
+    if !how.contains(&DRY_RUN) {
+        relay(&answer);
     }
     Ok(answer)
 }

@@ -1,6 +1,6 @@
 //! The images of a stack that come from `build:`: builds them, or finds the last build, and pins the services to them.
 
-use super::files::{FileArgs, failure, warn};
+use super::files::{FileArgs, failure};
 use crate::Context;
 use crate::client::Client;
 use crate::commands::build::images::{self, Job, Settings, Upload};
@@ -10,10 +10,13 @@ use crate::commands::image::cluster;
 use crate::commands::service::options::CONTAINER;
 use crate::error::{CliError, Result};
 use crate::json::{list_mut, set, text};
+use crate::output::warnings::show;
+use crate::output::warnings::warn;
 use compose::{Stack, StackService};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use swarm_core::model::{Node, stack_of};
+use swarm_core::warning::WarningCode;
 
 /// Image names that no registry is asked for, each with the reference that replaces it.
 pub type Pins = BTreeMap<String, String>;
@@ -33,7 +36,7 @@ pub async fn run(
 ) -> Result<()> {
     let sources = files.read()?;
     let loaded = compose::load_for_build(name, &sources.files, &sources.env, &sources.disk).map_err(failure)?;
-    warn(&loaded.warnings);
+    show(&loaded.warnings);
     let stack = &loaded.stack;
     let mut services = to_build(stack, true);
     let is = |service: &StackService, key: &String| service.spec.name == format!("{}_{key}", stack.name);
@@ -42,7 +45,7 @@ pub async fn run(
     }
     services.retain(|service| only.is_empty() || only.iter().any(|key| is(service, key)));
     if services.is_empty() {
-        eprintln!("warning: no service has build:, so there is nothing to build");
+        warn(WarningCode::LikelyMistake, "no service has build:, so there is nothing to build");
         return Ok(());
     }
     process::interruptible(async {
@@ -156,11 +159,12 @@ pub async fn last_built(
         let scope = if is_of_other_stack { "stack" } else { "cluster" };
         let message = format!("service {}: its image {name} has not been built for this {scope}", service.spec.name);
         if build.has_image && !is_of_other_stack {
-            eprintln!(
-                "warning: {message}, so it is taken from the nodes or its registry; to build it, deploy with --build"
+            warn(
+                WarningCode::ImageAvailability,
+                format!("{message}, so it is taken from the nodes or its registry; to build it, deploy with --build"),
             );
         } else if dry_run {
-            eprintln!("warning: {message}; deploy with --build");
+            warn(WarningCode::ImageAvailability, format!("{message}; deploy with --build"));
             pins.insert(name.clone(), name.clone());
         } else {
             return Err(CliError::hinted(message, "deploy with --build"));

@@ -3,7 +3,7 @@
 //! What the files describe is asked for in one request, and written as a whole or not at all.
 
 use super::build::{self, Pins};
-use super::files::{FileArgs, Sources, failure, warn};
+use super::files::{FileArgs, Sources, failure};
 use super::images::ImageArgs;
 use super::project::git;
 use super::{BRIEF, author, existing, path};
@@ -19,14 +19,19 @@ use crate::commands::service::converge::{self, Waited};
 use crate::commands::service::pin;
 use crate::commands::service::stall::TimeoutOption;
 use crate::error::{CliError, Result};
-use crate::json::{int, list, list_mut, object_mut, set, set_some, text, texts};
+use crate::json::{int, list, list_mut, object_mut, set, set_some, text};
 use crate::output::table::write_out;
+use crate::output::warnings::warn;
+use crate::output::warnings::{show, show_all};
 use api_types::images::Fetched;
+use api_types::warnings::Warnings;
 use clap::Args;
 use compose::{Canonical, Loaded, Places, Stack, StackService};
 use futures_util::future::try_join_all;
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
+use swarm_core::warning::Warning;
+use swarm_core::warning::WarningCode;
 
 #[derive(Debug, Args)]
 pub struct DeployArgs {
@@ -96,7 +101,7 @@ pub struct ConfigArgs {
 /// Prints the merged files in canonical form.
 pub fn config(args: &ConfigArgs) -> Result<()> {
     let canonical = canonical(&args.files.read()?, !args.skip_interpolation)?;
-    warn(&canonical.warnings);
+    show_all(&canonical.warnings);
     write_out(&canonical.yaml);
     Ok(())
 }
@@ -131,7 +136,7 @@ impl DeployArgs {
 
     pub(super) fn load(&self) -> Result<(Stack, Places)> {
         let Loaded { stack, places, warnings } = loaded(&self.files.read()?, self.stack.as_deref())?;
-        warn(&warnings);
+        show(&warnings);
         Ok((stack, places))
     }
 }
@@ -160,7 +165,7 @@ pub(super) struct Request<'a> {
     places: &'a Places,
     uploads: Vec<Upload>,
     /// The warnings that have been printed.
-    warned: Vec<String>,
+    warned: Vec<Warning>,
 }
 
 pub(super) async fn prepare<'a>(
@@ -198,8 +203,8 @@ impl Request<'_> {
     /// What it would create, change and remove. Prints the warnings about that.
     pub(super) async fn changes(&mut self, client: &Client) -> Result<String> {
         let report = self.post(client, Some("objects")).await?;
-        self.warned = texts(&report, "/Warnings");
-        self.warned.iter().for_each(|warning| eprintln!("{warning}"));
+        self.warned = Warnings::of(&report).0;
+        show(&self.warned);
         let changes = dry_run::objects(&report);
         Ok(if changes.is_empty() { "No changes\n".to_owned() } else { changes })
     }
@@ -221,10 +226,7 @@ impl Request<'_> {
             })
         };
         try_join_all(self.uploads.iter().map(publish)).await?;
-        texts(&response, "/Warnings")
-            .iter()
-            .filter(|it| !self.warned.contains(it))
-            .for_each(|warning| eprintln!("{warning}"));
+        show(Warnings::of(&response).0.iter().filter(|warning| !self.warned.contains(warning)));
         Ok(response)
     }
 }
@@ -243,10 +245,13 @@ pub(super) async fn wait(client: &Client, args: &DeployArgs, stack: &Stack, resp
     })?;
     if args.with_registry_auth {
         match client.post(&path(&stack.name, "/fetch-images"), &[], None).await.and_then(decode) {
-            Ok(Fetched { warnings }) => warnings.iter().for_each(|warning| eprintln!("warning: {warning}")),
+            Ok(Fetched { warnings }) => show(&warnings.0),
             // An earlier release keeps no copies.
             Err(CliError::Daemon { status: 403 | 404, .. }) => {}
-            Err(error) => eprintln!("warning: cannot tell whether the cluster has the private images: {error}"),
+            Err(error) => warn(
+                WarningCode::Incomplete,
+                format!("cannot tell whether the cluster has the private images: {error}"),
+            ),
         }
     }
     let has_routes = stack.services.iter().any(|service| !service.spec.endpoint.routes.is_empty());

@@ -7,10 +7,12 @@ use crate::client::filter;
 use crate::error::Result;
 use crate::json::{list, object, object_mut, set, text};
 use crate::output::diff::differences;
+use crate::output::warnings::warn;
 use compose::Stack;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use swarm_core::model::{LABEL_NAMESPACE, LABEL_PROJECT_PATH, MountSource, NetworkSpec};
+use swarm_core::warning::WarningCode;
 
 /// Options the cluster gives a network itself begin so.
 const GIVEN_OPTIONS: &str = "com.docker.network.";
@@ -112,8 +114,11 @@ fn of_volume(found: &Value, wanted: &MountSource) -> Vec<String> {
 fn tell(kind: &str, name: &str, differing: &[String], remedy: &str) {
     if !differing.is_empty() {
         let differing = differing.join(", ");
-        eprintln!(
-            "warning: {kind} {name} already exists and is left unchanged, although the compose files differ: {differing}; {remedy}"
+        warn(
+            WarningCode::LeftUnchanged,
+            format!(
+                "{kind} {name} already exists and is left unchanged, although the compose files differ: {differing}; {remedy}"
+            ),
         );
     }
 }

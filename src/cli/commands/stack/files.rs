@@ -2,8 +2,9 @@
 
 use super::secret_command;
 use crate::error::{CliError, Result};
+use crate::output::warnings::show;
 use clap::Args;
-use compose::{ComposeError, Dialect, Files, SourceFile, Variables, Warning, variables_in};
+use compose::{ComposeError, Dialect, Files, SourceFile, Variables, variables_in};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
@@ -167,7 +168,7 @@ impl FileArgs {
         let env_files = self.env_sources(&env, Path::new(&directory))?;
         let opened = Mutex::new(files.iter().chain(&env_files).map(|file| file.name.clone()).collect());
         let variables = variables_in(dialect, &env_files, &env).map_err(failure)?;
-        warn(&variables.warnings);
+        show(&variables.warnings);
         let exported = env.into_keys().collect();
         let mut env = variables.environment;
         if !self.profiles.is_empty() {
@@ -216,13 +217,6 @@ impl FileArgs {
 /// This process's variables.
 pub fn environment() -> BTreeMap<String, String> {
     std::env::vars_os().filter_map(|(key, value)| Some((key.into_string().ok()?, value.into_string().ok()?))).collect()
-}
-
-/// Warnings go to standard error, one a line.
-pub fn warn(warnings: &[Warning]) {
-    for warning in warnings {
-        eprintln!("warning: {warning}");
-    }
 }
 
 /// All errors, one a line.

@@ -4,9 +4,10 @@ use super::deploy::{DeployArgs, explained, loaded};
 use super::path;
 use crate::Context;
 use crate::commands::dry_run::{DRY_RUN, EndOptions};
-use crate::commands::stack::files::{FileArgs, warn};
+use crate::commands::stack::files::FileArgs;
 use crate::commands::stack::images::ImageArgs;
 use crate::error::Result;
+use crate::output::warnings::show;
 use clap::Args;
 use compose::Loaded;
 
@@ -38,6 +39,6 @@ pub async fn run(context: &Context, args: PlanArgs) -> Result<()> {
     };
     let result = plan.await;
     // Last, so that a long plan does not push them off the screen.
-    warn(&warnings);
+    show(&warnings);
     result
 }

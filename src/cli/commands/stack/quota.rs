@@ -4,8 +4,9 @@ use crate::client::{Client, segment};
 use crate::commands::backup::hint_upgrade;
 use crate::commands::common::each;
 use crate::error::Result;
-use crate::json::{int, set_some, text, texts};
+use crate::json::{int, set_some, text};
 use crate::output::table::{Output, Table, write_out};
+use crate::output::warnings::relay;
 use crate::units::{binary_size, parse_bytes, parse_count, parse_cpus};
 use clap::{ArgGroup, Args, Subcommand};
 use serde_json::{Value, json};
@@ -67,7 +68,7 @@ pub async fn run(client: &Client, command: QuotaCommand) -> Result<()> {
             set_some(&mut request, "/NanoCPUs", args.cpus);
             set_some(&mut request, "/MemoryBytes", args.memory);
             let response = client.post(&format!("{}/set", path(&args.stack)), &[], Some(&request)).await?;
-            texts(&response, "/Warnings").iter().for_each(|warning| eprintln!("warning: {warning}"));
+            relay(&response);
             write_out(&format!("{}\n", args.stack));
             Ok(())
         }

@@ -7,8 +7,9 @@ use crate::commands::dry_run::{DRY_RUN, DryRunOptions};
 use crate::commands::service::converge;
 use crate::commands::service::stall::TimeoutOption;
 use crate::error::Result;
-use crate::json::{int, texts};
+use crate::json::int;
 use crate::output::table::write_out;
+use crate::output::warnings::relay;
 use clap::Args;
 use serde_json::json;
 
@@ -40,7 +41,7 @@ pub async fn run(client: &Client, args: RollbackArgs) -> Result<()> {
         return args.dry_run.print(&told);
     }
     let told = client.post(&path, &[("to", to.as_deref())], Some(&body)).await?;
-    texts(&told, "/Warnings").iter().for_each(|warning| eprintln!("{warning}"));
+    relay(&told);
     let (done, restored) = (lines(&told, true), int(&told, "/Restores"));
     if done.is_empty() {
         write_out(&format!("{} already matches revision {restored}\n", args.stack));

@@ -6,8 +6,9 @@ use super::maintenance::follow;
 use crate::Context;
 use crate::client::Client;
 use crate::error::{CliError, Result};
-use crate::json::{list, text, texts};
+use crate::json::{list, text};
 use crate::output::table::{Output, Table, write_out};
+use crate::output::warnings::relay;
 use crate::units::{binary_size, parse_duration_ns};
 use clap::Args;
 use futures_util::{StreamExt as _, stream};
@@ -81,7 +82,7 @@ pub async fn run(context: &Context, args: UpgradeArgs) -> Result<()> {
     let content = stream::iter([Ok(content)]).boxed();
     let mut response = client.objects(Method::POST, "/swarm/upgrade", &query, &headers, Some(content)).await?;
     let started = response.next().await.ok_or_else(|| CliError::usage("the response to /swarm/upgrade is empty"))??;
-    texts(&started, "/Warnings").iter().for_each(|warning| eprintln!("warning: {warning}"));
+    relay(&started);
     eprintln!("upgrading to version {}", text(&started, "/Version"));
     finish(&client, text(&started, "/ID"), &args).await
 }

@@ -5,8 +5,10 @@ use crate::commands::image::transfer::upload;
 use crate::error::Result;
 use crate::output::archive;
 use crate::output::table::write_out;
+use crate::output::warnings::warn;
 use clap::Args;
 use std::path::PathBuf;
+use swarm_core::warning::WarningCode;
 
 #[derive(Debug, Args)]
 pub struct ExportArgs {
@@ -40,9 +42,12 @@ pub async fn export(client: &Client, args: ExportArgs) -> Result<()> {
     archive::check(args.output.as_deref())?;
     let response = client.take(&path(&args.name), &[("node", args.node.as_deref())]).await?;
     if response.headers.contains_key("swarm-volume-in-use") {
-        eprintln!(
-            "warning: volume {} is in use, so the archive may be inconsistent; stop its containers for an exact copy",
-            args.name
+        warn(
+            WarningCode::SharedDirectory,
+            format!(
+                "volume {} is in use, so the archive may be inconsistent; stop its containers for an exact copy",
+                args.name
+            ),
         );
     }
     archive::write(response.body, args.output.as_deref()).await

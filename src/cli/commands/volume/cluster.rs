@@ -7,9 +7,12 @@ use crate::error::{CliError, Result};
 use crate::json::{int, list, object, text, texts};
 use crate::output::prompt::confirm;
 use crate::output::table::{Table, write_out};
+use crate::output::warnings::relay;
+use crate::output::warnings::warn;
 use crate::units::human_size;
 use clap::Args;
 use serde_json::{Value, json};
+use swarm_core::warning::WarningCode;
 
 const COPIES: Table = Table {
     headers: &[("Name", "VOLUME NAME"), ("Node", "NODE"), ("Size", "SIZE"), ("Users", "USERS"), ("Status", "STATUS")],
@@ -61,7 +64,7 @@ pub async fn ls(client: &Client, args: ListArgs) -> Result<()> {
     let rows =
         volumes.iter().flat_map(|volume| list(volume, "/Copies").iter().take(shown).map(|copy| row(volume, copy)));
     COPIES.print(&rows.collect::<Vec<_>>(), &args.output())?;
-    texts(&response, "/Warnings").iter().for_each(|warning| eprintln!("warning: {warning}"));
+    relay(&response);
     Ok(())
 }
 
@@ -122,7 +125,10 @@ pub async fn release(client: &Client, args: ReleaseArgs) -> Result<()> {
         text(&volume, "/Node")
     );
     if let Some(node) = volume["StandbyNode"].as_str() {
-        eprintln!("warning: its standby on {node} has recent data; \"swarm volume promote {}\" uses that", args.name);
+        warn(
+            WarningCode::DataNotKept,
+            format!("its standby on {node} has recent data; \"swarm volume promote {}\" uses that", args.name),
+        );
     }
     if !args.force && !confirm(&question)? {
         return Err(CliError::hinted(format!("volume {} was not released", args.name), "answer y, or pass --force"));

@@ -7,6 +7,7 @@ use crate::json::{object, text};
 use crate::output::escape;
 use crate::output::prompt::confirm;
 use crate::output::table::{Output, Table, write_out};
+use crate::output::warnings::show;
 use crate::units::human_size;
 use api_types::standbys::{StandbyCopy, StandbyGroup};
 use clap::Args;
@@ -111,9 +112,7 @@ pub async fn promote(client: &Client, args: PromoteArgs) -> Result<()> {
             escape::line(&group.misfit)
         );
     }
-    for warning in &group.warnings {
-        eprintln!("warning: {}", escape::line(warning));
-    }
+    show(&group.warnings.0);
     if !args.force && !confirm("Promote the standby?")? {
         return Err(CliError::hinted(format!("volume {} was not promoted", args.name), "answer y, or pass --force"));
     }

@@ -7,6 +7,7 @@ use crate::NodeId;
 use crate::model::{ClusterSpec, NodeRole, NodeState};
 use crate::store::View;
 use crate::units::format_duration;
+use crate::warning::{Warning, WarningCode};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -83,10 +84,9 @@ pub fn problem(view: &View, replicating: &BTreeSet<NodeId>) -> Option<String> {
 }
 
 /// What elected managers cannot do in a cluster with these settings.
-pub fn warning(spec: &ClusterSpec) -> Option<&'static str> {
-    (spec.autolock && spec.managers.is_on()).then_some(
-        "autolock limits elected managers: a manager that restarts stays locked until \"swarm unlock\" is run on it, \
-         even after it was replaced, and nothing is repaired while half of the managers are locked. Eligible workers \
-         are not locked: whoever has the disk of one can be elected and get every secret",
-    )
+pub fn warning(spec: &ClusterSpec) -> Option<Warning> {
+    let message = "autolock limits elected managers: a manager that restarts stays locked until \"swarm unlock\" is run on it, \
+        even after it was replaced, and nothing is repaired while half of the managers are locked. Eligible workers \
+        are not locked: whoever has the disk of one can be elected and get every secret";
+    (spec.autolock && spec.managers.is_on()).then(|| WarningCode::HostSetup.with(message))
 }

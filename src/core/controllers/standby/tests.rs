@@ -320,7 +320,7 @@ fn removing_the_policy_draws_a_warning() {
     let mut service = Service::clone(view.service(ServiceId(1)).unwrap());
     std::sync::Arc::make_mut(&mut service.spec).task.standby = None;
     let txn = Txn { changes: vec![Change::Replace(Object::Service(service.into()))], ..Txn::default() };
-    assert!(crate::control::data_warnings(&view, &[txn]).concat().contains("volume wal no longer has a standby"));
+    assert!(crate::control::data_warnings(&view, &[txn])[0].to_string().contains("volume wal no longer has a standby"));
 }
 
 #[test]

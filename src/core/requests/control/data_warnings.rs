@@ -6,17 +6,19 @@ use crate::model::*;
 use crate::store::images::Parts;
 use crate::store::{ObjectRef, Txn, View};
 use crate::template::task::is_template;
+use crate::warning::{Warning, WarningCode};
 use crate::{VolumeId, copies, database, guard, hazard, spec};
 use std::collections::BTreeSet;
 
 /// Warnings about the risks that `txns` add to `before`, and the guards that they weaken. Each names its service.
-pub fn data_warnings(before: &View, txns: &[Txn]) -> Vec<String> {
+pub fn data_warnings(before: &View, txns: &[Txn]) -> Vec<Warning> {
     let weakened = guard::weakened(before, txns).into_iter();
-    let weakened = weakened.map(|found| format!("warning: service {}: {}", found.service, found.loss));
+    let weakened =
+        weakened.map(|found| WarningCode::GuardWeakened.with(format!("service {}: {}", found.service, found.loss)));
     new_risks(before, txns).into_iter().chain(weakened).collect()
 }
 
-fn new_risks(before: &View, txns: &[Txn]) -> Vec<String> {
+fn new_risks(before: &View, txns: &[Txn]) -> Vec<Warning> {
     let is_exposed = |new: &Service| {
         let container = &new.spec.task.container;
         container.keep_data || !container.mounts.is_empty() || !new.spec.endpoint.routes.is_empty()
@@ -38,16 +40,16 @@ fn new_risks(before: &View, txns: &[Txn]) -> Vec<String> {
             .flat_map(|old| hazard::left_behind(before, old, &new.spec));
         warnings.extend(
             added
-                .chain(crate::route_auth::problem(&after, new))
-                .chain(left_behind.map(|harm| harm.to_string()))
-                .map(|risk| format!("warning: service {}: {risk}", new.spec.name)),
+                .chain(crate::route_auth::problem(&after, new).map(|problem| WarningCode::RouteDown.with(problem)))
+                .chain(left_behind.map(|harm| WarningCode::DataNotKept.with(harm.to_string())))
+                .map(|risk| risk.about(format_args!("service {}", new.spec.name))),
         );
     }
     warnings
 }
 
 /// A warning for each `VOLUME` of the task's image that no mount covers, and whether it hides part of a mount.
-pub fn image_volume_warnings(task: &Task) -> impl Iterator<Item = (String, bool)> {
+pub fn image_volume_warnings(task: &Task) -> impl Iterator<Item = (Warning, bool)> {
     task.status.image_volumes.iter().filter(|_| task.job_iteration.is_none()).filter_map(|path| {
         let is_above = |mount: &&Mount| {
             let keeps_data =
@@ -56,31 +58,31 @@ pub fn image_volume_warnings(task: &Task) -> impl Iterator<Item = (String, bool)
         };
         let above = task.spec.container.mounts.iter().find(is_above);
         if task.spec.container.mounts.iter().any(|mount| mount.is_image_volume() && mount.target == *path) {
-            let warning = format!(
+            let warning = WarningCode::DataApart.with(format!(
                 "the image declares VOLUME {path}, so data there is kept in a volume of its own, and is not part of \
                  the mount at {} or its backups",
                 above?.target
-            );
+            ));
             return Some((warning, false));
         }
         let place = above.map(|mount| format!(", not to the mount at {},", mount.target)).unwrap_or_default();
-        let warning = format!(
+        let warning = WarningCode::DataNotKept.with(format!(
             "the image declares VOLUME {path}, so data there goes to an anonymous volume{place} and is lost with the \
              task; mount a named volume at {path} to keep it"
-        );
+        ));
         Some((warning, above.is_some()))
     })
 }
 
 /// A warning if the task runs without the project's version of some files.
-pub fn conflict_warning(task: &Task) -> Option<String> {
+pub fn conflict_warning(task: &Task) -> Option<Warning> {
     let paths = Some(&task.status.conflicts).filter(|paths| !paths.is_empty())?;
-    Some(format!(
+    Some(WarningCode::FileKept.with(format!(
         "{} differs between the project and the container, and the container's version was kept; copy it into the \
          project with \"swarm cp\", or, if it holds no data that you need, make it an empty file in the container and run \"swarm service update --force {}\"",
         paths.join(", "),
         task.service_name
-    ))
+    )))
 }
 
 /// The mount's volume, if it is a local one with a fixed name that takes part in placement.
@@ -94,18 +96,18 @@ fn written(spec: &ServiceSpec) -> impl Iterator<Item = &str> {
     spec.task.container.mounts.iter().filter(|mount| !mount.read_only).filter_map(|mount| shared_name(spec, mount))
 }
 
-fn risks(view: &View, spec: &ServiceSpec) -> BTreeSet<String> {
+fn risks(view: &View, spec: &ServiceSpec) -> BTreeSet<Warning> {
     let mut found = BTreeSet::new();
     for mount in &spec.task.container.mounts {
         match (&mount.source, shared_name(spec, mount)) {
             (_, Some(name)) if spec.task.container.has_files_in(name) => {
                 let is_spread = spec::most_tasks(spec) > 1 && !spec::stays_together(spec);
                 found.extend((!mount.read_only && is_spread).then(|| {
-                    format!(
+                    WarningCode::DataApart.with(format!(
                         "tasks on different nodes do not see what the others write to {}; if they only read it, mount \
                          it with :ro",
                         mount.target
-                    )
+                    ))
                 }));
             }
             // A second server there is a hazard.
@@ -119,10 +121,10 @@ fn risks(view: &View, spec: &ServiceSpec) -> BTreeSet<String> {
                     && driver_options.is_empty()
                     && !labels.contains_key(crate::model::LABEL_SCRATCH) =>
             {
-                found.insert(format!(
+                found.insert(WarningCode::DataNotKept.with(format!(
                     "{} is an anonymous volume, so its data is lost whenever a task is replaced; name the volume to keep it",
                     mount.target
-                ));
+                )));
             }
             (MountSource::Volume { .. } | MountSource::Bind { .. } | MountSource::Tmpfs { .. }, None) => {}
         }
@@ -132,7 +134,7 @@ fn risks(view: &View, spec: &ServiceSpec) -> BTreeSet<String> {
 
 /// Replicas that do not all see the same data. A project's replicas stay with their volume. It follows
 /// [`crate::volume::claims`].
-fn replicas_risk(view: &View, spec: &ServiceSpec, name: &str, read_only: bool) -> Option<String> {
+fn replicas_risk(view: &View, spec: &ServiceSpec, name: &str, read_only: bool) -> Option<Warning> {
     if spec::most_tasks(spec) < 2 || spec.compose.is_some() && !spec.mode.is_global() {
         return None;
     }
@@ -144,17 +146,17 @@ fn replicas_risk(view: &View, spec: &ServiceSpec, name: &str, read_only: bool) -
         || view.users(ObjectRef::Volume(id)).any(|user| spec::is_singleton(&user.spec));
     match (record, is_bound && !spec.mode.is_global()) {
         (_, true) => (!read_only && !spec.mode.is_job())
-            .then(|| format!("all replicas will write to the one directory of volume {name}")),
-        (Some(record), false) => Some(format!(
+            .then(|| WarningCode::SharedDirectory.with(format!("all replicas will write to the one directory of volume {name}"))),
+        (Some(record), false) => Some(WarningCode::DataApart.with(format!(
             "the data of volume {name} is on {}; tasks on other nodes get separate, empty volumes, and tasks on one node \
              share a directory",
             view.node_name(record.node)
-        )),
+        ))),
         (None, false) => (!read_only && !spec.mode.is_global()).then(|| {
-            format!(
+            WarningCode::DataApart.with(format!(
                 "volume {name} is not shared between nodes: tasks on different nodes get separate data, and tasks on \
                  one node share a directory"
-            )
+            ))
         }),
     }
 }
@@ -165,7 +167,7 @@ fn is_same_server(one: &ServiceSpec, other: &ServiceSpec) -> bool {
     Parts::of(&a.image).repository == Parts::of(&b.image).repository && (&a.command, &a.args) == (&b.command, &b.args)
 }
 
-fn second_writer(view: &View, spec: &ServiceSpec, name: &str) -> Option<String> {
+fn second_writer(view: &View, spec: &ServiceSpec, name: &str) -> Option<Warning> {
     let is_server = |spec: &ServiceSpec| is_server(spec) && spec.task.restart.condition != RestartCondition::None;
     let writes = |other: &ServiceSpec| is_server(other) && written(other).any(|volume| volume == name);
     let mut users = view.users(ObjectRef::Volume(VolumeId::of(name)));
@@ -178,8 +180,8 @@ fn second_writer(view: &View, spec: &ServiceSpec, name: &str) -> Option<String> 
     };
     let other = users
         .find(|user| is_server(spec) && user.spec.name != spec.name && writes(&user.spec) && !is_harmless(user))?;
-    Some(format!(
+    Some(WarningCode::SharedDirectory.with(format!(
         "service {} also writes to volume {name}, which corrupts a database; mount it read-only in one of them",
         other.spec.name
-    ))
+    )))
 }

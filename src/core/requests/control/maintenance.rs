@@ -5,6 +5,7 @@ use crate::maintenance::{self, Edit, Forecast, LABEL_COMMAND};
 use crate::model::*;
 use crate::scheduler::NodeTable;
 use crate::store::{Change, Object, ObjectRef, Precondition, Txn, View};
+use crate::warning::{Warning, WarningCode};
 use crate::{NodeId, ServiceId, WallTime, feature};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -25,7 +26,7 @@ pub fn start(
     spec: MaintenanceSpec,
     nodes: &[NodeId],
     now: WallTime,
-) -> Result<(Txn, Vec<String>), Refusal> {
+) -> Result<(Txn, Vec<Warning>), Refusal> {
     feature::require(view, "a maintenance run")?;
     validate(&spec)?;
     if let Some(run) = maintenance::active(view) {
@@ -115,32 +116,40 @@ fn forecasts(view: &View, spec: &MaintenanceSpec, nodes: &[&Node]) -> Vec<Foreca
 }
 
 /// Adds the services that will be interrupted to `announced`, and returns a warning for each that is new.
-fn announce(forecasts: Vec<Forecast>, announced: &mut Vec<ServiceId>) -> Vec<String> {
+fn announce(forecasts: Vec<Forecast>, announced: &mut Vec<ServiceId>) -> Vec<Warning> {
     let mut warnings = Vec::new();
     for (service, warning) in forecasts.into_iter().flat_map(|forecast| forecast.outages) {
         if !announced.contains(&service) {
             announced.push(service);
-            warnings.push(warning);
+            warnings.push(WarningCode::Interruption.with(warning));
         }
     }
     warnings
 }
 
-fn node_warnings(view: &View, spec: &MaintenanceSpec, nodes: &[&Node]) -> Vec<String> {
+fn node_warnings(view: &View, spec: &MaintenanceSpec, nodes: &[&Node]) -> Vec<Warning> {
     let absent = nodes.iter().filter(|node| node.status.state != NodeState::Ready);
-    let mut warnings: Vec<String> =
-        absent.map(|node| format!("{} is not ready, and the run will wait for it", node.display_name())).collect();
+    let mut warnings: Vec<Warning> = absent
+        .map(|node| {
+            WarningCode::Interruption
+                .with(format!("{} is not ready, and the run will wait for it", node.display_name()))
+        })
+        .collect();
     let is_voter = |node: &Node| node.raft.is_some_and(|raft| raft.voter);
     if matches!(spec.action, MaintenanceAction::Lock(_)) || !nodes.iter().any(|node| is_voter(node)) {
         return warnings;
     }
     if view.nodes().filter(|node| is_voter(node)).count() < 3 {
-        warnings
-            .push("with fewer than 3 managers, the cluster cannot be changed while one of them restarts".to_owned());
+        warnings.push(
+            WarningCode::Interruption
+                .with("with fewer than 3 managers, the cluster cannot be changed while one of them restarts"),
+        );
     }
     // An upgrade passes the unlock key on to the next process.
     if spec.action == MaintenanceAction::Command && view.cluster().is_some_and(|cluster| cluster.spec.autolock) {
-        warnings.push("autolock is on: the run waits until you unlock each manager that restarts".to_owned());
+        warnings.push(
+            WarningCode::Interruption.with("autolock is on: the run waits until you unlock each manager that restarts"),
+        );
     }
     warnings
 }
@@ -157,7 +166,7 @@ fn is_busy(run: &MaintenanceRun) -> bool {
 
 /// Continues the run with a fresh timeout, repeats an action that failed, and accepts the interruptions that the
 /// returned warnings name.
-pub fn resume(view: &View, force: bool, now: WallTime) -> Result<(Txn, Vec<String>), Refusal> {
+pub fn resume(view: &View, force: bool, now: WallTime) -> Result<(Txn, Vec<Warning>), Refusal> {
     let mut edit = edit(view, now)?;
     let has_failed = |result: &StepResult| result.outcome == StepOutcome::Failed;
     if let Some(failed) = edit.run.step.take_if(|step| step.result.as_ref().is_some_and(has_failed)) {

@@ -1,55 +1,35 @@
 //! The kinds of hazards: their codes, details, messages and remedies.
 
 use super::Data;
+use crate::base::codes::codes;
 use crate::database::Engine;
 use crate::guard::Exposure;
 use crate::model::{Guard, GuardKind};
 use std::fmt;
 
-macro_rules! codes {
-    ($($code:ident = $name:literal,)+) => {
-        /// What a user passes to `--accept`. No code stands for all hazards, so a script cannot accept a loss that its
-        /// author has never seen.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-        pub enum Code {
-            $($code,)+
-        }
-
-        impl Code {
-            pub const ALL: &[Self] = &[$(Self::$code,)+];
-
-            pub fn name(self) -> &'static str {
-                match self {
-                    $(Self::$code => $name,)+
-                }
-            }
-        }
-    };
-}
-
 codes! {
-    DataLeftBehind = "data-left-behind",
-    DataShared = "data-shared",
-    FileMissing = "file-missing",
-    GuardRemoved = "guard-removed",
-    HostPathUnclear = "host-path-unclear",
-    LocalOverride = "local-override",
-    NetworkOpen = "network-open",
-    OtherProject = "other-project",
-    PortExposed = "port-exposed",
-    RouteOpen = "route-open",
-    SecondServer = "second-server",
-    SecretReverted = "secret-reverted",
-    SnapshotsDeleted = "snapshots-deleted",
-    VariableMissing = "variable-missing",
-    VolumeMissing = "volume-missing",
+    /// What a user passes to `--accept`. No code stands for all hazards, so a script cannot accept a loss that its author
+    /// has never seen.
+    enum Code {
+        DataLeftBehind = "data-left-behind",
+        DataShared = "data-shared",
+        FileMissing = "file-missing",
+        GuardRemoved = "guard-removed",
+        HostPathUnclear = "host-path-unclear",
+        LocalOverride = "local-override",
+        NetworkOpen = "network-open",
+        OtherProject = "other-project",
+        PortExposed = "port-exposed",
+        RouteOpen = "route-open",
+        SecondServer = "second-server",
+        SecretReverted = "secret-reverted",
+        SnapshotsDeleted = "snapshots-deleted",
+        VariableMissing = "variable-missing",
+        VolumeMissing = "volume-missing",
+    }
 }
 
 impl Code {
-    pub fn named(name: &str) -> Option<Self> {
-        Self::ALL.iter().copied().find(|code| code.name() == name)
-    }
-
     /// Whether a stack token may not accept it. A guard or a rotation may be an administrator's, and shared data is
     /// another stack's.
     pub fn needs_administrator(self) -> bool {

@@ -23,9 +23,11 @@ pub(super) fn problems(view: &View, now: WallTime) -> Vec<Problem> {
     let hidden =
         view.services().filter(|service| !service.spec.task.container.mounts.is_empty()).filter_map(|service| {
             let running = view.tasks_of_service(service.id).filter(|task| task.status.state == TaskState::Running);
-            let (message, _) = running.flat_map(|task| image_volume_warnings(task)).find(|(_, hides)| *hides)?;
+            let (warning, _) = running.flat_map(|task| image_volume_warnings(task)).find(|(_, hides)| *hides)?;
             let remedy = "copy the data out before the task is replaced, and mount a named volume at that path";
-            Some(problem_of(view, service, "hidden-data", now, message, remedy.to_owned()).critical_if(true))
+            Some(
+                problem_of(view, service, "hidden-data", now, warning.to_string(), remedy.to_owned()).critical_if(true),
+            )
         });
     let images = image::copies::problems(view)
         .map(|(name, message)| new(Kind::Image, &name, "copies", message, Advice::image_ls()));

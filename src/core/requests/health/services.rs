@@ -157,7 +157,9 @@ pub(super) fn examine(view: &View, service: &Service, now: WallTime, found: &mut
         found.problems.extend(super::stalls::update(view, service, now));
     }
     let running = || view.tasks_of_service(service.id).filter(|task| task.is_wanted());
-    if let Some((since, message)) = running().find_map(|task| Some((task.meta.created.wall, conflict_warning(task)?))) {
+    if let Some((since, message)) =
+        running().find_map(|task| Some((task.meta.created.wall, conflict_warning(task)?.to_string())))
+    {
         found.problems.push(new("files", since, message));
     }
     found.problems.extend(

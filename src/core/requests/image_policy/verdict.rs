@@ -2,6 +2,7 @@
 
 use super::{Finding, repository};
 use crate::model::{AdmissionHook, ImageRule, ImageRuleMode};
+use crate::warning::{Warning, WarningCode};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -22,7 +23,7 @@ pub enum Violation {
 }
 
 /// The image may run, possibly with a warning for the user, or it may not.
-pub type Verdict = Result<Option<String>, Violation>;
+pub type Verdict = Result<Option<Warning>, Violation>;
 
 /// The JSON body that the hook gets.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -80,9 +81,10 @@ impl ImageRule {
         match (self.mode, finding) {
             (ImageRuleMode::Reject, _) => Err(Violation::Forbidden { image, pattern }),
             (ImageRuleMode::Allow, _) | (_, Finding::Signed { .. }) => Ok(None),
-            (ImageRuleMode::Warn, finding) => {
-                Ok(Some(format!("image {image} violates the image policy (rule {pattern}, in warn mode): {finding}")))
-            }
+            (ImageRuleMode::Warn, finding) => Ok(Some(
+                WarningCode::ImagePolicy
+                    .with(format!("image {image} violates the image policy (rule {pattern}, in warn mode): {finding}")),
+            )),
             (ImageRuleMode::Enforce, finding) => Err(Violation::NotVerified { image, pattern, finding }),
         }
     }
@@ -91,9 +93,10 @@ impl ImageRule {
     /// and need not, since each node checks the signatures that it has stored.
     pub fn verdict_on_earlier(&self, image: &str, finding: Finding) -> Verdict {
         match self.verdict(image, finding) {
-            Err(Violation::NotVerified { finding: Finding::Unknown { reason }, .. }) => {
-                Ok(Some(format!("image {image} will run only on nodes that have or can get its signature: {reason}")))
-            }
+            Err(Violation::NotVerified { finding: Finding::Unknown { reason }, .. }) => Ok(Some(
+                WarningCode::ImagePolicy
+                    .with(format!("image {image} will run only on nodes that have or can get its signature: {reason}")),
+            )),
             verdict => verdict,
         }
     }
@@ -105,13 +108,15 @@ impl AdmissionHook {
         match response {
             HookResponse::Decided { allowed, message } => match (allowed, plain_text(&message)) {
                 (true, message) if message.is_empty() => Ok(None),
-                (true, message) => Ok(Some(format!("the admission hook warns of image {image}: {message:?}"))),
+                (true, message) => Ok(Some(
+                    WarningCode::ImagePolicy.with(format!("the admission hook warns of image {image}: {message:?}")),
+                )),
                 (false, message) => Err(Violation::Vetoed { image, message }),
             },
-            HookResponse::Failed { reason } if self.fail_open => Ok(Some(format!(
+            HookResponse::Failed { reason } if self.fail_open => Ok(Some(WarningCode::ImagePolicy.with(format!(
                 "image {image} is allowed although the admission hook failed: {}",
                 plain_text(&reason)
-            ))),
+            )))),
             HookResponse::Failed { reason } => Err(Violation::HookFailed { image, reason: plain_text(&reason) }),
         }
     }

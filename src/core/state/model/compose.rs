@@ -1,6 +1,7 @@
 //! A service's identity in its Compose project. A task that has one runs with Compose's meaning. Feature level 4.
 
 use super::{Health, Labels, Task, TaskOrigin, TaskState, TaskStatus, stack_of};
+use crate::warning::{Warning, WarningCode};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -83,9 +84,14 @@ pub struct PathNodes {
 impl ComposeService {
     /// Entries of each list of names or ports.
     pub const LIST_MAX: usize = 100;
+
     /// For a deploy that goes on without it.
-    pub const UNSUPPORTED: &'static str = "warning: some nodes run an earlier release, so hostnames, health checks and \
-        depends_on behave as under \"swarm stack deploy\"; upgrade all nodes and deploy again";
+    pub fn unsupported() -> Warning {
+        WarningCode::OlderNodes.with(
+            "some nodes run an earlier release, so hostnames, health checks and depends_on behave as under \
+             \"swarm stack deploy\"; upgrade all nodes and deploy again",
+        )
+    }
 }
 
 impl super::ServiceSpec {

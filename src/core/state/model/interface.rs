@@ -1,5 +1,6 @@
 //! Settings of a container's interface on one network: the parts of API `EndpointSettings` beside names and addresses.
 
+use crate::warning::{Warning, WarningCode};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -76,10 +77,13 @@ impl InterfaceConfig {
     }
 
     /// Warnings about the driver options that have no effect. Docker's drivers ignore them too.
-    pub fn warnings(&self) -> impl Iterator<Item = String> {
+    pub fn warnings(&self) -> impl Iterator<Item = Warning> {
         let known = [IFNAME_OPTION, SYSCTLS_OPTION, MAC_OPTION];
         let unknown = self.driver_options.keys().filter(move |key| !known.contains(&key.as_str()));
-        unknown.map(move |key| format!("DriverOpts.{key}: ignored; supported options are {}", known.join(", ")))
+        unknown.map(move |key| {
+            WarningCode::SettingIgnored
+                .with(format!("DriverOpts.{key}: ignored; supported options are {}", known.join(", ")))
+        })
     }
 
     pub fn check(&self) -> Result<(), BadInterface> {

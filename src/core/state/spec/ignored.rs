@@ -4,17 +4,22 @@
 //! The first release rejects them when it applies a transaction, so the store admits them from feature level 2 on.
 
 use crate::model::*;
+use crate::warning::{Warning, WarningCode};
 
 const BRIDGE_NAME_OPTION: &str = "com.docker.network.bridge.name";
 
 /// One warning for each such setting of a service. Docker Swarm ignores the same ones.
-pub fn ignored_in_service(spec: &ServiceSpec) -> Vec<String> {
+pub fn ignored_in_service(spec: &ServiceSpec) -> Vec<Warning> {
     let mut warnings = Vec::new();
     match &spec.rollback {
-        Some(_) if spec.mode.is_job() => warnings.push("RollbackConfig: ignored; jobs have no rolling updates".into()),
+        Some(_) if spec.mode.is_job() => {
+            warnings.push(WarningCode::SettingIgnored.with("RollbackConfig: ignored; jobs have no rolling updates"))
+        }
         Some(rollback) if rollback.failure_action == FailureAction::Rollback => {
-            warnings
-                .push("RollbackConfig.FailureAction: a rollback cannot be rolled back, so it pauses instead".into());
+            warnings.push(
+                WarningCode::SettingIgnored
+                    .with("RollbackConfig.FailureAction: a rollback cannot be rolled back, so it pauses instead"),
+            );
         }
         Some(_) | None => {}
     }
@@ -23,14 +28,17 @@ pub fn ignored_in_service(spec: &ServiceSpec) -> Vec<String> {
         let label = spread.strip_prefix("node.labels.").or_else(|| spread.strip_prefix("engine.labels."));
         // Tasks are spread over nodes in any case.
         if spread != "node.id" && label.is_none_or(str::is_empty) {
-            warnings.push(format!(
+            warnings.push(WarningCode::SettingIgnored.with(format!(
                 "TaskTemplate.Placement.Preferences: \"{spread}\" is ignored; tasks can be spread over \
                  node.labels.<key> or engine.labels.<key>"
-            ));
+            )));
         }
     }
     if spec.mode.is_global() && placement.max_replicas_per_node > 0 {
-        warnings.push("TaskTemplate.Placement.MaxReplicas: ignored; a global service has one task per node".into());
+        warnings.push(
+            WarningCode::NoEffect
+                .with("TaskTemplate.Placement.MaxReplicas: ignored; a global service has one task per node"),
+        );
     }
     warnings.extend(super::route_options::warnings(spec));
     warnings
@@ -42,7 +50,7 @@ pub(super) fn is_bridge_option(option: &str) -> bool {
 }
 
 /// One warning for each driver option of a network that has no effect.
-pub fn ignored_in_network(spec: &NetworkSpec) -> Vec<String> {
+pub fn ignored_in_network(spec: &NetworkSpec) -> Vec<Warning> {
     let warning = |option: &String| match (spec.driver, option.as_str()) {
         (NetworkDriver::Overlay, "encrypted" | MTU_OPTION | crate::model::ROUTED_OPTION) => None,
         (NetworkDriver::Overlay, _) => Some(format!(
@@ -54,16 +62,16 @@ pub fn ignored_in_network(spec: &NetworkSpec) -> Vec<String> {
         }
         _ => None,
     };
-    spec.driver_options.keys().filter_map(warning).collect()
+    spec.driver_options.keys().filter_map(warning).map(|message| WarningCode::SettingIgnored.with(message)).collect()
 }
 
 /// One warning for each such setting of the cluster.
-pub fn ignored_in_cluster(spec: &ClusterSpec) -> Vec<String> {
+pub fn ignored_in_cluster(spec: &ClusterSpec) -> Vec<Warning> {
     let settings = [
         ("KeepOldSnapshots", spec.keep_old_snapshots, "managers keep only the newest snapshot; use \"swarm backup\""),
         ("ElectionTick", spec.election_tick, "the election timeout is fixed at 1 to 2 s"),
         ("HeartbeatTick", spec.heartbeat_tick, "the leader sends a heartbeat every 200 ms"),
     ];
     let set = settings.into_iter().filter(|(_, value, _)| value.is_some());
-    set.map(|(name, _, why)| format!("Raft.{name} has no effect: {why}")).collect()
+    set.map(|(name, _, why)| WarningCode::SettingIgnored.with(format!("Raft.{name} has no effect: {why}"))).collect()
 }

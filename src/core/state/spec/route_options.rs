@@ -4,6 +4,7 @@ use super::routes::{path, quoted};
 use super::{Refusal, invalid};
 use crate::constraint::Constraint;
 use crate::model::*;
+use crate::warning::{Warning, WarningCode};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -113,13 +114,16 @@ fn redirect(route: &Route) -> Result<(), String> {
 }
 
 /// Warnings about settings of a service's routes that have no effect.
-pub(super) fn warnings(spec: &ServiceSpec) -> Vec<String> {
+pub(super) fn warnings(spec: &ServiceSpec) -> Vec<Warning> {
     let mut warnings = Vec::new();
     let analysed = spec.update.as_ref().filter(|update| update.canary_analysis.is_some());
     if let (Some(update), ServiceMode::Replicated { replicas }) = (analysed, &spec.mode)
         && spec.autoscale.as_ref().map_or(*replicas, |autoscale| autoscale.min) <= update.canary
     {
-        warnings.push("Swarm.Canary.Analysis: it is skipped unless there are more replicas than canaries".to_owned());
+        warnings.push(
+            WarningCode::SettingIgnored
+                .with("Swarm.Canary.Analysis: it is skipped unless there are more replicas than canaries"),
+        );
     }
     warnings
 }

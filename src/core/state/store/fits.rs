@@ -12,6 +12,7 @@ pub(super) use routes::routes;
 use super::{Change, Object, View};
 use crate::model::*;
 use crate::spec::{self, Refusal, invalid};
+use crate::warning::Warning;
 use crate::{NetworkId, NodeId, ServiceId, feature};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -219,8 +220,8 @@ pub fn service(view: &View, spec: &ServiceSpec, id: ServiceId) -> Result<(), Ref
 }
 
 /// Settings without effect need level 2. Each warning begins with the path of its field.
-fn admit_ignored(view: &View, warnings: &[String]) -> Result<(), Refusal> {
-    let field = warnings.first().and_then(|warning| warning.split([':', ' ']).next());
+fn admit_ignored(view: &View, warnings: &[Warning]) -> Result<(), Refusal> {
+    let field = warnings.first().and_then(|warning| warning.note.message.split([':', ' ']).next());
     field.map_or(Ok(()), |field| feature::require(view, &format!("this value of {field}")))
 }
 

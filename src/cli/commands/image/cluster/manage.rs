@@ -8,6 +8,7 @@ use crate::commands::image::name_and_tag;
 use crate::error::Result;
 use crate::json::{flag, int, list, text, texts};
 use crate::output::table::{Table, write_out};
+use crate::output::warnings::relay;
 use crate::units::{human_size, short_id};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -86,6 +87,6 @@ pub async fn prune(client: &Client, dry_run: bool) -> Result<()> {
     }
     let total = if dry_run { "Would reclaim up to" } else { "Total reclaimed space:" };
     write_out(&format!("{total} {}\n", human_size(int(&pruned, "/SpaceReclaimed"), 4)));
-    texts(&pruned, "/Warnings").iter().for_each(|warning| eprintln!("warning: {warning}"));
+    relay(&pruned);
     Ok(())
 }

@@ -12,6 +12,7 @@ use crate::client::{Client, Query, Upload};
 use crate::error::{CliError, Result};
 use crate::json::{flag, int, list, text, texts};
 use crate::output::table::write_out;
+use crate::output::warnings::relay;
 use crate::units::{human_size, short_id};
 use archive::Image;
 use clap::Args;
@@ -50,7 +51,7 @@ pub struct Uploaded {
 
 impl Uploaded {
     fn read(response: &Value) -> Self {
-        texts(response, "/Warnings").iter().for_each(|warning| eprintln!("warning: {warning}"));
+        relay(response);
         let platform = |image| (text(image, "/Platform").to_owned(), text(image, "/ID").to_owned());
         Self {
             name: text(response, "/Name").to_owned(),

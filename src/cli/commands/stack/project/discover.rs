@@ -2,9 +2,11 @@
 
 use super::super::files::{FileArgs, environment};
 use crate::error::{CliError, Result};
+use crate::output::warnings::warn;
 use compose::Dialect;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use swarm_core::warning::WarningCode;
 
 /// In the order of preference.
 const NAMES: [&str; 4] = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
@@ -45,7 +47,7 @@ fn complete_in(args: &mut FileArgs, current: &Path, shell: &BTreeMap<String, Str
             if let [used, ignored @ ..] = found.as_slice()
                 && !ignored.is_empty()
             {
-                eprintln!("warning: using {used}, and not {}", ignored.join(" or "));
+                warn(WarningCode::LikelyMistake, format!("using {used}, and not {}", ignored.join(" or ")));
             }
             found.first().map(|name| shown(name))
         };

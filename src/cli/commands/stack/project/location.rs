@@ -1,13 +1,15 @@
 //! The flags that say which project is meant, and the project that they lead to.
 
 use super::super::deploy::{self, DeployArgs};
-use super::super::files::{FileArgs, PROFILES, Sources, warn};
+use super::super::files::{FileArgs, PROFILES, Sources};
 use super::super::images::ImageArgs;
 use super::{discover, git};
 use crate::error::{CliError, Result};
+use crate::output::warnings::show;
 use clap::Args;
 use compose::{Dialect, Loaded, Places, Stack};
 use std::path::PathBuf;
+use swarm_core::warning::Warning;
 
 #[derive(Clone, Debug, Default, Args)]
 pub struct Location {
@@ -45,6 +47,8 @@ pub struct Project {
     pub files: Files,
     pub stack: Stack,
     pub places: Places,
+    /// They have been shown, except for those that need `--verbose`.
+    pub warnings: Vec<Warning>,
 }
 
 impl Location {
@@ -95,8 +99,8 @@ impl Files {
     pub fn load(self) -> Result<Project> {
         let Loaded { mut stack, places, warnings } = deploy::loaded(&self.sources, Some(&self.name))?;
         self.sources.env_references.iter().for_each(|name| stack.inputs.variable(name, &self.sources.env));
-        warn(&warnings);
-        Ok(Project { files: self, stack, places })
+        show(&warnings);
+        Ok(Project { files: self, stack, places, warnings })
     }
 
     /// Without secrets and configs, so that it runs no command and needs none of their files.

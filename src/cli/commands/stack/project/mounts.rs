@@ -18,6 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use swarm_core::model::*;
+use swarm_core::warning::{Warning, WarningCode};
 
 const SLUG_BYTES_MAX: usize = 80;
 
@@ -133,7 +134,7 @@ impl Source<'_> {
         choice: MountChoice,
         checkout: &Checkout,
         deployed: &Deployed,
-    ) -> Result<Option<String>> {
+    ) -> Result<Option<Warning>> {
         let is_new_volume =
             choice == MountChoice::Volume && self.first.choice.is_none() && self.earlier(deployed).is_none();
         if let Some(error) = checkout.repository.failure().filter(|_| is_new_volume && self.found == Found::Ignored) {
@@ -148,8 +149,9 @@ impl Source<'_> {
         if is_new_volume {
             return Err(self.error(&problem, remedy));
         }
-        Ok((choice == MountChoice::Files)
-            .then(|| format!("{}: {} {problem}; {remedy}", self.first.place, self.first.name)))
+        Ok((choice == MountChoice::Files).then(|| {
+            WarningCode::NotUploaded.with(format!("{}: {} {problem}; {remedy}", self.first.place, self.first.name))
+        }))
     }
 
     fn import_command(&self) -> String {
@@ -178,13 +180,16 @@ impl Source<'_> {
         Err(self.error("holds a database on this server, and the service would start with an empty volume", &remedy))
     }
 
-    fn warning(&self, choice: MountChoice, deployed: &Deployed) -> Option<String> {
+    fn warning(&self, choice: MountChoice, deployed: &Deployed) -> Option<Warning> {
         let LocalMount { place, name, target, .. } = self.first;
         let looks_like_a_file =
             || [name, target].iter().all(|it| Path::new(it).extension().is_some_and(|it| it != "d"));
         let problem = match self.found {
             Found::Absent if choice == MountChoice::Files => {
-                return Some(format!("{place}: {name} does not exist here, so the deployed version stays"));
+                return Some(
+                    WarningCode::FileKept
+                        .with(format!("{place}: {name} does not exist here, so the deployed version stays")),
+                );
             }
             _ if choice != MountChoice::Volume || self.first.choice.is_some() => return None,
             Found::Absent if looks_like_a_file() => "does not exist, so the container gets an empty directory",
@@ -195,7 +200,12 @@ impl Source<'_> {
             Found::Directory | Found::Ignored | Found::Database => "is a volume, so its content here is not uploaded",
             Found::Absent | Found::Empty | Found::File => return None,
         };
-        Some(format!("{place}: {name} {problem}; to choose, set \"x-mounts: {{{name}: volume}}\", or files, or host"))
+        // Files that git does not ignore were probably added for the containers, so those are named each time.
+        let is_settled = matches!(self.found, Found::Ignored | Found::Database) && self.earlier(deployed).is_some();
+        let code = if is_settled { WarningCode::MountAsBefore } else { WarningCode::NotUploaded };
+        Some(code.with(format!(
+            "{place}: {name} {problem}; to choose, set \"x-mounts: {{{name}: volume}}\", or files, or host"
+        )))
     }
 }
 
@@ -204,7 +214,7 @@ impl Source<'_> {
 pub struct Plan {
     /// To be uploaded.
     pub bundles: Vec<Bundle>,
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Warning>,
     /// What containers would see under Compose and do not here.
     pub left_out: BTreeSet<String>,
     /// The ignored paths that are left out of mounts which are deployed for the first time.
@@ -308,7 +318,12 @@ impl Decision<'_> {
 
     /// Returns the mounts that share this directory with the services that mount one above it, and a note for the plan.
     /// Fails if a new mount would hide what containers have written.
-    fn nest(&self, all: &[Self], deployed: &Deployed, warnings: &mut Vec<String>) -> Result<(Vec<LocalMount>, String)> {
+    fn nest(
+        &self,
+        all: &[Self],
+        deployed: &Deployed,
+        warnings: &mut Vec<Warning>,
+    ) -> Result<(Vec<LocalMount>, String)> {
         let (mut added, mut note) = (Vec::new(), String::new());
         let (LocalMount { place, name, .. }, is_volume) = (self.source.first, self.choice == MountChoice::Volume);
         for Enclosing { outer, is_writable, nested, is_free } in &self.enclosing {
@@ -331,13 +346,18 @@ impl Decision<'_> {
                     );
                     return Err(self.source.error(&problem, &remedy));
                 }
-                warnings.push(format!("{place}: {name} {}", problem.replace("would hide", "hides")));
+                warnings.push(
+                    WarningCode::DataApart.with(format!("{place}: {name} {}", problem.replace("would hide", "hides"))),
+                );
             }
             if is_shared {
                 added.push(nested.clone());
             } else if *is_free && above.choice == MountChoice::Volume {
                 let (service, outer) = (&outer.service, &outer.name);
-                warnings.push(format!("{place}: {name} is apart from {outer}, so {service} does not see it there"));
+                warnings.push(
+                    WarningCode::DataApart
+                        .with(format!("{place}: {name} is apart from {outer}, so {service} does not see it there")),
+                );
             } else if *is_free && *is_writable && !self.source.is_mounted_writable {
                 note = format!("; not what {} writes to {}", outer.service, nested.target);
             }
@@ -463,14 +483,17 @@ pub fn plan(stack: &mut Stack, checkout: &Checkout, deployed: &Deployed) -> Resu
         let names = ignored.get(spec.name.as_str()).filter(|names| !names.is_empty());
         spec.labels.extend(names.map(|names| (LABEL_IGNORED_FILES.to_owned(), json!(names).to_string())));
     }
-    plan.warnings.extend(warnings::omission(&incomplete));
+    // The summary's "Left out" names them at every deploy.
+    let is_settled = incomplete.iter().all(|(mount, _)| deployed.files(&mount.name).is_some());
+    let code = if is_settled { WarningCode::MountAsBefore } else { WarningCode::NotUploaded };
+    plan.warnings.extend(warnings::omission(code, &incomplete));
     plan.warnings
         .extend(warnings::unshared_writes(&decided.iter().filter_map(|it| it.unshared(&decided)).collect::<Vec<_>>()));
     plan.warnings.extend(checkout.repository.failure().map(|error| {
-        format!(
+        WarningCode::NotUploaded.with(format!(
             "committed files keep this checkout's modes, and are left out if they match a .gitignore pattern, because \
              git cannot list them: {error}"
-        )
+        ))
     }));
     Ok(plan)
 }

@@ -14,12 +14,15 @@ use crate::error::{CliError, Result};
 use crate::json::text;
 use crate::output::prompt::{confirm, is_possible};
 use crate::output::table::write_out;
+use crate::output::warnings::warn;
+use crate::output::warnings::{show, show_all};
 use api_types::hazards::ACCEPT;
 use compose::{Stack, StackService, defaults};
 use futures_util::future::try_join_all;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use swarm_core::hazard::Code;
+use swarm_core::warning::WarningCode;
 
 /// Of ignored paths in one deploy. The rest draw a warning.
 const QUESTIONS_MAX: usize = 10;
@@ -68,7 +71,7 @@ impl<'a> Rollout<'a> {
         }
         if deployed.is_older_release {
             stack.services.iter_mut().for_each(|service| service.spec.compose = None);
-            eprintln!("{}", swarm_core::model::ComposeService::UNSUPPORTED);
+            show([&swarm_core::model::ComposeService::unsupported()]);
         }
         plan.warnings.extend(defaults::complete(stack, !deployed.is_older_release).map_err(CliError::usage)?);
         stack.services.iter_mut().for_each(|service| service.spec.limit_compose_to(deployed.feature_level));
@@ -78,13 +81,22 @@ impl<'a> Rollout<'a> {
 
     pub fn describe(&self, verbose: bool) -> Result<()> {
         let Self { stack, plan, deployed, options, .. } = self;
-        plan.warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
+        show(&plan.warnings);
+        show_all(
+            self.project.warnings.iter().chain(&plan.warnings).filter(|warning| verbose && warning.code.is_verbose()),
+        );
         let orphans = if options.prune { Vec::new() } else { deployed.orphans(stack, &options.extras.untouched) };
         for name in orphans.iter().map(|service| text(service, "/Spec/Name")) {
-            eprintln!("warning: service {name} is not in the files and keeps running; --prune removes it");
+            warn(
+                WarningCode::LeftUnchanged,
+                format!("service {name} is not in the files and keeps running; --prune removes it"),
+            );
         }
         if deployed.expires.is_some() && options.ttl.is_none() {
-            eprintln!("warning: stack {} is a preview, and a deploy without --ttl makes it permanent", stack.name);
+            warn(
+                WarningCode::LikelyMistake,
+                format!("stack {} is a preview, and a deploy without --ttl makes it permanent", stack.name),
+            );
         }
         write_out(&summary::page(self.project.files.sources.disk.opened(), stack, plan, deployed, &orphans));
         if verbose {
@@ -132,7 +144,7 @@ impl<'a> Rollout<'a> {
         // The image that `compose down` has noted may be too old for the data from now on.
         let created = self.stack.services.iter().filter(|it| self.deployed.service(&it.spec.name).is_none());
         if let Err(error) = Remembered::forget(self.client, &self.stack.name, created) {
-            eprintln!("warning: {error}");
+            warn(WarningCode::Incomplete, error.to_string());
         }
         Ok(response)
     }
@@ -144,7 +156,10 @@ impl<'a> Rollout<'a> {
             deploy::wait(client, options, stack, response).await?;
             match summary::hosts(client, stack, &Value::Null).await {
                 Ok(hosts) => write_out(&hosts),
-                Err(error) => eprintln!("warning: the stack is deployed, but its hosts cannot be listed: {error}"),
+                Err(error) => warn(
+                    WarningCode::Incomplete,
+                    format!("the stack is deployed, but its hosts cannot be listed: {error}"),
+                ),
             }
         }
         write_out(&urls::page(client, stack).await);

@@ -101,10 +101,14 @@ fn a_later_deploy_keeps_the_choice() {
     project.write(".gitignore", "src");
     assert_eq!(project.outcome("./data:/d", "", &deployed), "volume shop_dir-data (as deployed before)");
     assert!(project.outcome("./src:/s", "", &deployed).starts_with("1 uploaded file"));
-    assert!(project.plan(yaml, &deployed).unwrap().1.warnings[0].contains("./data is a volume, so its content here"));
+    assert!(
+        project.plan(yaml, &deployed).unwrap().1.warnings[0]
+            .to_string()
+            .contains("./data is a volume, so its content here")
+    );
     fs::remove_dir_all(project.0.path().join("src")).unwrap();
     let (stack, plan) = project.plan(yaml, &deployed).unwrap();
-    assert!(plan.warnings[1].ends_with("./src does not exist here, so the deployed version stays"));
+    assert!(plan.warnings[1].to_string().ends_with("./src does not exist here, so the deployed version stays"));
     assert_eq!(as_deployed(&stack).services, deployed.services);
 
     // Its node has not reported the first write yet.
@@ -190,9 +194,9 @@ fn a_new_mount_that_would_hide_written_files_needs_a_choice() {
         deployed.volumes.insert("shop_files-app".to_owned(), true);
         assert!(project.plan(&yaml, &deployed).unwrap_err().to_string().contains("./app/media would hide"));
         let (stack, plan) = project.plan(&format!("{yaml}\nx-mounts: {{./app/media: volume}}"), &deployed).unwrap();
-        assert!(plan.warnings[0].contains("./app/media hides"));
+        assert!(plan.warnings[0].to_string().contains("./app/media hides"));
         let later = Deployed { volumes: deployed.volumes.clone(), ..as_deployed(&stack) };
-        assert_eq!(project.plan(&yaml, &later).unwrap().1.warnings, [""; 0]);
+        assert_eq!(project.plan(&yaml, &later).unwrap().1.warnings, []);
     }
 }
 
@@ -207,9 +211,12 @@ fn the_plan_says_what_nested_mounts_do_not_share() {
     let media = outcome(&plan("./app:/app", "./app/media:/m:ro"), "shop_b", "/m");
     assert!(media.ends_with("; not what shop_a writes to /app/media"), "{media}");
     assert!(outcome(&plan("./data:/d", "./data/pg:/pg"), "shop_a", "/d/pg").starts_with("volume shop_dir-data-pg"));
-    assert!(plan("./data:/d:ro", "./data/pg:/pg").warnings[0].ends_with("so shop_a does not see it there"));
+    assert!(plan("./data:/d:ro", "./data/pg:/pg").warnings[0].to_string().ends_with("so shop_a does not see it there"));
     let warnings = plan("./app:/app", "./app/media/logo:/logo").warnings;
-    assert!(warnings[0].ends_with("such as \"./app/media/logo:/app/media/logo\" in shop_a"), "{warnings:?}");
+    assert!(
+        warnings[0].to_string().ends_with("such as \"./app/media/logo:/app/media/logo\" in shop_a"),
+        "{warnings:?}"
+    );
     assert!(plan("./app:/app", "./app/media/logo:/logo:ro").warnings.is_empty());
 }
 
@@ -218,7 +225,10 @@ fn an_ignored_env_file_is_uploaded_only_once_accepted_and_must_then_be_there() {
     let project = Project::with(&[("app/main.py", ""), ("app/.env", "A=1"), (".gitignore", ".env")]);
     let yaml = "services: {web: {image: x, volumes: ['./app:/app:ro']}}";
     let (mut stack, plan) = project.plan(yaml, &Deployed::default()).unwrap();
-    assert!(plan.warnings[0].contains("./app is uploaded without .env") && plan.undecided.contains("./app/.env"));
+    assert!(
+        plan.warnings[0].to_string().contains("./app is uploaded without .env")
+            && plan.undecided.contains("./app/.env")
+    );
     stack.services[0].spec.labels.insert(LABEL_IGNORED_FILES.to_owned(), r#"["./app/.env"]"#.to_owned());
     let deployed = as_deployed(&project.plan(yaml, &as_deployed(&stack)).unwrap().0);
     fs::remove_file(project.0.path().join("app/.env")).unwrap();
@@ -328,9 +338,13 @@ fn a_tracked_file_is_uploaded_whatever_pattern_matches_it() {
         assert_eq!(project.outcome(mount, "", &Deployed::default()), expected, "{mount}");
     }
     let plan = || project.plan("services: {web: {image: web, volumes: ['./conf:/x:ro']}}", &Deployed::default());
-    assert!(plan().unwrap().1.warnings[0].contains("./conf is uploaded without b.local, gen/deep/.env; to include"));
+    assert!(
+        plan().unwrap().1.warnings[0]
+            .to_string()
+            .contains("./conf is uploaded without b.local, gen/deep/.env; to include")
+    );
     project.write(".git/index", "damaged");
-    assert!(plan().unwrap().1.warnings[1].contains("git cannot list them"));
+    assert!(plan().unwrap().1.warnings[1].to_string().contains("git cannot list them"));
     let unsure = project.plan("services: {web: {image: web, volumes: ['./rules:/x']}}", &Deployed::default());
     assert!(unsure.unwrap_err().to_string().contains("git cannot tell"));
     project.write("conf/.gitignore/", "");
@@ -344,7 +358,7 @@ fn a_submodule_that_is_not_checked_out_is_named_and_becomes_no_volume() {
     let plan = |path: &str| {
         project.plan(&format!("services: {{web: {{image: web, volumes: ['{path}:/x']}}}}"), &Deployed::default())
     };
-    assert!(plan("./www").unwrap().1.warnings[0].contains("./www lacks the files of submodule www/theme"));
+    assert!(plan("./www").unwrap().1.warnings[0].to_string().contains("./www lacks the files of submodule www/theme"));
     for path in ["./www/theme", "./www/theme/css"] {
         assert!(plan(path).unwrap_err().to_string().contains("submodule www/theme"));
     }
@@ -478,7 +492,7 @@ fn one_warning_names_the_ignored_files_of_all_mounts() {
     let project = Project::with(&[("a/x", ""), ("a/key", ""), ("b/x", ""), ("b/key", ""), (".gitignore", "key")]);
     let (_, plan) = project.plan("services: {a: {image: x, volumes: [./a:/a, ./b:/b]}}", &Deployed::default()).unwrap();
     assert!(
-        matches!(&plan.warnings[..], [only] if only.ends_with("{./a: files, ./b: files}\"")),
+        matches!(&plan.warnings[..], [only] if only.to_string().ends_with("{./a: files, ./b: files}\"")),
         "{:?}",
         plan.warnings
     );
@@ -497,7 +511,7 @@ fn a_fixed_address_beside_the_host_s_network_draws_a_warning() {
     let yaml = "services: {a: {image: x, network_mode: host}, b: {image: x, networks: {n: {ipv4_address: 10.9.0.9}}}}\n\
         networks: {n: {ipam: {config: [{subnet: 10.9.0.0/24}]}}}";
     let (stack, _) = Project::with(&[]).plan(yaml, &Deployed::default()).unwrap();
-    assert!(warnings::unreachable_addresses(&stack).unwrap().contains("such as 10.9.0.9"));
+    assert!(warnings::unreachable_addresses(&stack).unwrap().to_string().contains("such as 10.9.0.9"));
 }
 
 #[path = "mounts/database_tests.rs"]
@@ -522,4 +536,14 @@ fn only_a_service_that_says_nothing_of_itself_may_be_a_script() {
         let (stack, _) = Project::with(&[]).plan(&format!("services: {{a: {service}}}"), &Deployed::default()).unwrap();
         assert_eq!(stack.services[0].spec.compose.as_ref().unwrap().may_be_script, expected, "{service}");
     }
+}
+
+#[test]
+fn what_a_mount_leaves_out_is_a_warning_only_at_its_first_deploy() {
+    let project = Project::with(&[(".gitignore", "vendor\ndata"), ("app/a", ""), ("app/vendor/b", ""), ("data/c", "")]);
+    let yaml = "services: {web: {image: x, volumes: [./app:/a, ./data:/b]}}";
+    let codes = |plan: &Plan| Vec::from_iter(plan.warnings.iter().map(|warning| warning.code));
+    let (stack, first) = project.plan(yaml, &Deployed::default()).unwrap();
+    assert_eq!(codes(&first), [WarningCode::NotUploaded; 2]);
+    assert_eq!(codes(&project.plan(yaml, &as_deployed(&stack)).unwrap().1), [WarningCode::MountAsBefore; 2]);
 }

@@ -7,6 +7,7 @@ use crate::backup::{coverage, unit_of};
 use crate::dependency::release;
 use crate::model::{RestoreScope, Service, TaskState};
 use crate::store::View;
+use crate::warning::{Warning, WarningCode};
 use crate::{ServiceId, WallTime, health, plan, template};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -120,7 +121,7 @@ pub(super) fn affected_by<Content>(
 /// A warning for each migration whose work may be lost with the data of the services that `loses_data` selects.
 ///
 /// They do not run again by themselves, because the user may be about to import data with another schema.
-pub fn lost_migrations(view: &View, loses_data: impl Fn(&Service) -> bool) -> Vec<String> {
+pub fn lost_migrations(view: &View, loses_data: impl Fn(&Service) -> bool) -> Vec<Warning> {
     let mut warnings = Vec::new();
     for services in members(view).values() {
         let users: BTreeSet<ServiceId> = services.iter().filter(|it| loses_data(it)).map(|it| it.id).collect();
@@ -131,10 +132,10 @@ pub fn lost_migrations(view: &View, loses_data: impl Fn(&Service) -> bool) -> Ve
         let has_volumes = |it: &Service| !coverage::volumes_of(view, it).is_empty();
         let writers = migrations.filter(|it| may_write_to(services, it, has_volumes(it), users.clone()));
         for name in writers.map(|it| &it.spec.name) {
-            warnings.push(format!(
+            warnings.push(WarningCode::NotRunAgain.with(format!(
                 "service {name} has completed and does not run again; if it has to set up the new data, run \
                  \"swarm service update --force {name}\" once the services that it needs are up"
-            ));
+            )));
         }
     }
     warnings

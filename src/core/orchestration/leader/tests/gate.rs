@@ -73,7 +73,7 @@ impl Project {
         let deployed = self.decide(world);
         deployed.txns.iter().for_each(|txn| world.apply(txn));
         world.pass(MINUTE);
-        deployed.notices
+        deployed.notices.iter().map(ToString::to_string).collect()
     }
 
     #[track_caller]

@@ -231,7 +231,7 @@ fn the_end_of_a_volumes_backups_draws_a_warning() {
         changes: vec![Change::Replace(crate::store::Object::Service(new.into()))],
         ..Default::default()
     };
-    assert!(data_warnings(&world.view(), &[txn])[0].contains("volume data is no longer backed up"));
+    assert!(data_warnings(&world.view(), &[txn])[0].to_string().contains("volume data is no longer backed up"));
 }
 
 #[test]

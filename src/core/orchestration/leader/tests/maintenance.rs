@@ -64,7 +64,7 @@ impl Scene {
         let (txn, warnings) = started.map_err(|refusal| refusal.to_string())?;
         self.world.apply(&txn);
         self.pass(10);
-        Ok(warnings)
+        Ok(warnings.iter().map(ToString::to_string).collect())
     }
 
     fn ask(&mut self, request: impl FnOnce(&View, crate::WallTime) -> Result<crate::store::Txn, control::Refusal>) {

@@ -232,7 +232,7 @@ fn giving_up_data_names_the_migration_that_had_set_it_up() {
     let view = Shop::new().world.view();
     let warnings = |name: &str| restore::lost_migrations(&view, |it| it.spec.name == name);
     assert_eq!(["db", "web", "other"].map(|name| warnings(name).len()), [1, 0, 0]);
-    assert!(warnings("db")[0].contains("swarm service update --force migrate"));
+    assert!(warnings("db")[0].to_string().contains("swarm service update --force migrate"));
 }
 
 #[test]

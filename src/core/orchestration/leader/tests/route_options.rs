@@ -154,8 +154,8 @@ fn an_automatic_rollback_keeps_a_protection_and_one_that_reverts_it_warns() {
     let requested =
         control::rollback_service(&view, web, service.meta.version, crate::control::RollbackGuards::Revert, world.now)
             .unwrap();
-    let warning = "warning: service web: a.example/admin is no longer protected by an allow list";
-    assert_eq!(control::data_warnings(&view, &[requested]), [warning]);
+    let warning = "service web: a.example/admin is no longer protected by an allow list";
+    assert_eq!(control::data_warnings(&view, &[requested]), [crate::warning::WarningCode::GuardWeakened.with(warning)]);
     let rollback =
         Change::ServiceRollback { service: web, failed_version: service.spec_version, message: "bad".into() };
     world.apply(&Txn { wall: world.now, changes: vec![rollback], ..Txn::default() });

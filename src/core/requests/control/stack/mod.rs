@@ -29,6 +29,7 @@ use super::{
 use crate::model::*;
 use crate::spec;
 use crate::store::{Change, Conflict, Object, ObjectRef, Precondition, Store, Txn, View};
+use crate::warning::Warning;
 use crate::{ConfigId, NetworkId, SecretId, Sensitive, ServiceId, WallTime};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -91,7 +92,7 @@ pub struct Deployed {
     /// See [`Stack::expires`].
     pub expires: Option<WallTime>,
     /// What differs from the files or the revision, in order to keep the stack protected.
-    pub notices: Vec<String>,
+    pub notices: Vec<Warning>,
     /// The stack's services that are no longer in its files, and keep running.
     pub orphans: BTreeSet<String>,
 }

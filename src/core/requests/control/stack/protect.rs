@@ -4,6 +4,7 @@ use super::Deployment;
 use crate::control::{Refusal, RollbackGuards};
 use crate::guard::{self, Exposure};
 use crate::model::{Guard, ProjectSource, ServiceSpec, Stack};
+use crate::warning::{Warning, WarningCode};
 use crate::{feature, spec};
 use std::collections::BTreeSet;
 
@@ -17,7 +18,7 @@ pub(super) struct Protection {
     pub kept_guards: BTreeSet<Guard>,
     /// `None` leaves the stack's record as it is.
     pub source: Option<ProjectSource>,
-    pub notices: Vec<String>,
+    pub notices: Vec<Warning>,
 }
 
 impl Protection {
@@ -56,7 +57,8 @@ impl Deployment {
             let kept = guard::differing(&guarded, wanted);
             let known = self.start.stack_by_name(&self.name).map_or(&[][..], |stack| &stack.kept_guards);
             for guard in kept.iter().filter(|guard| !known.contains(guard)) {
-                let notice = format!("service {}: keeps {guard}, which was set outside the files", guard.service);
+                let notice = WarningCode::GuardKept
+                    .with(format!("service {}: keeps {guard}, which was set outside the files", guard.service));
                 self.protection.notices.push(notice);
             }
             self.protection.kept_guards.extend(kept);
@@ -71,7 +73,8 @@ impl Deployment {
         if let Some(running) = &running {
             let guarded = guards.apply(&self.view(), running, earlier);
             for guard in guard::differing(&guarded, earlier) {
-                let notice = format!("service {}: keeps {guard}, which that revision lacks", guard.service);
+                let notice = WarningCode::GuardKept
+                    .with(format!("service {}: keeps {guard}, which that revision lacks", guard.service));
                 self.protection.notices.push(notice);
             }
             *earlier = guarded;
@@ -85,11 +88,11 @@ impl Deployment {
                 Exposure::Database(engine) => format!("it leads to {engine}"),
                 Exposure::Route(route) => format!("it would bypass the protection of {route}"),
             };
-            self.protection.notices.push(format!(
+            self.protection.notices.push(WarningCode::GuardKept.with(format!(
                 "service {}: port {} is published on 127.0.0.1 only, because {reason}; to open it to other hosts, give \
                  it an address such as 0.0.0.0",
                 wanted.name, port.target_port
-            ));
+            )));
         }
     }
 }

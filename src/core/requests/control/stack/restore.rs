@@ -6,6 +6,7 @@ use crate::control::{Refusal, RollbackGuards, create_service, credentials};
 use crate::dependency::release;
 use crate::model::*;
 use crate::store::{Change, Object, ObjectRef, Txn, View};
+use crate::warning::{Warning, WarningCode};
 use crate::{ConfigId, NetworkId, SecretId, ServiceId, StackId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -200,16 +201,16 @@ fn known_version(service: &Service, spec: &ServiceSpec) -> Option<u64> {
 
 impl Deployed {
     /// After a rollback: a notice for each one-shot that does not run again.
-    pub fn skipped_one_shots(&self) -> Vec<String> {
+    pub fn skipped_one_shots(&self) -> Vec<Warning> {
         let notice = |change: &Change| {
             let (Change::Create(Object::Service(new)) | Change::Replace(Object::Service(new))) = change else {
                 return None;
             };
             let name = new.one_shot.skipped.filter(|_| !new.removing).map(|_| &new.spec.name)?;
-            Some(format!(
+            Some(WarningCode::NotRunAgain.with(format!(
                 "service {name}: its earlier version is not run again, and what the newer one did stays; to run it, use \
                  \"swarm service update --force {name}\""
-            ))
+            )))
         };
         self.txns.iter().flat_map(|txn| &txn.changes).filter_map(notice).collect()
     }

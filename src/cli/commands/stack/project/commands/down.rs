@@ -10,11 +10,13 @@ use crate::commands::{service, stack};
 use crate::error::{CliError, Result};
 use crate::json::text;
 use crate::output::prompt;
+use crate::output::warnings::warn;
 use crate::units::human_size;
 use clap::Args;
 use compose::Stack;
 use serde_json::Value;
 use swarm_core::model::{MountSource, ServiceSpec, kept_volume_path, stack_of};
+use swarm_core::warning::WarningCode;
 
 #[derive(Debug, Args)]
 pub struct DownArgs {
@@ -39,7 +41,7 @@ pub async fn run(context: &Context, location: &Location, args: DownArgs) -> Resu
         None => Vec::new(),
     };
     if let Err(error) = Remembered::keep(&services, &chosen).await {
-        eprintln!("warning: the next \"up\" will take the newest image of each tag: {error}");
+        warn(WarningCode::Incomplete, format!("the next \"up\" will take the newest image of each tag: {error}"));
     }
     if args.services.is_empty() {
         remove_project(&services).await?;

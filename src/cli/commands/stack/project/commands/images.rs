@@ -16,12 +16,14 @@ use crate::commands::service::pin;
 use crate::commands::stack::build;
 use crate::error::{CliError, Result};
 use crate::json::text;
+use crate::output::warnings::warn;
 use clap::Args;
 use compose::{Stack, StackService};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use swarm_core::model::{LABEL_IMAGE, PullPolicy};
+use swarm_core::warning::WarningCode;
 
 const KIND: &str = "images";
 
@@ -55,7 +57,7 @@ pub async fn build(context: &Context, location: &Location, args: BuildArgs) -> R
     let (names, mut building) = (select::names(&stack, &args.services)?, build::to_build(&stack, true));
     building.retain(|service| names.contains(&service.spec.name));
     if building.is_empty() {
-        eprintln!("warning: none of these services has build:, so there is nothing to build");
+        warn(WarningCode::LikelyMistake, "none of these services has build:, so there is nothing to build");
         return Ok(());
     }
     let client = &announced(context, &stack.name).await?;
@@ -86,7 +88,7 @@ pub async fn pull(context: &Context, location: &Location, args: PullArgs) -> Res
         let (reference, replaces) = match pin::resolve(client, tag, false, "").await? {
             Ok(pinned) => (pinned.image, running(&deployed.all, &spec.name).map(str::to_owned)),
             Err(error) if args.ignore_pull_failures => {
-                eprintln!("warning: cannot look up {tag}: {error}");
+                warn(WarningCode::Incomplete, format!("cannot look up {tag}: {error}"));
                 continue;
             }
             Err(error) => return Err(CliError::usage(format!("cannot look up {tag}: {error}"))),

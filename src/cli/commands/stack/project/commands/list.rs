@@ -6,11 +6,12 @@ use super::services::{Services, key};
 use crate::client::Client;
 use crate::commands::common::image_name;
 use crate::commands::service::{self, one_off::has_ended};
-use crate::commands::stack::{deploy, files};
+use crate::commands::stack::deploy;
 use crate::commands::{node, tasks};
 use crate::error::Result;
 use crate::json::{int, list, text};
 use crate::output::table::{Output, Table, write_out};
+use crate::output::warnings::show_all;
 use clap::Args;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -190,7 +191,7 @@ pub fn config(location: &Location, args: &ConfigArgs) -> Result<()> {
     }
     project.sources.env.insert("COMPOSE_PROJECT_NAME".to_owned(), project.name);
     let canonical = deploy::canonical(&project.sources, !args.no_interpolate)?;
-    files::warn(&canonical.warnings);
+    show_all(&canonical.warnings);
     write_out(&canonical.yaml);
     Ok(())
 }

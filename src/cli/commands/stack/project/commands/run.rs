@@ -12,9 +12,12 @@ use crate::commands::service::one_off::{self, CommandOptions};
 use crate::commands::service::options::CONTAINER;
 use crate::error::{CliError, Result};
 use crate::json::text;
+use crate::output::warnings::show;
+use crate::output::warnings::warn;
 use clap::Args;
 use serde_json::Value;
 use std::collections::BTreeSet;
+use swarm_core::warning::WarningCode;
 
 #[derive(Debug, Args)]
 pub struct RunArgs {
@@ -45,7 +48,7 @@ pub async fn run(context: &Context, location: &Location, args: RunArgs) -> Resul
     }
     interruptible(async {
         if own.iter().any(|name| rollout.deployed.service(name).is_none()) {
-            rollout.plan.warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
+            show(&rollout.plan.warnings);
         }
         warn_of_shared_files(&rollout, &own);
         let alone = select::part(&rollout.stack, &own);
@@ -68,7 +71,10 @@ fn warn_of_shared_files(rollout: &Rollout<'_>, own: &BTreeSet<String>) {
         for files in container.mounts.iter().filter_map(|mount| container.files_at(&mount.target)) {
             if rollout.deployed.files(&files.source).is_some_and(|it| text(it, "/Image") != files.image) {
                 let path = files.source.escape_debug();
-                eprintln!("warning: until the command ends, running containers see your undeployed changes in {path}");
+                warn(
+                    WarningCode::SharedDirectory,
+                    format!("until the command ends, running containers see your undeployed changes in {path}"),
+                );
             }
         }
     }

@@ -63,7 +63,7 @@ fn a_database_on_the_server_itself_does_not_start_empty() {
         [("data/PG_VERSION", "15", true), ("data/a/b", SQLITE, true), ("data/log", "", false)]
     {
         let project = Project::with(&[(".gitignore", "data"), (file, content)]);
-        assert!(project.plan(yaml, &Deployed::default()).unwrap().1.warnings[0].contains(import));
+        assert!(project.plan(yaml, &Deployed::default()).unwrap().1.warnings[0].to_string().contains(import));
         let checkout = Checkout { is_on_server: true, ..Checkout::new(project.0.path()) };
         let refusal = project.plan_in(&checkout, yaml, &Deployed::default()).err();
         assert_eq!(refusal.is_some_and(|error| format!("{error:?}").contains(import)), is_database, "{file}");

@@ -10,6 +10,7 @@ use crate::units::human_size;
 use compose::LocalMount;
 use sha2::{Digest as _, Sha256};
 use std::path::PathBuf;
+use swarm_core::warning::{Warning, WarningCode};
 
 pub(super) struct Packing<'a> {
     pub checkout: &'a Checkout,
@@ -21,7 +22,7 @@ pub(super) struct Packing<'a> {
 impl Packing<'_> {
     /// If an earlier release made the `deployed` image from the same content, that is the bundle, because a new digest
     /// would restart the services.
-    pub fn bundle(&self, deployed: Option<&str>, warnings: &mut Vec<String>) -> Result<(Bundle, Style)> {
+    pub fn bundle(&self, deployed: Option<&str>, warnings: &mut Vec<Warning>) -> Result<(Bundle, Style)> {
         let bundle = self.pack(Style::Current, false)?;
         let Some(image) = deployed.filter(|image| *image != bundle.reference()) else {
             return Ok((bundle, Style::Current));
@@ -33,9 +34,9 @@ impl Packing<'_> {
             let Some(same) = self.pack(style, true).ok().filter(|old| old.reference() == image) else { continue };
             if style != Style::Current && bundle.contents.has_owners {
                 let LocalMount { place, name, .. } = self.source.first;
-                warnings.push(format!(
+                warnings.push(WarningCode::FileKept.with(format!(
                     "{place}: {name} was uploaded without its owners; to apply them, change a file in it"
-                ));
+                )));
             }
             return Ok((same, style));
         }

@@ -16,6 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use swarm_core::ServiceId;
 use swarm_core::backup::coverage::volumes_in_slot;
 use swarm_core::model::{LABEL_PROJECT_PATH, MountSource, Service, clean_path, is_docker_socket};
+use swarm_core::warning::WarningCode;
 
 /// Stays free on a node, so that the application can start.
 const RESERVE_BYTES: u64 = 256 << 20;
@@ -129,11 +130,10 @@ impl Move<'_> {
             }
         }
         let left = volumes.iter().filter(|(source, is_own)| *is_own && !seen.contains(&source.name));
-        matched.warnings.extend(
-            left.map(|(source, _)| {
-                format!("Docker's volume {} is not copied, because no service uses it", source.name)
-            }),
-        );
+        matched.warnings.extend(left.map(|(source, _)| {
+            WarningCode::DataNotKept
+                .with(format!("Docker's volume {} is not copied, because no service uses it", source.name))
+        }));
         Ok(())
     }
 

@@ -11,11 +11,13 @@ use crate::client::{Client, segment};
 use crate::error::{CliError, Result};
 use crate::json::{object, text};
 use crate::output::progress::Board;
+use crate::output::warnings::warn;
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use serde_json::json;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
+use swarm_core::warning::WarningCode;
 
 const LABEL_READER: &str = "swarm.move-reader";
 const ROOT: &str = "/swarm-move";
@@ -70,7 +72,7 @@ impl Docker {
             if let Err(error) =
                 remove.await.map_err(failed(client, &format!("remove the containers with the label {LABEL_READER}")))
             {
-                eprintln!("warning: {error}");
+                warn(WarningCode::Incomplete, error.to_string());
             }
         }
     }

@@ -13,6 +13,7 @@ use sha2::{Digest as _, Sha256};
 use std::collections::BTreeMap;
 use std::io::{self, Read, Seek as _};
 use std::path::PathBuf;
+use swarm_core::warning::{Warning, WarningCode};
 use tokio_util::io::{StreamReader, SyncIoBridge};
 
 /// Of Docker's archive, which also has all that the application has written there.
@@ -61,21 +62,26 @@ fn compare(ours: impl Read, theirs: impl Read) -> io::Result<Drift> {
 }
 
 impl Move<'_> {
-    pub(super) async fn drift_warnings(&self, matched: &Matched) -> Vec<String> {
+    pub(super) async fn drift_warnings(&self, matched: &Matched) -> Vec<Warning> {
         let mut warnings = Vec::new();
         for wanted in matched.copies.values().filter(|wanted| wanted.file.is_empty()) {
             let place = &wanted.place;
-            let Drift { changed, missing } = self.drift(wanted).await.unwrap_or_else(|error| {
-                warnings
-                    .push(format!("cannot compare {place} with your checkout, so deleted files may return: {error}"));
-                Drift::default()
-            });
+            let Drift { changed, missing } =
+                self.drift(wanted).await.unwrap_or_else(|error| {
+                    warnings.push(WarningCode::Incomplete.with(format!(
+                        "cannot compare {place} with your checkout, so deleted files may return: {error}"
+                    )));
+                    Drift::default()
+                });
             for (paths, outcome, remedy) in [
                 (changed, "keeps Docker's version of", "yours differs, so check out the commit that runs there"),
                 (missing, "gains", "Docker's side lacks that, so delete it in your checkout if it must not return"),
             ] {
-                warnings
-                    .extend((!paths.is_empty()).then(|| format!("{place} {outcome} {}; {remedy}", abridged(&paths))));
+                warnings.extend(
+                    (!paths.is_empty()).then(|| {
+                        WarningCode::FileKept.with(format!("{place} {outcome} {}; {remedy}", abridged(&paths)))
+                    }),
+                );
             }
         }
         warnings

@@ -8,6 +8,7 @@ use swarm_core::ServiceId;
 use swarm_core::backup::coverage::volumes_in_slot;
 use swarm_core::model::{MountSource, Service, clean_path, is_docker_socket};
 use swarm_core::spec::host_path;
+use swarm_core::warning::{Warning, WarningCode};
 
 /// More than this outside a container's mounts is worth a warning.
 const LAYER_BYTES_MAX: i64 = 1 << 20;
@@ -20,7 +21,7 @@ pub struct Matched {
     pub unmatched: BTreeMap<String, String>,
     /// Each `SERVICE:PATH` that gets its content from the checkout.
     pub from_checkout: BTreeSet<String>,
-    pub warnings: BTreeSet<String>,
+    pub warnings: BTreeSet<Warning>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -134,11 +135,12 @@ pub fn matched(stack: &Stack, containers: &[Container], skipped: &[String]) -> M
     all
 }
 
-fn warnings(container: &Container, ours: Option<&StackService>) -> Vec<String> {
+fn warnings(container: &Container, ours: Option<&StackService>) -> Vec<Warning> {
     let key = &container.key;
     let Some(ours) = ours else {
         return Vec::from_iter(container.is_running.then(|| {
-            format!("{key} is stopped and not deployed: it is not in the compose files, or needs --profile")
+            WarningCode::Interruption
+                .with(format!("{key} is stopped and not deployed: it is not in the compose files, or needs --profile"))
         }));
     };
     let differing = ours
@@ -152,18 +154,23 @@ fn warnings(container: &Container, ours: Option<&StackService>) -> Vec<String> {
     let size = crate::units::human_size(container.layer_bytes, 3);
     let has_anonymous = container.mounts.iter().any(|mount| mount.is_anonymous);
     [
-        (!names.is_empty())
-            .then(|| format!("{key} gets other values than it has under Docker for {names}; check your .env")),
-        (container.layer_bytes > LAYER_BYTES_MAX)
-            .then(|| format!("{key} has written {size} outside its mounts, which is not copied")),
+        (!names.is_empty()).then(|| {
+            WarningCode::LikelyMistake
+                .with(format!("{key} gets other values than it has under Docker for {names}; check your .env"))
+        }),
+        (container.layer_bytes > LAYER_BYTES_MAX).then(|| {
+            WarningCode::DataNotKept.with(format!("{key} has written {size} outside its mounts, which is not copied"))
+        }),
         (has_anonymous && container.has_never_run).then(|| {
             let search = "docker volume ls -f dangling=true";
-            format!(
+            WarningCode::DataNotKept.with(format!(
                 "{key} has never run, so its anonymous volume may be new; look for its earlier data with {search:?}"
-            )
+            ))
         }),
         (has_anonymous && container.is_task).then(|| {
-            format!("{key} has an anonymous volume; after --undo, Docker Swarm would start it with an empty one")
+            WarningCode::DataNotKept.with(format!(
+                "{key} has an anonymous volume; after --undo, Docker Swarm would start it with an empty one"
+            ))
         }),
     ]
     .into_iter()

@@ -28,8 +28,8 @@ use crate::commands::build::process::interruptible;
 use crate::commands::node;
 use crate::commands::stack::build;
 use crate::error::{CliError, Result};
+use crate::output::prompt;
 use crate::output::table::write_out;
-use crate::output::{escape, prompt};
 use clap::Args;
 use docker::{Docker, Source};
 use journal::{Journal, Phase, Stage, Store};
@@ -37,6 +37,7 @@ use matching::Matched;
 use std::collections::BTreeSet;
 use supplies::Contents;
 use swarm_core::model::ServiceMode;
+use swarm_core::warning::WarningCode;
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Moving in from Docker")]
@@ -188,10 +189,10 @@ impl Move<'_> {
                 (*replicas, service.has_replicas) = (count, true);
             }
             if let Some(beyond) = own().find(|it| it.slot > *replicas && !it.mounts.is_empty()) {
-                rollout.plan.warnings.push(format!(
+                rollout.plan.warnings.push(WarningCode::DataNotKept.with(format!(
                     "{key} gets {replicas} replicas, so no task will use data that only replica {} has",
                     beyond.slot
-                ));
+                )));
             }
         }
         Ok(())
@@ -199,10 +200,7 @@ impl Move<'_> {
 
     async fn describe(&mut self, matched: &Matched, contents: &Contents, verbose: bool) -> Result<()> {
         let drift = self.drift_warnings(matched).await;
-        self.rollout
-            .plan
-            .warnings
-            .extend(matched.warnings.iter().chain(&drift).map(|warning| escape::line(warning).into_owned()));
+        self.rollout.plan.warnings.extend(matched.warnings.iter().cloned().chain(drift));
         self.rollout.deployed.volumes.extend(matched.copies.keys().map(|name| (name.clone(), true)));
         self.rollout.describe(verbose)?;
         write_out(&self.destinations(matched).await?);

@@ -7,6 +7,7 @@ use super::matching::service_of;
 use crate::client::filter;
 use crate::error::{CliError, Result};
 use crate::json::{int, list, list_mut, set, text};
+use crate::output::warnings::warn;
 use compose::Stack;
 use futures_util::TryStreamExt as _;
 use futures_util::future::try_join_all;
@@ -15,6 +16,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::{Duration, Instant};
+use swarm_core::warning::WarningCode;
 
 /// No node meets it, which stops a global service.
 const NOWHERE: &str = "node.id==moved-to-swarm";
@@ -76,9 +78,9 @@ impl Docker {
             Ok(found)
                 if container.is_running && !container.mounts.is_empty() && int(&found, "/State/ExitCode") == 137 =>
             {
-                eprintln!(
-                    "warning: {} did not stop in time and was killed, so its data is as after a crash",
-                    container.key
+                warn(
+                    WarningCode::Interruption,
+                    format!("{} did not stop in time and was killed, so its data is as after a crash", container.key),
                 );
             }
             Err(error) if !error.is_not_found() => {

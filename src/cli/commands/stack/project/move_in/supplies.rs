@@ -8,6 +8,7 @@ use crate::commands::image::cluster;
 use crate::commands::stack::deploy::DeployArgs;
 use crate::error::{CliError, Result};
 use crate::json::{list, text, texts};
+use crate::output::warnings::warn;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use compose::Stack;
@@ -15,6 +16,7 @@ use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use swarm_core::Sensitive;
 use swarm_core::model::{ConfigSpec, LABEL_NAMESPACE, Labels, SecretSpec};
+use swarm_core::warning::WarningCode;
 
 /// The `driver-type` in Docker's `DriverStatus`.
 const CONTAINERD_STORE: &str = "io.containerd.snapshotter.v1";
@@ -207,7 +209,10 @@ impl Docker {
         }
         for secret in stack.secrets.iter().filter(|secret| !secret.templated) {
             if read(&secret.name).await.is_some_and(|theirs| theirs != secret.data) {
-                eprintln!("warning: secret {} has another content here than under Docker", secret.name);
+                warn(
+                    WarningCode::OtherMeaning,
+                    format!("secret {} has another content here than under Docker", secret.name),
+                );
             }
         }
         for name in stack.external_configs.iter().filter(|name| configs.iter().all(|it| it["Spec"]["Name"] != **name)) {

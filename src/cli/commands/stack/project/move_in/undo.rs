@@ -11,6 +11,8 @@ use crate::client::Client;
 use crate::error::{CliError, Result};
 use crate::output::prompt;
 use crate::output::table::write_out;
+use crate::output::warnings::warn;
+use swarm_core::warning::WarningCode;
 
 const OLDER_DATA: &str =
     "Docker has the data as it was before the move. What was written since stays in the cluster's volumes.";
@@ -77,7 +79,7 @@ pub async fn undo(context: &Context, project: &str, args: &MoveArgs) -> Result<(
     docker.start(&journal.before, &journal.order).await?;
     docker.remove_readers().await;
     if let Err(error) = async { remove_unused(&cluster?.client, &journal).await }.await {
-        eprintln!("warning: outdated copies of the data may be left in the cluster: {error}");
+        warn(WarningCode::Incomplete, format!("outdated copies of the data may be left in the cluster: {error}"));
     }
     std::fs::remove_file(&store.path).map_err(|error| CliError::file("remove", &store.path, &error))?;
     write_out(&format!("Project {project} runs under Docker again\n"));
