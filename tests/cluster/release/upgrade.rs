@@ -89,6 +89,59 @@ fn a_lost_cluster_of_the_last_release_is_restored_from_its_target() {
     crate::lifecycle::Plan { starts_with_release: true, ..plan }.run().assert_only_known_failures();
 }
 
+/// Two servers on a database's directory, whose port is open, and a volume that every stack of these files shares.
+const UNSAFE_PROJECT: &str = "
+x-common: &common {image: 'tiny:1', pull_policy: never, stop_grace_period: 1s}
+services:
+  db:
+    <<: *common
+    deploy: {replicas: 2}
+    ports: ['@PORT@:5432']
+    volumes: ['/usr:/usr:ro', 'rows:/var/lib/postgresql/data']
+  web: {<<: *common, volumes: ['/usr:/usr:ro', 'uploads:/uploads']}
+volumes: {rows: {}, uploads: {name: uploads}}
+";
+
+#[test]
+#[ignore = "needs the released binary: `make test-upgrade` runs it"]
+fn what_the_last_release_allowed_blocks_no_deploy_and_shows_in_the_status() {
+    let bin = tempfile::tempdir().expect("a temporary directory");
+    let installed = bin.path().join("swarm");
+    std::os::unix::fs::symlink(V0_4.binary(), &installed).expect("the directory is writable");
+    let cluster = Cluster::make(Cluster::name_of("unsafe"), 1, &["--swarm", installed.to_str().expect("a UTF-8 path")]);
+    objects::build_image(&cluster);
+    V0_4.cli(&cluster, 1, "image load -i tiny.tar");
+    let file_of = |stack: &str| cluster.dir.path().join(format!("{stack}.yml")).display().to_string();
+    for (stack, port) in [("shop", "5432"), ("staging", "5433")] {
+        std::fs::write(file_of(stack), UNSAFE_PROJECT.replace("@PORT@", port)).expect("a writable file");
+        V0_4.cli(&cluster, 1, &format!("deploy -f {stack}.yml -p {stack}"));
+    }
+    let processes = container_processes(&cluster);
+    let deploy_unchanged = || {
+        for stack in ["shop", "staging"] {
+            cluster.swarm(1, &["deploy", "-f", &file_of(stack), "-p", stack]);
+        }
+        assert_eq!(container_processes(&cluster), processes);
+    };
+    // Laptops are often upgraded before the hosts.
+    deploy_unchanged();
+
+    install(&installed);
+    cluster.stop_daemon(1);
+    cluster.dev(&["start", "1"]);
+    wait_until("the feature level rises to 5", SOON, || cluster.host(1).log().contains("feature level rose to 5"));
+    cluster.wait_all_ready(1);
+    deploy_unchanged();
+    let status = String::from_utf8_lossy(&cluster.try_swarm(1, &["status"]).stdout).into_owned();
+    for (problem, remedy) in [
+        ("several PostgreSQL servers on volume shop_rows", "run one replica"),
+        ("port 5432 opens PostgreSQL to other hosts", "give it an address"),
+        ("writes to volume uploads, as stack shop does", "${COMPOSE_PROJECT_NAME}"),
+    ] {
+        assert!(status.contains(problem) && status.contains(remedy), "{problem}: {status}");
+    }
+}
+
 fn with_swarm_upgrade(release: Release) {
     let scene = Scene::up(release, &release.binary(), &["--allow-upgrade"]);
     let (cluster, new) = (&scene.cluster, scene.cluster.dir.path().join("new"));
