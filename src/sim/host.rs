@@ -165,6 +165,7 @@ fn cluster(asks: Asks) -> Cluster {
         epochs: Vec::new(),
         drill: None,
         is_isolated: false,
+        removed_projects: Vec::new(),
         restores: Vec::new(),
         held: Vec::new(),
         feature_level: if asks.volumes || asks.elected { feature::LEVEL } else { 0 },

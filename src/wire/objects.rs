@@ -25,7 +25,7 @@ message!(AccessScope => pb::AccessScope { read_only, stacks, scheduler });
 message!(AccessToken => pb::AccessToken { id, name, digest, created, expires; scope });
 message!(Cluster => pb::Cluster {
     id, gossip_keys, access_tokens, single_use_tokens, sealed_unlock_key, ca_rotation, feature_level, quotas,
-    epochs, drill, is_isolated, restores, held;
+    epochs, drill, is_isolated, restores, held, removed_projects;
     meta, spec, ca, worker_secret, manager_secret; image_policy, alerting
 });
 
@@ -298,7 +298,10 @@ message!(StackRevision => pb::StackRevision {
     number, written, author, found, restores, services, networks, contents, free_replicas, caller, commit
 });
 message!(Stack => pb::Stack { id, name, revisions, expires, pasted, source, kept_guards; meta });
-message!(ProjectSource => pb::ProjectSource { origin, files, variables, env_files, shared_paths, internal_networks });
+message!(ProjectSource => pb::ProjectSource { origin, files, variables, env_files, shared_paths, internal_networks,
+    variable_files });
+message!(RemovedProject => pb::RemovedProject { stack, source, services });
+message!(RemovedService => pb::RemovedService { name, routes });
 message!(GitOrigin => pb::GitOrigin { root_commit, remote, directory });
 message!(ComposeFile => pb::ComposeFile { path, is_named, is_local });
 message!(EnvFile => pb::EnvFile { path, is_local, variables });

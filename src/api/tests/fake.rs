@@ -174,6 +174,7 @@ impl FakeCluster {
             epochs: Vec::new(),
             drill: None,
             is_isolated: false,
+            removed_projects: Vec::new(),
             restores: Vec::new(),
             held: Vec::new(),
             feature_level: swarm_core::feature::LEVEL,

@@ -11,7 +11,8 @@
 //! canary analysis, paths through NAT, autonomous services, the balance `nearest`, routed, ipvlan and CNI networks,
 //! volume plugins, other runtimes, pods and external schedulers. Level 4 adds the rule that an automatic rollback keeps
 //! the stronger value of every guard, a volume record's note that its copy is empty, and Compose's meaning for tasks.
-//! Level 5 adds a stack's source and kept guards, a stack's last build of an image, replicas that stay with their
+//! Level 5 adds a stack's source and kept guards, the records of removed projects,
+//! a stack's last build of an image, replicas that stay with their
 //! volume or host directory, scripts that are not repeated, the default backup target, changed passphrases, and the IDs
 //! of volume imports.
 

@@ -92,6 +92,7 @@ impl Member {
             epochs: Vec::new(),
             drill: None,
             is_isolated: false,
+            removed_projects: Vec::new(),
             restores: Vec::new(),
             held: Vec::new(),
         };

@@ -202,6 +202,8 @@ pub struct Cluster {
     /// Format version 5.
     #[prost(bool, tag = "180")]
     pub is_isolated: bool,
+    #[prost(message, repeated, tag = "181")]
+    pub removed_projects: ::prost::alloc::vec::Vec<RemovedProject>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct NodeSpec {
@@ -1600,6 +1602,24 @@ pub struct ProjectSource {
     pub shared_paths: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(string, repeated, tag = "6")]
     pub internal_networks: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "7")]
+    pub variable_files: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RemovedProject {
+    #[prost(string, tag = "1")]
+    pub stack: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub source: ::core::option::Option<ProjectSource>,
+    #[prost(message, repeated, tag = "3")]
+    pub services: ::prost::alloc::vec::Vec<RemovedService>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RemovedService {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "2")]
+    pub routes: ::prost::alloc::vec::Vec<Route>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GitOrigin {

@@ -374,6 +374,7 @@ fn stack(text: &str, service: &Service) -> Stack {
         env_files: vec![EnvFile { path: ".env".into(), is_local: true, variables: vec![text.into()] }],
         shared_paths: vec!["/srv".into()],
         internal_networks: vec!["back".into()],
+        variable_files: vec![".env.staging".into()],
     });
     let kept_guards = vec![Guard { service: "web".into(), kind: GuardKind::AllowList, object: text.into() }];
     let expires = Some(WallTime(77));
@@ -420,6 +421,11 @@ fn alerted(text: &str, number: u64) -> Cluster {
         is_isolated: true,
         restores: vec![Arc::new(restore_run(text, number))],
         held: vec![ServiceId(3)],
+        removed_projects: vec![Arc::new(RemovedProject {
+            stack: text.into(),
+            source: Some(ProjectSource::default()),
+            services: vec![RemovedService { name: text.into(), routes: vec![Route::new("shop.example", 80)] }],
+        })],
         ..Cluster::new(swarm_core::ClusterId(1), ClusterSpec::default(), ClusterCa::default())
     }
 }

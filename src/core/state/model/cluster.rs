@@ -215,6 +215,9 @@ pub struct Cluster {
     /// The services that those hold, sorted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub held: Vec<crate::ServiceId>,
+    /// Oldest first. Format version 5.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub removed_projects: Vec<Arc<super::RemovedProject>>,
 }
 
 impl Cluster {
@@ -240,6 +243,7 @@ impl Cluster {
             is_isolated: false,
             restores: Vec::new(),
             held: Vec::new(),
+            removed_projects: Vec::new(),
             image_policy: Arc::default(),
             alerting: Arc::default(),
             quotas: Vec::new(),

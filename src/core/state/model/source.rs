@@ -19,6 +19,24 @@ pub struct ProjectSource {
     pub shared_paths: Vec<String>,
     /// The networks that the files declare as internal.
     pub internal_networks: Vec<String>,
+    /// The files that `--env-file` has named in place of `.env`.
+    pub variable_files: Vec<String>,
+}
+
+/// What the cluster remembers of a project's removed services. `down` followed by `up` is how people restart, and must not
+/// get a change past the gate. Feature level 5.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RemovedProject {
+    pub stack: String,
+    pub source: Option<ProjectSource>,
+    /// Those that had a protected route.
+    pub services: Vec<RemovedService>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RemovedService {
+    pub name: String,
+    pub routes: Vec<super::Route>,
 }
 
 /// The place of a project in a git repository.
@@ -37,10 +55,14 @@ impl GitOrigin {
     /// `None` if the two have no fact in common to compare. One equal fact is enough: a fork keeps the first commit,
     /// and a rewritten history keeps the remote.
     pub fn is_same_project(&self, other: &Self) -> Option<bool> {
+        Some(self.is_same_repository(other)? && self.directory == other.directory)
+    }
+
+    /// As [`Self::is_same_project`], whatever the directories.
+    pub fn is_same_repository(&self, other: &Self) -> Option<bool> {
         let facts = [(&self.root_commit, &other.root_commit), (&self.remote, &other.remote)];
         let known = facts.into_iter().filter(|(own, others)| !own.is_empty() && !others.is_empty());
-        let is_same_repository = known.map(|(own, others)| own == others).max()?;
-        Some(is_same_repository && self.directory == other.directory)
+        known.map(|(own, others)| own == others).max()
     }
 }
 

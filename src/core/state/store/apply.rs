@@ -605,6 +605,13 @@ fn replace(view: &mut View, stamp: Stamp, object: &Object, events: &mut Vec<Even
     {
         edit_disk(view, stamp, node, events, |disk| disk.removed_services.push(new.spec.name.clone()));
     }
+    if let (Object::Service(old), Object::Service(new)) = (&old, &object)
+        && new.removing
+        && !old.removing
+        && let Some(cluster) = super::removed::remember(view, &old.spec)
+    {
+        replace(view, stamp, &Object::Cluster(Arc::new(cluster)), events)?;
+    }
     put(view, object.clone(), Some(&old));
     events.push(Event::Updated { old, new: object });
     Ok(())

@@ -14,6 +14,7 @@ pub(crate) mod images;
 mod index;
 mod pods;
 pub mod quota;
+mod removed;
 mod routes;
 mod txn;
 mod view;

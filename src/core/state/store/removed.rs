@@ -1,0 +1,48 @@
+//! Keeps [`Cluster::removed_projects`].
+
+use super::View;
+use crate::feature;
+use crate::model::{Cluster, RemovedProject, RemovedService, Route, ServiceSpec, stack_of};
+use std::sync::Arc;
+
+/// The cluster is written as a whole, so the oldest records are dropped beyond these limits.
+const PROJECTS_MAX: usize = 50;
+const BYTES_MAX: usize = 256 << 10;
+
+impl View {
+    pub fn removed_project(&self, stack: &str) -> Option<&RemovedProject> {
+        self.cluster()?.removed_projects.iter().map(|project| &**project).find(|project| project.stack == stack)
+    }
+}
+
+/// The cluster once a service with this spec is removed. `None` if it stays as it is.
+pub(super) fn remember(view: &View, spec: &ServiceSpec) -> Option<Cluster> {
+    let stack = stack_of(&spec.labels).filter(|stack| spec.compose.is_some() && !view.is_preview(stack))?;
+    let cluster = view.cluster().filter(|_| feature::level(view) >= 5)?;
+    let old = view.removed_project(stack).cloned().unwrap_or_default();
+    let mut new = RemovedProject { stack: stack.to_owned(), ..old.clone() };
+    new.source = view.stack_by_name(stack).and_then(|stack| stack.source.clone()).or(new.source);
+    let routes = &spec.endpoint.routes;
+    // An address belongs to one service at a time, so what is remembered of another one there is outdated.
+    let is_outdated = |earlier: &RemovedService| {
+        let has_address = |old: &Route| routes.iter().any(|route| (&route.host, &route.path) == (&old.host, &old.path));
+        earlier.name == spec.name || earlier.routes.iter().any(has_address)
+    };
+    new.services.retain(|earlier| !is_outdated(earlier));
+    if routes.iter().any(|route| route.options.protects()) {
+        new.services.push(RemovedService { name: spec.name.clone(), routes: routes.clone() });
+    }
+    if (&new.source, &new.services) == (&old.source, &old.services) {
+        return None;
+    }
+    let others = cluster.removed_projects.iter().filter(|other| other.stack != stack).cloned();
+    let mut projects: Vec<_> = others.chain([Arc::new(new)]).collect();
+    let mut bytes = 0;
+    let fits = |project: &&Arc<RemovedProject>| {
+        bytes += serde_json::to_vec(project).map_or(BYTES_MAX, |json| json.len());
+        bytes <= BYTES_MAX
+    };
+    let kept = projects.iter().rev().take(PROJECTS_MAX).take_while(fits).count();
+    projects.drain(..projects.len() - kept);
+    Some(Cluster { removed_projects: projects, ..(**cluster).clone() })
+}
