@@ -245,10 +245,10 @@ async fn decide_and_admit(
     let first = decide(&Admitted::default())?;
     let admitted = image_policy::admit(call, view, &first.0.txns).await?;
     let (mut deployed, warnings) = if admitted.has_pins() { decide(&admitted)? } else { first };
-    let of_host_paths = host_paths::locate(call, view, &mut deployed).await;
+    let host_paths = host_paths::locate(call, view, &mut deployed).await;
     let is_by_token = call.scope.stacks().is_some();
     let deploy = project.map(|project| ProjectDeploy { orphans: deployed.orphans.clone(), is_by_token, ..project });
-    gate::pass(call, view, &deployed.txns, Evidence { deploy, of_host_paths, ..Evidence::default() }).await?;
+    gate::pass(call, view, &deployed.txns, Evidence { deploy, host_paths, ..Evidence::default() }).await?;
     let notices = std::mem::take(&mut deployed.notices);
     let of_data = dry_run::data_warnings(call, view, &deployed.txns);
     let of_space = super::volumes::standby::space_warnings(call, view, &deployed.txns).await;

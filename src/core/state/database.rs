@@ -6,7 +6,10 @@
 use crate::model::{ContainerSpec, Mount, MountSource, clean_path};
 use crate::store::images::Parts;
 use std::fmt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+
+/// Of the official images up to version 17. Later ones choose a directory below the same parent.
+const POSTGRESQL_DEFAULT: &str = "/var/lib/postgresql/data";
 
 /// A server that corrupts its data, or fails, if a second one uses its directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -132,15 +135,18 @@ impl Engine {
         Self::ALL.into_iter().find(|engine| engine.traits().images.contains(&name))
     }
 
+    fn configured_directory(self, container: &ContainerSpec) -> Option<&str> {
+        let name = self.traits().variable?;
+        container.env.iter().find_map(|entry| entry.strip_prefix(name)?.strip_prefix('='))
+    }
+
     /// Whether a mount at `target` holds this engine's data directory. `is_own_image`: the container has one of its images.
     fn keeps_data_at(self, container: &ContainerSpec, is_own_image: bool, target: &str) -> bool {
         let traits = self.traits();
-        let configured =
-            |name: &str| container.env.iter().find_map(|entry| entry.strip_prefix(name)?.strip_prefix('='));
         // Clients often share their server's variables, so one counts only in the server's own image.
         if is_own_image {
             let is_configured =
-                traits.variable.and_then(configured).is_some_and(|path| Path::new(path).starts_with(target));
+                self.configured_directory(container).is_some_and(|path| Path::new(path).starts_with(target));
             if is_configured || traits.generic_directory == Some(target) {
                 return true;
             }
@@ -196,6 +202,18 @@ pub fn engine_in(container: &ContainerSpec, path: &str) -> Option<Engine> {
 pub fn is_database(container: &ContainerSpec) -> bool {
     let by_directory = || directories(container).map(|(_, engine)| engine).next();
     Engine::of_image(&container.image).or_else(by_directory).is_some_and(|engine| engine.is_started_by(container))
+}
+
+/// Where in the mount the engine looks for its data. `None` if it looks elsewhere.
+pub fn directory_within(container: &ContainerSpec, mount: &Mount, engine: Engine) -> Option<PathBuf> {
+    let is_usual = engine_at(container, mount) == Some(engine);
+    let target = clean_path(&mount.target);
+    let within = |directory: &str| Path::new(directory).strip_prefix(&target).ok().map(Path::to_owned);
+    match (engine.configured_directory(container), engine) {
+        (Some(directory), _) => within(directory),
+        (None, Engine::PostgreSql) => within(POSTGRESQL_DEFAULT).or(is_usual.then(PathBuf::new)),
+        (None, _) => is_usual.then(PathBuf::new),
+    }
 }
 
 /// The container's mounts that hold a database.

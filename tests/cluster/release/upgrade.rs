@@ -136,7 +136,7 @@ fn what_the_last_release_allowed_blocks_no_deploy_and_shows_in_the_status() {
     for (problem, remedy) in [
         ("several PostgreSQL servers on volume shop_rows", "run one replica"),
         ("port 5432 opens PostgreSQL to other hosts", "give it an address"),
-        ("writes to volume uploads, as stack shop does", "${COMPOSE_PROJECT_NAME}"),
+        ("writes to volume uploads, as stack shop does", "${DATA_VOLUME:-uploads}"),
     ] {
         assert!(status.contains(problem) && status.contains(remedy), "{problem}: {status}");
     }

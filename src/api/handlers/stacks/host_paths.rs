@@ -7,18 +7,18 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use std::io::{self, ErrorKind};
 use swarm_core::NodeId;
 use swarm_core::control::{Deployed, PathContent, PathContents};
-use swarm_core::hazard::Hazard;
+use swarm_core::hazard::HostPaths;
 use swarm_core::store::View;
 
 pub async fn serve(call: Call) -> Outcome {
     ok(serde_json::json!(contents(call.query.all("path")).await))
 }
 
-/// Records where the deploy's new host paths are, and returns the hazards among them.
-pub(super) async fn locate(call: &Call, view: &View, deployed: &mut Deployed) -> Vec<Hazard> {
+/// Records where the deploy's new host paths are, and returns what the gate must know of them.
+pub(super) async fn locate(call: &Call, view: &View, deployed: &mut Deployed) -> HostPaths {
     // A stack token may not add a host path, and must not learn what the hosts have.
     if call.scope.stacks().is_some() {
-        return Vec::new();
+        return HostPaths::default();
     }
     let paths = &Vec::from_iter(deployed.new_paths(view));
     let nodes = view.nodes().filter(|node| !paths.is_empty() && fan_out::absence(node.status.state).is_none());

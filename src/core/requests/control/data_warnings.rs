@@ -37,7 +37,7 @@ fn new_risks(before: &View, txns: &[Txn]) -> Vec<Warning> {
         let left_behind = old
             .filter(|_| new.spec.compose.is_none())
             .into_iter()
-            .flat_map(|old| hazard::left_behind(before, old, &new.spec));
+            .flat_map(|old| hazard::left_behind(before, old, &new.spec, &BTreeSet::new()));
         warnings.extend(
             added
                 .chain(crate::route_auth::problem(&after, new).map(|problem| WarningCode::RouteDown.with(problem)))

@@ -59,6 +59,20 @@ pub enum Harm {
     StackLeftBehind {
         stack: String,
     },
+    /// The server would look for its data in another part of `data`, or outside it. `target` is where that is mounted now.
+    DatabaseMoved {
+        engine: Engine,
+        data: Data,
+        target: String,
+    },
+    /// Further replicas would each get an empty volume.
+    DatabaseSplit {
+        engine: Engine,
+    },
+    /// A volume with data would get driver options.
+    VolumeRedefined {
+        volume: String,
+    },
     DataShared {
         data: Data,
         stack: String,
@@ -66,7 +80,16 @@ pub enum Harm {
     FileMissing {
         path: String,
     },
+    OtherVariableFiles {
+        last: Vec<String>,
+        now: Vec<String>,
+    },
     GuardRemoved(Guard),
+    /// `through` is the address or the port that would be open.
+    GuardBypassed {
+        guard: Guard,
+        through: String,
+    },
     HostPathUnclear {
         path: String,
         doubt: PathDoubt,
@@ -124,10 +147,13 @@ impl Harm {
             Self::DataLeftBehind { .. }
             | Self::AnonymousDataLeftBehind { .. }
             | Self::VolumeLeftBehind { .. }
+            | Self::DatabaseMoved { .. }
+            | Self::DatabaseSplit { .. }
+            | Self::VolumeRedefined { .. }
             | Self::StackLeftBehind { .. } => Code::DataLeftBehind,
             Self::DataShared { .. } => Code::DataShared,
-            Self::FileMissing { .. } => Code::FileMissing,
-            Self::GuardRemoved(_) => Code::GuardRemoved,
+            Self::FileMissing { .. } | Self::OtherVariableFiles { .. } => Code::FileMissing,
+            Self::GuardRemoved(_) | Self::GuardBypassed { .. } => Code::GuardRemoved,
             Self::HostPathUnclear { .. } => Code::HostPathUnclear,
             Self::LocalOverride { .. } => Code::LocalOverride,
             Self::NetworkOpen { .. } => Code::NetworkOpen,
@@ -149,7 +175,7 @@ impl Harm {
                 format!("to keep the data, mount a volume at {target} that is declared with \"name: {name}\"")
             }
             Self::DataLeftBehind { data: Data::Path(path), .. } => {
-                format!("mount {path} again, or first copy it into the new volume with \"swarm volume import\"")
+                format!("mount {path} again, or first copy its data to the new place")
             }
             // A copy of a running server's files would not open.
             Self::AnonymousDataLeftBehind { target, engine: Some(_) } => {
@@ -164,13 +190,28 @@ impl Harm {
             Self::StackLeftBehind { stack } => {
                 format!("to update that stack, pass -p {stack}; for a second one, name it with -p")
             }
-            Self::DataShared { data: Data::Volume(_), .. } => {
-                "put ${COMPOSE_PROJECT_NAME} into its name, mount it with :ro, or share it with \"external: true\""
-                    .to_owned()
+            Self::DatabaseMoved { target, .. } => {
+                format!(
+                    "mount it at {target} and keep the server's data directory, or dump the database and load it again"
+                )
             }
-            Self::DataShared { data: Data::Path(path), .. } => format!(
-                "put ${{COMPOSE_PROJECT_NAME}} into the path, mount it with :ro, or share it with \"x-mounts: {{{path}: host}}\""
+            Self::DatabaseSplit { .. } => "run one replica".to_owned(),
+            Self::VolumeRedefined { .. } => {
+                "copy its data to the new place, and declare that as a volume with another name".to_owned()
+            }
+            // A name that changed for both stacks would leave the other one's data behind.
+            Self::DataShared { data: Data::Volume(name), .. } => format!(
+                "name it \"${{DATA_VOLUME:-{name}}}\" and set that variable for this stack, mount it with :ro, or share it \
+                 with \"external: true\""
             ),
+            Self::DataShared { data: Data::Path(path), .. } => format!(
+                "write \"${{DATA_DIR:-{path}}}\" and set that variable for this stack, mount it with :ro, or share it with \
+                 \"x-mounts: {{{path}: host}}\""
+            ),
+            Self::OtherVariableFiles { .. } => {
+                "pass the same --env-file as before, or name another stack with -p".to_owned()
+            }
+            Self::GuardBypassed { through, .. } => format!("protect {through} in the same way, or leave it out"),
             Self::FileMissing { .. } => "name the files with -f, or copy the missing one here".to_owned(),
             Self::GuardRemoved(guard) => match guard.kind {
                 GuardKind::Password => "add basic_auth to the route",
@@ -237,6 +278,24 @@ impl fmt::Display for Harm {
             Self::StackLeftBehind { stack } => {
                 write!(f, "it would start empty beside stack {stack}, which runs this project and has its data")
             }
+            Self::DatabaseMoved { engine, data, .. } => {
+                write!(f, "{engine} would no longer find its data in {data}, and would start empty")
+            }
+            Self::DatabaseSplit { engine } => {
+                write!(f, "each further replica would start an empty {engine} database, and get a part of the clients")
+            }
+            Self::VolumeRedefined { volume } => {
+                write!(f, "volume {volume} has data, and only a new, empty one would get its driver_opts")
+            }
+            Self::OtherVariableFiles { last, now } => {
+                write!(
+                    f,
+                    "the last deploy took its variables from {}, and this one from {}",
+                    last.join(", "),
+                    now.join(", ")
+                )
+            }
+            Self::GuardBypassed { guard, through } => write!(f, "{through} would be open to everyone, without {guard}"),
             Self::DataShared { data, stack } => {
                 write!(f, "it would write to {data}, which has the data of stack {stack}")
             }
@@ -268,7 +327,7 @@ impl fmt::Display for Harm {
                 )
             }
             Self::OtherProject => f.write_str(
-                "it was deployed from another repository or directory, and this project would take over its data",
+                "it was deployed from another repository or directory, so this would change another project",
             ),
             Self::PortExposed { port, exposure: Exposure::Database(engine) } => {
                 write!(f, "publishing port {port} would open {engine} to other hosts")

@@ -22,7 +22,9 @@ fn written_data(view: &View, container: &ContainerSpec, mount: &Mount) -> Option
     if mount.read_only {
         return None;
     }
-    let Some(volume) = volume_of(container, mount) else { return spec::host_path(mount).map(Data::Path) };
+    let Some(volume) = volume_of(container, mount) else {
+        return spec::host_path(mount).filter(|path| !spec::belongs_to_host(path)).map(Data::Path);
+    };
     let has_data = match container.files_at(&mount.target) {
         // Most volumes with a project's files get no writes, and the files are uploaded again.
         Some(_) => copies::with_data(view, &volume).next().is_some(),
@@ -39,21 +41,31 @@ fn starts_empty(view: &View, container: &ContainerSpec, mount: &Mount) -> bool {
     volume_of(container, mount).is_some_and(|volume| !may_have_data(view, &volume))
 }
 
-/// What a service would no longer see after its update to `new`.
-pub(crate) fn of_update(view: &View, old: &Service, new: &ServiceSpec) -> Vec<Harm> {
+/// What a service would no longer see after its update to `new`. No node has anything at the `empty_paths`.
+pub(crate) fn of_update(view: &View, old: &Service, new: &ServiceSpec, empty_paths: &BTreeSet<String>) -> Vec<Harm> {
     let before = old.task_spec().container;
     let mut after = new.task.container.clone();
     after.keep_image_volumes(&new.name, &old.image_volumes);
+    // `stack deploy` takes a project's `./data` for a path of the node.
+    let leaves_project = old.spec.compose.is_some() && new.compose.is_none();
+    let is_empty = |next: &Mount| match spec::host_path(next) {
+        Some(path) => leaves_project || empty_paths.contains(&path),
+        None => starts_empty(view, &after, next) || matches!(next.source, MountSource::Tmpfs { .. }),
+    };
     let left = |mount: &Mount| {
         let data = written_data(view, &before, mount)?;
-        let is_it =
-            |other: &Mount| volume_of(&after, other).or_else(|| spec::host_path(other)).as_deref() == Some(data.name());
-        if after.mounts.iter().any(is_it) {
-            return None;
+        let is_it = |other: &&Mount| {
+            volume_of(&after, other).or_else(|| spec::host_path(other)).as_deref() == Some(data.name())
+        };
+        if after.mounts.iter().any(|other| is_it(&other)) {
+            return moved_database((&before, mount), &after, after.mounts.iter().filter(is_it), &data);
         }
         let is_lost = match mount_at(&after, &mount.target) {
-            // Another volume with data, or a path that we cannot see, is taken for the result of a migration.
-            Some(next) => starts_empty(view, &after, next) || matches!(next.source, MountSource::Tmpfs { .. }),
+            Some(next) if gets_driver_options(mount, next) => {
+                return Some(Harm::VolumeRedefined { volume: data.name().to_owned() });
+            }
+            // Another volume or path with data is taken for the result of a migration.
+            Some(next) => is_empty(next),
             // Removing a mount is a plain request, unless the file never named the volume or a database needs it.
             None => {
                 let is_unnamed = kept_volume_name(&new.name, &mount.target)
@@ -68,7 +80,38 @@ pub(crate) fn of_update(view: &View, old: &Service, new: &ServiceSpec) -> Vec<Ha
         let tasks = view.tasks_of_service(old.id).filter(|task| task.is_wanted());
         harms.extend(of_anonymous_volumes(view, tasks, &after));
     }
+    if spec::most_tasks(&old.spec) <= 1 && spec::most_tasks(new) > 1 {
+        harms.extend(split_database(&new.name, &after));
+    }
     harms
+}
+
+/// A server that is given its volume at another path, or another `PGDATA`, creates a new database beside its data.
+fn moved_database<'a>(
+    (before, mount): (&ContainerSpec, &Mount),
+    after: &ContainerSpec,
+    mut mounts: impl Iterator<Item = &'a Mount>,
+    data: &Data,
+) -> Option<Harm> {
+    let engine = lasting_database(before, &mount.target).filter(|engine| engine.is_started_by(after))?;
+    let directory = database::directory_within(before, mount, engine)?;
+    let is_found = mounts.any(|next| database::directory_within(after, next, engine).as_ref() == Some(&directory));
+    (!is_found).then(|| Harm::DatabaseMoved { engine, data: data.clone(), target: mount.target.clone() })
+}
+
+/// Options apply only when a volume is created, and a volume that has some does not bind its task to its data.
+fn gets_driver_options(mount: &Mount, next: &Mount) -> bool {
+    let has_options = |mount: &Mount| matches!(&mount.source, MountSource::Volume { driver_options, .. } if !driver_options.is_empty());
+    mount.source.volume_name() == next.source.volume_name() && has_options(next) && !has_options(mount)
+}
+
+/// Each replica gets a volume of its own where the file names none.
+fn split_database(service: &str, container: &ContainerSpec) -> Option<Harm> {
+    container.mounts.iter().find_map(|mount| {
+        let engine = lasting_database(container, &mount.target)?;
+        let is_kept = kept_volume_name(service, &mount.target).as_deref() == mount.source.volume_name();
+        is_kept.then_some(Harm::DatabaseSplit { engine })
+    })
 }
 
 /// What is deleted with these tasks, unless the container that follows them has been given a copy.
@@ -114,23 +157,28 @@ fn of_databases(proposal: &Proposal<'_>, old: &Service, new: &Service) -> Vec<Ha
             && !plan::is_current(&proposal.after, new, task)
     };
     let replaced = view.tasks_of_service(old.id).filter(is_replaced);
-    let mut harms = of_update(view, old, &new.spec);
+    let mut harms = of_update(view, old, &new.spec, &BTreeSet::new());
     harms.extend(of_anonymous_volumes(view, replaced, &new.spec.task.container));
     harms.retain(|harm| match harm {
         Harm::DataLeftBehind { target, .. } => lasting_database(&old.spec.task.container, target).is_some(),
         Harm::AnonymousDataLeftBehind { engine, .. } => engine.is_some(),
+        Harm::DatabaseMoved { .. } => true,
         _other => false,
     });
     harms.dedup();
     harms
 }
 
-pub(super) fn hazards(proposal: &Proposal<'_>, deploy: Option<&ProjectDeploy>) -> Vec<Hazard> {
+pub(super) fn hazards(
+    proposal: &Proposal<'_>,
+    deploy: Option<&ProjectDeploy>,
+    empty_paths: &BTreeSet<String>,
+) -> Vec<Hazard> {
     let mut found = Vec::new();
     for (old, new) in proposal.updates() {
-        let harms = match new.spec.compose {
-            Some(_) => of_update(proposal.before, old, &new.spec),
-            None => of_databases(proposal, old, new),
+        let harms = match old.spec.compose.is_some() || new.spec.compose.is_some() {
+            true => of_update(proposal.before, old, &new.spec, empty_paths),
+            false => of_databases(proposal, old, new),
         };
         found.extend(harms.into_iter().map(|harm| Hazard::of(&new.spec, harm)));
     }
@@ -141,7 +189,7 @@ pub(super) fn hazards(proposal: &Proposal<'_>, deploy: Option<&ProjectDeploy>) -
     found
 }
 
-fn services_of<'a>(view: &'a View, stack: &'a str) -> impl Iterator<Item = &'a Service> {
+pub(super) fn services_of<'a>(view: &'a View, stack: &'a str) -> impl Iterator<Item = &'a Service> {
     let services = view.services().map(|service| &**service);
     services.filter(move |service| {
         !service.removing && service.spec.task.one_off.is_none() && stack_of(&service.spec.labels) == Some(stack)

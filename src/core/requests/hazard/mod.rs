@@ -4,6 +4,7 @@
 //! already blocks nothing, and is a [problem](problems) in the status. Where the user's intent is clear, the change does
 //! the right thing and no hazard arises: see [`crate::guard`].
 
+mod bypass;
 mod data;
 mod harm;
 mod left_behind;
@@ -14,7 +15,7 @@ mod standing;
 pub use data::{Data, data_of, unknown_volumes};
 pub use harm::{Code, Harm, PathDoubt};
 pub(crate) use left_behind::of_update as left_behind;
-pub use source::SourceReport;
+pub use source::{Checkout, SourceReport, other_project};
 pub(crate) use standing::problems;
 
 use crate::guard::{self, BackupLoss, Loss, Weakening};
@@ -66,8 +67,15 @@ pub struct Evidence {
     pub deploy: Option<ProjectDeploy>,
     /// Those of [`unknown_volumes`] that no node has.
     pub absent_volumes: BTreeSet<String>,
-    /// What the nodes' answers about new host paths have shown.
-    pub of_host_paths: Vec<Hazard>,
+    pub host_paths: HostPaths,
+}
+
+/// What the nodes' answers about new host paths have shown.
+#[derive(Clone, Debug, Default)]
+pub struct HostPaths {
+    pub hazards: Vec<Hazard>,
+    /// No node that has answered has anything there.
+    pub empty: BTreeSet<String>,
 }
 
 /// The deploy of a project, as far as its transactions do not show it.
@@ -135,10 +143,11 @@ pub fn added(before: &View, txns: &[Txn], evidence: &Evidence) -> Vec<Hazard> {
     let mut found = deploy.map(|deploy| source::hazards(&proposal, deploy)).unwrap_or_default();
     found.extend(standing::added(&proposal, deploy));
     found.extend(removed_guards(&proposal));
+    found.extend(bypass::hazards(&proposal));
     found.extend(secrets::reverted(&proposal));
-    found.extend(left_behind::hazards(&proposal, deploy));
+    found.extend(left_behind::hazards(&proposal, deploy, &evidence.host_paths.empty));
     found.extend(data::missing_volumes(&proposal, &evidence.absent_volumes));
-    found.extend(evidence.of_host_paths.iter().cloned());
+    found.extend(evidence.host_paths.hazards.iter().cloned());
     found
 }
 

@@ -1,14 +1,14 @@
 //! Hazards that last for as long as the services are as they are. A change is refused for those that it adds, and the
 //! status reports those that exist.
 
-use super::data::is_external;
+use super::data::{is_external, may_have_data};
 use super::left_behind::anonymous_volumes;
 use super::{Data, Harm, Hazard, ProjectDeploy, Proposal, data_of};
 use crate::database::{self, Engine};
 use crate::guard::{self, Exposure};
 use crate::model::*;
-use crate::store::View;
-use crate::{WallTime, scheduler, spec};
+use crate::store::{ObjectRef, View};
+use crate::{VolumeId, WallTime, scheduler, spec};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// One state, indexed to examine some of its services.
@@ -120,7 +120,14 @@ impl<'a> Survey<'a> {
             let stack = stacks.find(|stack| Some(*stack) != own_stack)?.to_owned();
             Some(Harm::DataShared { data: data.clone(), stack })
         };
-        written_data(service).filter(|_| service.spec.compose.is_some()).filter_map(shared).collect()
+        // `compose run` takes its mounts from the files, which may never have been deployed under this name.
+        let is_undeployed = |data: &Data| {
+            let parent = service.spec.task.one_off.as_ref().map(|one_off| self.view.service_by_name(&one_off.service));
+            parent.is_some_and(|parent| parent.is_none_or(|parent| written_data(parent).all(|(_, own)| own != *data)))
+        };
+        let of_project =
+            written_data(service).filter(|(_, data)| service.spec.compose.is_some() || is_undeployed(data));
+        of_project.filter_map(shared).collect()
     }
 
     fn is_shared_on_purpose(&self, service: &Service, mount: &Mount, data: &Data) -> bool {
@@ -193,9 +200,47 @@ pub(super) fn added(proposal: &Proposal<'_>, deploy: Option<&ProjectDeploy>) -> 
     let mut found = Survey::new(&proposal.after, written, deploy).hazards();
     if !found.is_empty() {
         let known = Survey::new(proposal.before, proposal.updates().map(|(old, _)| old).collect(), None).hazards();
-        found.retain(|hazard| !known.contains(hazard));
+        found.retain(|hazard| !known.contains(hazard) && !was_exposed(proposal.before, hazard));
+    }
+    for (old, new) in proposal.updates().filter(|(old, new)| old.spec.compose.is_some() && new.spec.compose.is_none()) {
+        found.extend(reopened_ports(&old.spec, &new.spec).map(|harm| Hazard::of(&new.spec, harm)));
+    }
+    for new in proposal.written.iter().filter(|new| new.spec.compose.is_some()) {
+        let taken = taken_volumes(proposal.before, new).map(|harm| Hazard::of(&new.spec, harm));
+        found.extend(taken.filter(|hazard| !found.contains(hazard)).collect::<Vec<_>>());
     }
     found
+}
+
+/// Whether it is about a port that is open already, as `stack deploy` leaves a database's.
+fn was_exposed(view: &View, hazard: &Hazard) -> bool {
+    let Harm::PortExposed { port: number, exposure } = &hazard.harm else { return false };
+    view.service_by_name(&hazard.service).is_some_and(|old| {
+        let mut ports = old.spec.endpoint.ports.iter().filter(|port| port.target_port == *number);
+        ports.any(|port| guard::exposure(&old.spec, port).as_ref() == Some(exposure))
+    })
+}
+
+/// The database ports that a project keeps on loopback, and that `stack deploy` of the same file would open.
+fn reopened_ports(old: &ServiceSpec, new: &ServiceSpec) -> impl Iterator<Item = Harm> {
+    new.endpoint.ports.iter().filter_map(|port| {
+        let exposure = guard::exposure(new, port).filter(|exposure| matches!(exposure, Exposure::Database(_)))?;
+        let is_confined =
+            |own: &PortConfig| own.target_port == port.target_port && own.host_ip.is_some_and(|ip| ip.is_loopback());
+        old.endpoint.ports.iter().any(is_confined).then_some(Harm::PortExposed { port: port.target_port, exposure })
+    })
+}
+
+/// The volumes of another stack that the service begins to write to. That stack may be down, and have no service.
+fn taken_volumes<'a>(view: &'a View, new: &'a Service) -> impl Iterator<Item = Harm> {
+    written_data(new).filter(|(mount, _)| !is_external(mount)).filter_map(move |(_, data)| {
+        let Data::Volume(name) = &data else { return None };
+        let own_stack = stack_of(&new.spec.labels);
+        let owner = view.volume_owner(name).filter(|owner| Some(*owner) != own_stack && may_have_data(view, name))?;
+        let mut users = view.users(ObjectRef::Volume(VolumeId::of(name)));
+        let is_known = users.any(|user| stack_of(&user.spec.labels) == own_stack);
+        (!is_known).then(|| Harm::DataShared { data: data.clone(), stack: owner.to_owned() })
+    })
 }
 
 /// The hazards that exist, because they were accepted or an earlier release allowed them.

@@ -19,7 +19,7 @@ use std::fmt;
 pub use backups::BackupLoss;
 pub use outside::{differing, keep, set_outside};
 pub use ports::{Exposure, confine, exposure};
-pub use routes::RouteLoss;
+pub use routes::{RouteLoss, way_around};
 
 /// A guard that a change weakens.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -71,6 +71,24 @@ pub(super) fn successors(old: &Route, before: &[&Route], after: &[&Route]) -> Ve
     after.iter().copied().filter_map(narrowed).collect()
 }
 
+/// The route among `routes` of one service that lets everybody request what `guarded` protects, under any host name.
+/// `table` has all routes of its stack.
+pub fn way_around<'a>(guarded: &Route, routes: &'a [Route], table: &[&Route]) -> Option<&'a Route> {
+    routes.iter().find(|route| {
+        // A prefix that is stripped is not the path that the service sees.
+        let reaches = match guarded.options.strip_prefix || route.options.strip_prefix {
+            true => route.path == guarded.path,
+            false => is_under_path(&guarded.path, &route.path),
+        };
+        let is_answered_by_proxy = !route.options.redirect.is_empty();
+        route.port == guarded.port
+            && !route.options.protects()
+            && !is_answered_by_proxy
+            && reaches
+            && serves(route, table, &route.host, &guarded.path)
+    })
+}
+
 /// Each side comes with the state that holds its password file.
 pub(super) fn losses(
     (old, before): (&RouteOptions, &Pending),

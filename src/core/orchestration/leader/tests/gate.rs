@@ -1,5 +1,8 @@
 //! The hazards for which a change is refused, and what a deploy or a rollback keeps so that none arises.
 
+mod edits;
+mod restarts;
+
 use super::compose::service;
 use super::world::*;
 use crate::control::{self, Deployed, Deployment, RollbackGuards};

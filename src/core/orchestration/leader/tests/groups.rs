@@ -190,8 +190,8 @@ fn a_group_starts_on_the_node_that_has_its_host_path() {
     }
 }
 
-fn described(hazards: Vec<crate::hazard::Hazard>) -> String {
-    hazards.iter().map(|hazard| hazard.harm.to_string()).collect()
+fn described(found: crate::hazard::HostPaths) -> String {
+    found.hazards.iter().map(|hazard| hazard.harm.to_string()).collect()
 }
 
 /// Deploys a service that mounts `path`, which only `node` has. Returns its hazards.

@@ -1,7 +1,7 @@
 //! Finds the node that already has the host paths of a project, such as the `/srv/postgres` of its time under Compose.
 
 use super::Deployed;
-use crate::hazard::{Harm, Hazard, PathDoubt};
+use crate::hazard::{Harm, Hazard, HostPaths, PathDoubt};
 use crate::model::{PathNodes, Service, ServiceSpec};
 use crate::store::{Change, Object, View};
 use crate::{NodeId, group, scheduler, spec};
@@ -47,8 +47,8 @@ impl Deployed {
         self.with_new_paths(view).flat_map(|service| paths(&service.spec)).map(|(_, path)| path).collect()
     }
 
-    /// Records [`Service::path_nodes`], and returns hazards where the answers leave doubt.
-    pub fn locate_paths(&mut self, view: &View, answers: &BTreeMap<NodeId, PathContents>) -> Vec<Hazard> {
+    /// Records [`Service::path_nodes`], and returns what the gate must know of the answers.
+    pub fn locate_paths(&mut self, view: &View, answers: &BTreeMap<NodeId, PathContents>) -> HostPaths {
         let mut hazards = Vec::new();
         for service in self.with_new_paths(view) {
             let nodes = locate(view, &service.spec, answers, &mut hazards);
@@ -69,7 +69,9 @@ impl Deployed {
                 known.drain(..known.len().saturating_sub(PATH_SETS_MAX));
             }
         }
-        hazards
+        let answered = answers.values().flat_map(|contents| contents.keys());
+        let has_data = |path: &String| answers.values().any(|contents| contents.get(path) == Some(&PathContent::Data));
+        HostPaths { hazards, empty: answered.filter(|path| !has_data(path)).cloned().collect() }
     }
 }
 

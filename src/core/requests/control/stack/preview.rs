@@ -22,8 +22,8 @@ pub(super) fn check(view: &View, spec: &ServiceSpec) -> Result<(), Refusal> {
             let users = view.services().filter(|other| has_it(other)).filter_map(|it| stack_of(&it.spec.labels));
             if let Some(stack) = owner.into_iter().chain(users).find(is_other) {
                 return Err(Refusal::NotNow(format!(
-                    "a preview must not write to {data}, which stack {stack} uses; put ${{COMPOSE_PROJECT_NAME}} into \
-                     that name, mount it with :ro, or share it on purpose as a volume with external: true"
+                    "a preview must not write to {data}, which stack {stack} uses; take that name from a variable \
+                     that you set for the preview, mount it with :ro, or share it on purpose as a volume with external: true"
                 )));
             }
         }
