@@ -1037,6 +1037,26 @@ paths:
       responses:
         "200": {description: What was done, schema: {$ref: "#/definitions/Deployed"}}
         default: {$ref: "#/responses/error"}
+  /stacks/{id}/check-checkout:
+    post:
+      operationId: StackCheckCheckout
+      summary: "Fails with the [hazard](hazards.md#hazards-of-projects) `other-project` if the stack was deployed from another project. It changes nothing."
+      x-access: stack write
+      parameters:
+        - {$ref: "#/parameters/id"}
+        - name: body
+          in: body
+          schema:
+            type: object
+            properties:
+              Origin:
+                type: object
+                description: Absent outside a git repository
+                properties: {RootCommit: {type: string}, Remote: {type: string}, Directory: {type: string}}
+              Services: {type: array, items: {type: string}, description: The names that the project's services have in the cluster}
+      responses:
+        "204": {description: The stack is not known to be another project's}
+        default: {$ref: "#/responses/error"}
   /stacks/{id}/remove:
     post:
       operationId: StackRemove

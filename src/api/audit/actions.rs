@@ -19,6 +19,7 @@ pub(crate) const EXEMPT: &[(&str, &str)] = &[
     ("POST", "exec/*/resize"),
     ("POST", "rehearsal"),
     ("POST", "stacks/*/plan"),
+    ("POST", "stacks/*/check-checkout"),
     ("POST", "stacks/*/fetch-images"),
     ("POST", "cluster-images/missing"),
     ("POST", "swarm/doctor"),

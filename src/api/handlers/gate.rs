@@ -5,11 +5,11 @@
 use super::volumes::cluster::inventory;
 use crate::peer::fan_out;
 use crate::server::error::ApiError;
-use crate::server::request::Call;
+use crate::server::request::{Call, Outcome, no_content};
 use api_types::hazards::{ACCEPT, RefusedHazard};
 use std::collections::BTreeSet;
 use swarm_core::control::RollbackGuards;
-use swarm_core::hazard::{self, Code, Evidence};
+use swarm_core::hazard::{self, Checkout, Code, Evidence, Hazard};
 use swarm_core::store::{Txn, View};
 
 /// `view` is the state on which `txns` were decided.
@@ -28,6 +28,23 @@ pub async fn pass(call: &Call, view: &View, txns: &[Txn], mut evidence: Evidence
         let changes = txns.iter().flat_map(|txn| txn.changes.clone()).collect();
         swarm_core::access::check(view, &call.scope, &Txn { changes, ..Txn::default() })?;
     }
+    refuse_unless_accepted(call, &accepted, hazards)
+}
+
+/// `POST /stacks/{name}/check-checkout`: refuses if the stack is another project's. A client asks before it stops or
+/// removes a stack whose name it has taken from a directory.
+pub async fn check_checkout(mut call: Call, stack: &str) -> Outcome {
+    let checkout: Checkout =
+        serde_json::from_value(call.value().await?).map_err(|error| ApiError::bad(error.to_string()))?;
+    if !call.scope.has(Some(stack)) {
+        return Err(call.scope.outside(&format!("stack {stack}")).into());
+    }
+    let view = call.unscoped.cluster.read().await?;
+    refuse_unless_accepted(&call, &accepted(&call)?, Vec::from_iter(hazard::other_project(&view, stack, &checkout)))?;
+    no_content([])
+}
+
+fn refuse_unless_accepted(call: &Call, accepted: &BTreeSet<Code>, hazards: Vec<Hazard>) -> Result<(), ApiError> {
     let refused = hazards.iter().filter(|hazard| !accepted.contains(&hazard.code()));
     let refused: Vec<_> = refused.map(|hazard| RefusedHazard::new(hazard, may_accept(call, hazard.code()))).collect();
     if !refused.is_empty() {

@@ -9,7 +9,7 @@ use super::request::{Call, Outcome};
 use crate::Server;
 use crate::handlers::image_policy;
 use crate::handlers::{
-    audit, backup, certificates, cluster_images, configs, containers, disk_usage, doctor, dry_run, events, exec,
+    audit, backup, certificates, cluster_images, configs, containers, disk_usage, doctor, dry_run, events, exec, gate,
     images, maintenance, metrics, networks, nodes, notifications, one_off, outdated_images, plugins, quotas, rebalance,
     registry, route_logs, routes, schedulers, secrets, service_history, services, session, stack_logs, stacks, status,
     swarm, system, tasks, tokens, unsupported, upgrade, usage, volumes, watch,
@@ -178,6 +178,7 @@ pub static ROUTES: &[Route] = routes! { |call, server, name|
     GET    "stacks/*/file"             Write(Stacks),  Never     => stacks::file::kept(call, name);
     POST   "stacks/*/fetch-images"     Write(Stacks),  Never     => stacks::private_images::fetch(call, name);
     POST   "stacks/*/plan"             Write(Stacks),  Never     => stacks::file::plan(call, name);
+    POST   "stacks/*/check-checkout"   Write(Stacks),  Never     => gate::check_checkout(call, name);
     POST   "stacks/*/apply"            Write(Stacks),  Never     => stacks::file::apply(call, name);
     POST   "stacks/*/rollback"         Write(Stacks),  Never     => stacks::rollback(call, name);
     POST   "stacks/*/remove"           Write(Stacks),  Never     => stacks::removal::remove(call, name);

@@ -7,8 +7,10 @@ use swarm_core::hazard::Code;
 
 const FLAG: &str = "accept";
 
-const COMMANDS: [&[&str]; 11] = [
+const COMMANDS: [&[&str]; 13] = [
     &["deploy"],
+    &["compose", "down"],
+    &["compose", "stop"],
     &["compose", "run"],
     &["compose", "up"],
     &["stack", "deploy"],

@@ -54,6 +54,7 @@ pub const EVENTS: &[(&str, Act)] = &[
     ("renamed-mount", Act::Project(mistakes::rename_a_mounted_directory)),
     ("renamed-directory", Act::Project(mistakes::deploy_from_a_renamed_directory)),
     ("second-stack", Act::Project(mistakes::deploy_a_second_stack)),
+    ("other-repository", Act::Project(mistakes::take_down_from_another_repository)),
     ("scale-data", Act::Project(mistakes::scale_the_data)),
     ("clean-up", Act::Project(mistakes::clean_up)),
     ("rollback-twice", Act::Project(mistakes::roll_back_twice)),

@@ -77,6 +77,19 @@ fn deploy_beside(site: &Site, project: &mut Project, is_named: bool) {
     site.run(&caller, &format!("stack rm --detach=false {other}"));
 }
 
+/// The directory of an unrelated repository has the project's name.
+pub fn take_down_from_another_repository(site: &Site, project: &mut Project, _: u64) {
+    let name = project.name.clone();
+    let commit = "git -c user.name=dev -c user.email=dev@example.com commit -qm first";
+    let clone = project.clone_with(&format!(
+        "mkdir {name} && cp compose.yaml .env {name} && cd {name} && git init -q && git add compose.yaml && {commit}"
+    ));
+    let caller = Caller { checkout: Some(clone.path().into()), below: name, ..project.administrator() };
+    if tries(site, project, &caller, "compose down") {
+        deploy_as_administrator(site, project);
+    }
+}
+
 /// Gives the service with the data a second replica, first by hand and then in the file.
 pub fn scale_the_data(site: &Site, project: &mut Project, _: u64) {
     // Each replica has its own anonymous volumes, as under Compose.

@@ -118,6 +118,8 @@ pub struct Sources {
     pub env: BTreeMap<String, String>,
     /// The caller's variables that the files of variables refer to.
     pub env_references: BTreeSet<String>,
+    /// The files of variables, if the user has named them.
+    pub named_env_files: Vec<PathBuf>,
     pub disk: Disk,
 }
 
@@ -169,6 +171,7 @@ impl FileArgs {
         let opened = Mutex::new(files.iter().chain(&env_files).map(|file| file.name.clone()).collect());
         let variables = variables_in(dialect, &env_files, &env).map_err(failure)?;
         show(&variables.warnings);
+        let named_env_files = self.named_env_files(&env);
         let exported = env.into_keys().collect();
         let mut env = variables.environment;
         if !self.profiles.is_empty() {
@@ -178,18 +181,14 @@ impl FileArgs {
             files,
             env,
             env_references: variables.references,
+            named_env_files,
             disk: Disk { directory, exported, dialect, allows_commands: self.allow_commands, fallback: None, opened },
         })
     }
 
     /// The files of variables: those that are named, else `.env` where there is one.
     fn env_sources(&self, env: &BTreeMap<String, String>, directory: &Path) -> Result<Vec<SourceFile>> {
-        let listed =
-            env.get(ENV_FILES).map(|paths| paths.split(',').filter(|path| !path.is_empty()).map(PathBuf::from));
-        let named = match self.env_files.is_empty() {
-            true => listed.into_iter().flatten().collect(),
-            false => self.env_files.clone(),
-        };
+        let named = self.named_env_files(env);
         if !named.is_empty() {
             return named.iter().map(|path| source(path)).collect();
         }
@@ -201,6 +200,11 @@ impl FileArgs {
             return Ok(Vec::new());
         }
         Ok(vec![source(&default)?])
+    }
+
+    fn named_env_files(&self, env: &BTreeMap<String, String>) -> Vec<PathBuf> {
+        let listed = env.get(ENV_FILES).into_iter().flat_map(|paths| paths.split(',')).filter(|path| !path.is_empty());
+        if self.env_files.is_empty() { listed.map(PathBuf::from).collect() } else { self.env_files.clone() }
     }
 
     /// The absolute directory of the first file; of standard input, the current one.

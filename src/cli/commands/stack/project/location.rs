@@ -64,6 +64,12 @@ impl Location {
         Ok(Files { name, is_named, is_discovered, sources, args })
     }
 
+    /// `None` if the user has named the project.
+    pub fn open_unless_named(&self) -> Result<Option<Files>> {
+        let files = self.project_name.is_none().then(|| self.open()).transpose()?;
+        Ok(files.filter(|files| !files.is_named))
+    }
+
     /// With `-p`, this needs no files.
     pub fn name(&self) -> Result<String> {
         let name = self.project_name.clone().map_or_else(|| self.open().map(|files| files.name), Ok)?;

@@ -1,11 +1,13 @@
 //! Reports what a project is deployed from. The manager compares that with the last deploy.
 
+use super::super::{deploy, path};
 use super::git;
 use super::ignored::Repository;
-use super::location::Project;
+use super::location::{Location, Project};
+use crate::client::Client;
 use crate::error::{CliError, Result};
 use std::path::Path;
-use swarm_core::hazard::SourceReport;
+use swarm_core::hazard::{Checkout, SourceReport};
 use swarm_core::model::{ComposeFile, EnvFile};
 
 pub fn report(project: &Project, repository: &Repository) -> Result<SourceReport> {
@@ -36,12 +38,29 @@ pub fn report(project: &Project, repository: &Repository) -> Result<SourceReport
         *local = is_local(Path::new(path))?;
         *path = relative(Path::new(path));
     }
+    for name in &project.files.sources.named_env_files {
+        report.source.variable_files.push(relative(&absolute(name)?));
+    }
     Ok(report)
+}
+
+/// Fails if the stack that has the name of this directory is another project's.
+pub async fn check_checkout(client: &Client, location: &Location) -> Result<()> {
+    let Some(files) = location.open_unless_named()? else { return Ok(()) };
+    if deploy::feature_level(&client.get("/version").await?) < 5 {
+        return Ok(());
+    }
+    // Files with an error must not keep anybody from stopping a project.
+    let services = files.outline().map(|stack| stack.services).unwrap_or_default();
+    let checkout = Checkout {
+        origin: git::origin_of(files.sources.disk.root()),
+        services: services.into_iter().map(|service| service.spec.name).collect(),
+    };
+    client.post(&path(&files.name, "/check-checkout"), &[], Some(&serde_json::json!(checkout))).await.map(drop)
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::location::Location;
     use super::*;
     use clap::Parser as _;
 

@@ -22,7 +22,9 @@ pub fn omission(code: WarningCode, mounts: &[(&LocalMount, Vec<String>)]) -> Opt
         })
         .unzip();
     let (facts, choices) = (facts.join("; "), choices.join(", "));
-    Some(code.with(format!("{place}: {facts}; to include what git ignores, set \"x-mounts: {{{choices}}}\"")))
+    Some(code.with(format!(
+        "{place}: {facts}; to include all that git ignores, secrets too, set \"x-mounts: {{{choices}}}\""
+    )))
 }
 
 /// Takes the mounts that services would need in order to see what others write below their directories.

@@ -2,6 +2,7 @@
 
 use super::super::copies::{Inventory, Volume};
 use super::super::location::Location;
+use super::super::source;
 use super::images::Remembered;
 use super::services::{self, Services};
 use super::{announced, lifecycle};
@@ -35,6 +36,7 @@ pub async fn run(context: &Context, location: &Location, args: DownArgs) -> Resu
     let outline = args.volumes.then(|| location.open()?.outline()).transpose()?;
     let name = outline.as_ref().map_or_else(|| location.name(), |stack| Ok(stack.name.clone()))?;
     let services = Services::fetch(&announced(context, &name).await?, &name).await?;
+    source::check_checkout(&services.client, location).await?;
     let (client, chosen) = (&services.client, services.select_declared(&args.services, location)?);
     let volumes = match &outline {
         Some(stack) => confirmed_volumes(&services, stack, args.yes).await?,

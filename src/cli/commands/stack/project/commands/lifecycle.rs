@@ -25,6 +25,7 @@ async fn post(services: &Services, service: &Value, action: &str, dry_run: Optio
 }
 
 pub async fn stop(services: &Services, location: &Location, args: &Names) -> Result<()> {
+    super::super::source::check_checkout(&services.client, location).await?;
     let chosen = services.select_declared(&args.services, location)?;
     // A refusal must not leave the project half stopped.
     for service in &chosen {
