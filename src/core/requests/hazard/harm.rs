@@ -23,7 +23,6 @@ codes! {
         RouteOpen = "route-open",
         SecondServer = "second-server",
         SecretReverted = "secret-reverted",
-        SnapshotsDeleted = "snapshots-deleted",
         VariableMissing = "variable-missing",
         VolumeMissing = "volume-missing",
     }
@@ -33,7 +32,7 @@ impl Code {
     /// Whether a stack token may not accept it. A guard or a rotation may be an administrator's, and shared data is
     /// another stack's.
     pub fn needs_administrator(self) -> bool {
-        matches!(self, Self::GuardRemoved | Self::SnapshotsDeleted | Self::SecretReverted | Self::DataShared)
+        matches!(self, Self::GuardRemoved | Self::SecretReverted | Self::DataShared)
     }
 }
 
@@ -119,7 +118,8 @@ pub enum Harm {
     SecretReverted {
         secret: String,
     },
-    SnapshotsDeleted {
+    /// A volume's backups would fall back to the default retention, which is shorter.
+    RetentionRemoved {
         volume: String,
     },
     /// `file` is the env file that had them.
@@ -153,7 +153,7 @@ impl Harm {
             | Self::StackLeftBehind { .. } => Code::DataLeftBehind,
             Self::DataShared { .. } => Code::DataShared,
             Self::FileMissing { .. } | Self::OtherVariableFiles { .. } => Code::FileMissing,
-            Self::GuardRemoved(_) | Self::GuardBypassed { .. } => Code::GuardRemoved,
+            Self::GuardRemoved(_) | Self::GuardBypassed { .. } | Self::RetentionRemoved { .. } => Code::GuardRemoved,
             Self::HostPathUnclear { .. } => Code::HostPathUnclear,
             Self::LocalOverride { .. } => Code::LocalOverride,
             Self::NetworkOpen { .. } => Code::NetworkOpen,
@@ -162,7 +162,6 @@ impl Harm {
             Self::RouteOpen { .. } => Code::RouteOpen,
             Self::SecondServer { .. } => Code::SecondServer,
             Self::SecretReverted { .. } => Code::SecretReverted,
-            Self::SnapshotsDeleted { .. } => Code::SnapshotsDeleted,
             Self::VariableMissing { .. } => Code::VariableMissing,
             Self::VolumeMissing { .. } => Code::VolumeMissing,
         }
@@ -243,7 +242,7 @@ impl Harm {
                 "let only one of them start a server there, or mount it read-only in the other".to_owned()
             }
             Self::SecretReverted { .. } => "deploy with the secret's current value".to_owned(),
-            Self::SnapshotsDeleted { .. } => "give its x-backup the earlier keep again".to_owned(),
+            Self::RetentionRemoved { .. } => "add keep to its x-backup".to_owned(),
             Self::VariableMissing { file: None, .. } => {
                 "copy .env here or set the variables; NAME= gives an empty value".to_owned()
             }
@@ -347,7 +346,7 @@ impl fmt::Display for Harm {
             Self::SecretReverted { secret } => {
                 write!(f, "this would bring back a value of secret {secret} that has been replaced")
             }
-            Self::SnapshotsDeleted { volume } => {
+            Self::RetentionRemoved { volume } => {
                 write!(f, "volume {volume} would keep fewer snapshots, and its next backup would delete the others")
             }
             Self::VariableMissing { names, file: None } => {

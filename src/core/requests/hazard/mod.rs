@@ -19,7 +19,7 @@ pub use source::{Checkout, SourceReport, other_project};
 pub(crate) use standing::problems;
 
 use crate::guard::{self, BackupLoss, Loss, Weakening};
-use crate::model::{Service, ServiceSpec, stack_of};
+use crate::model::{Retention, Service, ServiceSpec, stack_of};
 use crate::store::{Change, Object, Store, Txn, View};
 use std::collections::BTreeSet;
 use std::fmt;
@@ -152,12 +152,14 @@ pub fn added(before: &View, txns: &[Txn], evidence: &Evidence) -> Vec<Hazard> {
 }
 
 /// Another value of a guard is an edit that somebody has made on purpose. A guard that is gone may be an oversight, a
-/// bad merge or an old checkout. So may a shorter retention, which cannot be taken back once it has been applied.
+/// bad merge or an old checkout. So may a `keep` that is gone, and the snapshots that the default one deletes are lost.
 fn removed_guards(proposal: &Proposal<'_>) -> Vec<Hazard> {
     let weakened = guard::weakened(proposal.before, proposal.txns).into_iter();
     let hazard = |Weakening { service, stack, loss, removed }: Weakening| {
         let harm = match loss {
-            Loss::Backup { volume, how: BackupLoss::Retention } => Harm::SnapshotsDeleted { volume },
+            Loss::Backup { volume, how: BackupLoss::Retention } if has_default_retention(proposal, &volume) => {
+                Harm::RetentionRemoved { volume }
+            }
             Loss::Backup { volume, how: BackupLoss::Ended } if !needs_backup(&proposal.after, &service, &volume) => {
                 return None;
             }
@@ -166,6 +168,11 @@ fn removed_guards(proposal: &Proposal<'_>) -> Vec<Hazard> {
         Some(Hazard { stack, service, harm })
     };
     weakened.filter_map(hazard).collect()
+}
+
+fn has_default_retention(proposal: &Proposal<'_>, volume: &str) -> bool {
+    let mut policies = proposal.written.iter().flat_map(|service| &service.spec.backups);
+    policies.any(|policy| policy.volume == volume && policy.keep == Retention::default())
 }
 
 /// Whether a service can still write to what a backup policy of `service` covers, without having declined backups.

@@ -477,17 +477,16 @@ fn a_deploy_that_takes_a_failed_one_back_may_lack_its_variables() {
 }
 
 #[test]
-fn keeping_fewer_snapshots_is_a_hazard() {
+fn falling_back_to_a_shorter_default_retention_is_a_hazard() {
     let mut world = World::upgraded(1);
     world.change(vec![crate::store::Change::Create(BackupTarget::new("s3", TargetAccess::default()).into())]);
-    let keeping = |count| {
-        let policy =
-            BackupPolicy { keep: Retention::of(std::array::from_fn(|_| count)), ..BackupPolicy::new("uploads", "s3") };
+    let keeping = |keep| {
+        let policy = BackupPolicy { keep, ..BackupPolicy::new("uploads", "s3") };
         Project::of([ServiceSpec { backups: vec![policy], ..mounting(server("web:1"), "uploads", "/uploads") }])
     };
-    keeping(7).deploy(&mut world);
-    assert_eq!(keeping(8).codes(&mut world), []);
-    assert_eq!(keeping(6).codes(&mut world), [Code::SnapshotsDeleted]);
+    keeping(Retention::ALL).deploy(&mut world);
+    assert_eq!(keeping(Retention::of(std::array::from_fn(|_| 1))).codes(&mut world), []);
+    assert_eq!(keeping(Retention::default()).codes(&mut world), [Code::GuardRemoved]);
 }
 
 #[test]
