@@ -301,7 +301,7 @@ message!(Stack => pb::Stack { id, name, revisions, expires, pasted, source, kept
 message!(ProjectSource => pb::ProjectSource { origin, files, variables, env_files, shared_paths, internal_networks,
     variable_files });
 message!(RemovedProject => pb::RemovedProject { stack, source, services });
-message!(RemovedService => pb::RemovedService { name, routes });
+message!(RemovedService => pb::RemovedService { name, routes; container });
 message!(GitOrigin => pb::GitOrigin { root_commit, remote, directory });
 message!(ComposeFile => pb::ComposeFile { path, is_named, is_local });
 message!(EnvFile => pb::EnvFile { path, is_local, variables });

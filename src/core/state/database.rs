@@ -216,6 +216,22 @@ pub fn directory_within(container: &ContainerSpec, mount: &Mount, engine: Engine
     }
 }
 
+/// All that this module reads of a container, apart from its mounts.
+pub fn outline(container: &ContainerSpec) -> ContainerSpec {
+    let directory =
+        |engine: Engine| Some(format!("{}={}", engine.traits().variable?, engine.configured_directory(container)?));
+    // A first option may have a password as its value.
+    let program =
+        |words: &[String]| Vec::from_iter(words.first().and_then(|word| word.split('=').next()).map(str::to_owned));
+    ContainerSpec {
+        image: container.image.clone(),
+        command: program(&container.command),
+        args: program(&container.args),
+        env: Engine::ALL.into_iter().filter_map(directory).collect(),
+        ..ContainerSpec::default()
+    }
+}
+
 /// The container's mounts that hold a database.
 pub fn directories(container: &ContainerSpec) -> impl Iterator<Item = (&Mount, Engine)> {
     container.mounts.iter().filter_map(|mount| Some((mount, engine_at(container, mount)?)))

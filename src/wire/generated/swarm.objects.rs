@@ -1620,6 +1620,8 @@ pub struct RemovedService {
     pub name: ::prost::alloc::string::String,
     #[prost(message, repeated, tag = "2")]
     pub routes: ::prost::alloc::vec::Vec<Route>,
+    #[prost(message, optional, tag = "3")]
+    pub container: ::core::option::Option<ContainerSpec>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GitOrigin {

@@ -424,7 +424,11 @@ fn alerted(text: &str, number: u64) -> Cluster {
         removed_projects: vec![Arc::new(RemovedProject {
             stack: text.into(),
             source: Some(ProjectSource::default()),
-            services: vec![RemovedService { name: text.into(), routes: vec![Route::new("shop.example", 80)] }],
+            services: vec![RemovedService {
+                name: text.into(),
+                container: ContainerSpec::default(),
+                routes: vec![Route::new("shop.example", 80)],
+            }],
         })],
         ..Cluster::new(swarm_core::ClusterId(1), ClusterSpec::default(), ClusterCa::default())
     }

@@ -102,14 +102,16 @@ fn moved_database<'a>(
 /// Options apply only when a volume is created, and a volume that has some does not bind its task to its data.
 fn gets_driver_options(mount: &Mount, next: &Mount) -> bool {
     let has_options = |mount: &Mount| matches!(&mount.source, MountSource::Volume { driver_options, .. } if !driver_options.is_empty());
-    mount.source.volume_name() == next.source.volume_name() && has_options(next) && !has_options(mount)
+    mount.source.volume_name().is_some_and(|name| next.source.volume_name() == Some(name))
+        && has_options(next)
+        && !has_options(mount)
 }
 
 /// Each replica gets a volume of its own where the file names none.
 fn split_database(service: &str, container: &ContainerSpec) -> Option<Harm> {
     container.mounts.iter().find_map(|mount| {
         let engine = lasting_database(container, &mount.target)?;
-        let is_kept = kept_volume_name(service, &mount.target).as_deref() == mount.source.volume_name();
+        let is_kept = kept_volume_name(service, &mount.target)? == mount.source.volume_name()?;
         is_kept.then_some(Harm::DatabaseSplit { engine })
     })
 }
@@ -130,7 +132,7 @@ fn of_anonymous_volumes<'a>(
 }
 
 fn is_anonymous(mount: &Mount) -> bool {
-    mount.source.volume_name() == Some("")
+    matches!(&mount.source, MountSource::Volume { name, .. } if name.is_empty())
 }
 
 /// Where the task has anonymous volumes, each with the database that keeps its data there.
@@ -182,11 +184,28 @@ pub(super) fn hazards(
         };
         found.extend(harms.into_iter().map(|harm| Hazard::of(&new.spec, harm)));
     }
+    for new in proposal.created() {
+        let harms =
+            predecessor(proposal.before, new).map(|old| of_update(proposal.before, &old, &new.spec, empty_paths));
+        found.extend(harms.into_iter().flatten().map(|harm| Hazard::of(&new.spec, harm)));
+    }
     if let Some(deploy) = deploy {
         found.extend(of_renamed_services(proposal, deploy));
-        found.extend(of_removed_stack(proposal, deploy));
+        if found.is_empty() {
+            found.extend(of_removed_stack(proposal, deploy));
+        }
     }
     found
+}
+
+/// The service as it was before `down`, as far as that is remembered.
+fn predecessor(view: &View, new: &Service) -> Option<Service> {
+    let project = view.removed_project(stack_of(&new.spec.labels)?).filter(|_| new.spec.compose.is_some())?;
+    let removed = project.services.iter().find(|removed| removed.name == new.spec.name)?;
+    let mut spec = (*new.spec).clone();
+    spec.task.container.clone_from(&removed.container);
+    let of_image = removed.container.mounts.iter().filter(|mount| mount.is_image_volume());
+    Some(Service { image_volumes: of_image.map(|mount| mount.target.clone()).collect(), ..Service::new(new.id, spec) })
 }
 
 pub(super) fn services_of<'a>(view: &'a View, stack: &'a str) -> impl Iterator<Item = &'a Service> {
@@ -244,7 +263,7 @@ fn of_renamed_services(proposal: &Proposal<'_>, deploy: &ProjectDeploy) -> Vec<H
     found
 }
 
-/// After `compose down` no service tells where a volume was mounted.
+/// For a volume that no [`predecessor`] accounts for, as when its service is renamed too.
 fn of_removed_stack(proposal: &Proposal<'_>, deploy: &ProjectDeploy) -> Vec<Hazard> {
     let view = proposal.before;
     let has_new_volume = |service: &Service| {

@@ -29,7 +29,7 @@ pub struct ProjectSource {
 pub struct RemovedProject {
     pub stack: String,
     pub source: Option<ProjectSource>,
-    /// Those that had a protected route.
+    /// Those that had a protected route or a writable mount.
     pub services: Vec<RemovedService>,
 }
 
@@ -37,6 +37,8 @@ pub struct RemovedProject {
 pub struct RemovedService {
     pub name: String,
     pub routes: Vec<super::Route>,
+    /// Only what tells where its data was.
+    pub container: super::ContainerSpec,
 }
 
 /// The place of a project in a git repository.

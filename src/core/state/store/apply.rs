@@ -608,7 +608,7 @@ fn replace(view: &mut View, stamp: Stamp, object: &Object, events: &mut Vec<Even
     if let (Object::Service(old), Object::Service(new)) = (&old, &object)
         && new.removing
         && !old.removing
-        && let Some(cluster) = super::removed::remember(view, &old.spec)
+        && let Some(cluster) = super::removed::remember(view, old)
     {
         replace(view, stamp, &Object::Cluster(Arc::new(cluster)), events)?;
     }

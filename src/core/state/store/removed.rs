@@ -1,8 +1,8 @@
 //! Keeps [`Cluster::removed_projects`].
 
 use super::View;
-use crate::feature;
-use crate::model::{Cluster, RemovedProject, RemovedService, Route, ServiceSpec, stack_of};
+use crate::model::{Cluster, ContainerSpec, RemovedProject, RemovedService, Route, Service, stack_of};
+use crate::{database, feature};
 use std::sync::Arc;
 
 /// The cluster is written as a whole, so the oldest records are dropped beyond these limits.
@@ -15,8 +15,9 @@ impl View {
     }
 }
 
-/// The cluster once a service with this spec is removed. `None` if it stays as it is.
-pub(super) fn remember(view: &View, spec: &ServiceSpec) -> Option<Cluster> {
+/// The cluster once the service is removed. `None` if it stays as it is.
+pub(super) fn remember(view: &View, service: &Service) -> Option<Cluster> {
+    let spec = &service.spec;
     let stack = stack_of(&spec.labels).filter(|stack| spec.compose.is_some() && !view.is_preview(stack))?;
     let cluster = view.cluster().filter(|_| feature::level(view) >= 5)?;
     let old = view.removed_project(stack).cloned().unwrap_or_default();
@@ -29,9 +30,12 @@ pub(super) fn remember(view: &View, spec: &ServiceSpec) -> Option<Cluster> {
         earlier.name == spec.name || earlier.routes.iter().any(has_address)
     };
     new.services.retain(|earlier| !is_outdated(earlier));
-    if routes.iter().any(|route| route.options.protects()) {
-        new.services.push(RemovedService { name: spec.name.clone(), routes: routes.clone() });
+    let container = storage_of(service.task_spec().container);
+    if routes.iter().any(|route| route.options.protects()) || !container.mounts.is_empty() {
+        new.services.push(RemovedService { name: spec.name.clone(), routes: routes.clone(), container });
     }
+    // The order of the removals says nothing, and must not make the record differ.
+    new.services.sort_by(|one, other| one.name.cmp(&other.name));
     if (&new.source, &new.services) == (&old.source, &old.services) {
         return None;
     }
@@ -45,4 +49,17 @@ pub(super) fn remember(view: &View, spec: &ServiceSpec) -> Option<Cluster> {
     let kept = projects.iter().rev().take(PROJECTS_MAX).take_while(fits).count();
     projects.drain(..projects.len() - kept);
     Some(Cluster { removed_projects: projects, ..(**cluster).clone() })
+}
+
+/// The container's writable mounts, and what tells whether one holds a database. Other variables and arguments may be
+/// passwords, and must go with the service.
+fn storage_of(mut container: ContainerSpec) -> ContainerSpec {
+    container.mounts.retain(|mount| !mount.read_only);
+    let ContainerSpec { mounts, files, keep_data, .. } = &container;
+    ContainerSpec {
+        mounts: mounts.clone(),
+        files: files.clone(),
+        keep_data: *keep_data,
+        ..database::outline(&container)
+    }
 }

@@ -293,6 +293,14 @@ fn replacing_the_task_of_a_database_in_an_anonymous_volume_is_a_hazard() {
 }
 
 #[test]
+fn an_anonymous_mount_counts_as_an_image_s_volume_does() {
+    let mut world = World::upgraded(1);
+    let id = world.create(mounting("db", 1, Mount { target: "/var/lib/mysql".into(), ..mount("") }));
+    world.settle();
+    assert_eq!(codes(&world, id, |spec| spec.task.force_update += 1), ["data-left-behind"]);
+}
+
+#[test]
 fn outside_a_project_only_a_database_may_not_leave_its_volume_behind() {
     for (target, count) in [("/var/lib/mysql", 1), ("/uploads", 0)] {
         let mut world = World::upgraded(1);

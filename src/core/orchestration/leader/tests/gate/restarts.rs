@@ -69,3 +69,20 @@ fn the_records_of_removed_projects_are_bounded() {
     let view = world.view();
     assert!(view.removed_project("stack9").is_none() && view.removed_project("stack10").is_some());
 }
+
+#[test]
+fn a_database_must_find_its_data_where_it_was_before_it_was_taken_down() {
+    let database = |source: &str, target: &str| {
+        let mut spec = mounting(server("postgres:17"), source, target);
+        spec.task.container.env = vec!["POSTGRES_PASSWORD=sesame".to_owned()];
+        Project::of([spec])
+    };
+    let mut world = World::upgraded(1);
+    database("rows", PGDATA).deploy(&mut world);
+    report(&mut world, 1, "rows", CopyContent::Data);
+    take_down(&mut world);
+    assert_eq!(database("rows", PGDATA).codes(&mut world), []);
+    assert_eq!(database("rows", "/var/lib/postgres/data").codes(&mut world), [Code::DataLeftBehind]);
+    assert_eq!(database("renamed", PGDATA).codes(&mut world), [Code::DataLeftBehind]);
+    assert!(!format!("{:?}", world.view().removed_project("shop")).contains("sesame"));
+}
