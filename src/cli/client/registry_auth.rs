@@ -1,14 +1,16 @@
 //! Credentials that go with a request, for the registry of an image.
 
 use crate::client::credentials::{self, DEFAULT_REGISTRY};
+use crate::output::warnings::warn;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE;
+use swarm_core::warning::WarningCode;
 
 /// The header `X-Registry-Auth` for an image; none when no credentials are kept for its registry. When docker's file, or a
 /// helper that it names, cannot be read, that is told, and there are none: public images need none.
 pub async fn auth_header(image: &str) -> Vec<(&'static str, String)> {
     let auth = credentials::find(registry(image)).await.unwrap_or_else(|error| {
-        eprintln!("WARNING: continuing without registry credentials for {image}: {error}");
+        warn(WarningCode::ClientSetup, format!("continuing without registry credentials for {image}: {error}"));
         None
     });
     auth.into_iter().map(|auth| ("x-registry-auth", URL_SAFE.encode(auth.to_string()))).collect()

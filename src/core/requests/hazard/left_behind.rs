@@ -101,10 +101,8 @@ fn moved_database<'a>(
 
 /// Options apply only when a volume is created, and a volume that has some does not bind its task to its data.
 fn gets_driver_options(mount: &Mount, next: &Mount) -> bool {
-    let has_options = |mount: &Mount| matches!(&mount.source, MountSource::Volume { driver_options, .. } if !driver_options.is_empty());
-    mount.source.volume_name().is_some_and(|name| next.source.volume_name() == Some(name))
-        && has_options(next)
-        && !has_options(mount)
+    let is_same = mount.source.volume_name().is_some_and(|name| next.source.volume_name() == Some(name));
+    is_same && next.source.has_driver_options() && !mount.source.has_driver_options()
 }
 
 /// Each replica gets a volume of its own where the file names none.

@@ -49,14 +49,15 @@ pub(super) fn hazards(proposal: &Proposal<'_>, deploy: &ProjectDeploy) -> Vec<Ha
     }
     // A removed project whose name another one takes over has nothing to say about that one.
     let last = last.filter(|last| stack.is_some() || is_same_project(last, report) != Some(false));
+    // A partial deploy replaces the record too, although it shows nothing of the other services.
+    let has_effect = deploy.is_partial || !changes_nothing(proposal);
     if let Some(last) = last {
         // A pipeline forgets no file. It may well lack one that an administrator adds, such as that with the backups.
         if !deploy.is_by_token {
             harms.extend(missing_files(last, &report.source));
-            harms.extend(other_variable_files(last, &report.source).filter(|_| !changes_nothing(proposal)));
+            harms.extend(other_variable_files(last, &report.source).filter(|_| has_effect));
         }
-        // The record of a partial deploy replaces the last one too, so that must have all variables.
-        if !is_repair(proposal) && (deploy.is_partial || !changes_nothing(proposal)) {
+        if has_effect && !is_repair(proposal) {
             harms.extend(missing_variables(proposal, last, deploy));
         }
     }

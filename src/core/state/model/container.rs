@@ -70,6 +70,10 @@ impl MountSource {
         }
     }
 
+    pub fn has_driver_options(&self) -> bool {
+        matches!(self, Self::Volume { driver_options, .. } if !driver_options.is_empty())
+    }
+
     /// A named volume with the default driver and no options.
     pub fn volume(name: &str) -> Self {
         Self::Volume {

@@ -1,8 +1,8 @@
 //! Keeps [`Cluster::removed_projects`].
 
 use super::View;
-use crate::model::{Cluster, ContainerSpec, RemovedProject, RemovedService, Route, Service, stack_of};
-use crate::{database, feature};
+use crate::model::{Cluster, ContainerSpec, RemovedProject, RemovedService, Route, RouteOptions, Service, stack_of};
+use crate::{database, feature, spec};
 use std::sync::Arc;
 
 /// The cluster is written as a whole, so the oldest records are dropped beyond these limits.
@@ -32,9 +32,13 @@ pub(super) fn remember(view: &View, service: &Service) -> Option<Cluster> {
     new.services.retain(|earlier| !is_outdated(earlier));
     let container = storage_of(service.task_spec().container);
     if routes.iter().any(|route| route.options.protects()) || !container.mounts.is_empty() {
-        new.services.push(RemovedService { name: spec.name.clone(), routes: routes.clone(), container });
+        new.services.push(RemovedService {
+            name: spec.name.clone(),
+            routes: routes.iter().map(access_of).collect(),
+            container,
+        });
     }
-    // The order of the removals says nothing, and must not make the record differ.
+    // Sorted, so that the same services in another order cause no write.
     new.services.sort_by(|one, other| one.name.cmp(&other.name));
     if (&new.source, &new.services) == (&old.source, &old.services) {
         return None;
@@ -51,10 +55,19 @@ pub(super) fn remember(view: &View, service: &Service) -> Option<Cluster> {
     Some(Cluster { removed_projects: projects, ..(**cluster).clone() })
 }
 
-/// The container's writable mounts, and what tells whether one holds a database. Other variables and arguments may be
-/// passwords, and must go with the service.
+/// The route, with only the options that decide who reaches which path. Its headers may have tokens.
+fn access_of(route: &Route) -> Route {
+    let RouteOptions { basic_auth, forward_auth, allow, redirect, strip_prefix, .. } = route.options.clone();
+    let options = RouteOptions { basic_auth, forward_auth, allow, redirect, strip_prefix, ..RouteOptions::default() };
+    Route { options, ..route.clone() }
+}
+
+/// The container's writable local mounts, and what tells whether one holds a database. Other variables, arguments and
+/// driver options may be passwords, and must go with the service.
 fn storage_of(mut container: ContainerSpec) -> ContainerSpec {
-    container.mounts.retain(|mount| !mount.read_only);
+    container
+        .mounts
+        .retain(|mount| !mount.read_only && (!mount.source.has_driver_options() || spec::host_path(mount).is_some()));
     let ContainerSpec { mounts, files, keep_data, .. } = &container;
     ContainerSpec {
         mounts: mounts.clone(),
