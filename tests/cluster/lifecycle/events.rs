@@ -97,9 +97,14 @@ fn add_trait(site: &Site, project: &mut Project, random: u64) {
     let Some(added) = absent.choose(&mut StdRng::seed_from_u64(random)) else { return };
     site.journal.note(&format!("{} gets the trait {}", project.name, added.name));
     let before = project.backed_up_volumes();
+    let has_standby = |project: &Project| project.checkout.compose["x-standby"].is_object();
+    let had_standby = has_standby(project);
     project.add(added.name);
     project.commit(site);
-    deploy_as_administrator(site, project);
+    // A project with a host directory has no standby, and giving that up must be confirmed.
+    let accept = if had_standby && !has_standby(project) { " --accept guard-removed" } else { "" };
+    let caller = project.administrator();
+    waits(site, project, &caller, &format!("{}{accept}", project.deploy_line(&caller)));
     if project.backed_up_volumes() != before {
         back_up(site, std::slice::from_mut(project));
     }
