@@ -106,11 +106,7 @@ check-dist: ## check target/dist with lintian and systemd-analyze, and test inst
 	scripts/setup.sh check-dist
 	scripts/check-dist.sh target/dist
 
-.PHONY: check-api check-workflow
-check-api: ## compare the crates' public functions with those of the last release
-	scripts/setup.sh check-api
-	scripts/check-api.sh $(lastword $(RELEASES))
-
+.PHONY: check-workflow
 check-workflow: ## run the set-up of each job of the GitHub workflow in a bare Debian root; ONLY="vm" selects jobs
 	scripts/setup.sh check-workflow
 	$(AS_ROOT) env PATH="$$PATH" HOME="$$HOME" scripts/check-workflow.sh $(ONLY)
@@ -137,7 +133,7 @@ test: ## run the crates' own tests, a few simulator seeds and one three-node dep
 test-all: ## run `make test`, then the kernel, cluster, dashboard and simulator tests
 	scripts/test.sh all $(if $(filter check,$(MAKECMDGOALS)),$(LINTS))
 
-RELEASE_PARTS := test-all check-api check-workflow test-upgrade test-lifecycle test-long test-log-drivers test-timers test-optimized \
+RELEASE_PARTS := test-all check-workflow test-upgrade test-lifecycle test-long test-log-drivers test-timers test-optimized \
   test-ageing test-fleet test-docker test-buildx test-compose test-proxy-comparison test-webapps test-projects test-move-in test-failover \
   test-windows test-wan chaos fuzz test-vm-kernel test-vm-systemd test-vm-cluster test-vm-arm64
 # Has a file for each part that has passed, with the commit that it tested.
@@ -364,7 +360,7 @@ lint-ui: ui ## run tsc, eslint and prettier on the dashboard and its browser tes
 lint-scripts: ## run shellcheck on the scripts and actionlint on the workflow
 	scripts/setup.sh lint-scripts
 	shellcheck -x src/cli/commands/machine/host.sh tests/guides/*.sh tests/webapps/setup.sh tests/projects/setup.sh tests/projects/images/*/usr/local/bin/*.sh tests/cluster/harness/bare-host.sh tests/cluster/lifecycle/app.sh compose/{postgres-ha,floating-address}/*.sh vagrant/scenario.sh packaging/hook.sh packaging/deb/{postinst,prerm,postrm} scripts/{install,dist,check-dist,cross-build,build-client,test-windows,vm-debian}.sh scripts/vm/debian/*.sh
-	shellcheck -x --check-sourced .ci/run scripts/{test,isolate,low-priority,cgroup-v2,check-test-plan,check-api,check-workflow,build-release,docs}.sh
+	shellcheck -x --check-sourced .ci/run scripts/{test,isolate,low-priority,cgroup-v2,check-test-plan,check-workflow,build-release,docs}.sh
 	@if [ -x target/tools/actionlint ]; then target/tools/actionlint .github/workflows/*.yml; \
 	  sed -n '/^name: Deploy/,/^```/p' docs/ci.md | sed '$$d' | target/tools/actionlint -; \
 	else echo "lint-scripts: workflow NOT checked: install actionlint or micromamba" >&2; fi

@@ -1,7 +1,7 @@
 //! Bodies of requests: JSON becomes a specification or is refused, and what was read can be written and read again.
 #![no_main]
 
-use api::json::{Object, read_content, read_network_spec, read_node_spec, read_service_spec, write_service_spec};
+use api::json::{Object, read_content, read_network_spec, read_service_spec, write_service_spec};
 use libfuzzer_sys::fuzz_target;
 use swarm_core::store::Store;
 
@@ -18,6 +18,6 @@ fuzz_target!(|data: &[u8]| {
     let _ = object().and_then(api::json::read_standalone);
     let _ = object().and_then(|object| api::json::read_endpoint("net".to_owned(), object));
     let _ = object().and_then(read_content);
-    let _ = object().and_then(read_node_spec);
+    let _ = object().and_then(|object| api::json::merge_node_spec(object, &Default::default()));
     let _ = object().and_then(|object| api::json::merge_cluster_spec(object, Default::default()));
 });

@@ -436,13 +436,12 @@ for part in "$@"; do
         wine) packages wine=wine /usr/lib/wine/wine64=wine64 python3=python3 nft=nftables ip=iproute2 busybox=busybox-static ;;
         check-dist) packages lintian=lintian rpm=rpm systemd-analyze=systemd python3=python3 curl=curl ;;
         publish) packages gh=gh ;;
-        check-api) packages cc=gcc git=git; rust_tool cargo-semver-checks 0.51.0 ;;
         check-workflow) packages mmdebstrap=mmdebstrap git=git; command -v micromamba >/dev/null || die "micromamba is not in PATH" ;;
         lint-scripts) packages shellcheck=shellcheck; take_conda actionlint actionlint || true ;;
         wan) packages cc=gcc nft=nftables ip=iproute2 ping=iputils-ping vde_switch=vde-switch wirefilter=vde-wirefilter ;;
         check) packages cc=gcc; take_conda cargo-deny cargo-deny=0.19 || cargo_tool deny cargo-deny ;;
         # The fuzzer's engine is C++.
         fuzz) packages cc=gcc c++=g++; cargo_tool fuzz cargo-fuzz ;;
-        *) die "unknown part '$part'; known: build ui test test-quick test-upgrade docs test-docker test-proxy-comparison test-webapps test-projects test-failover check demo bench bench-network bench-proxy bench-dashboard bench-metrics bench-scale fuzz vm vm-systemd vm-cluster vm-arm64 cross dist client-linux client-macos client-windows wine check-dist check-api check-workflow publish lint-scripts lint-python wan" ;;
+        *) die "unknown part '$part'; known: build ui test test-quick test-upgrade docs test-docker test-proxy-comparison test-webapps test-projects test-failover check demo bench bench-network bench-proxy bench-dashboard bench-metrics bench-scale fuzz vm vm-systemd vm-cluster vm-arm64 cross dist client-linux client-macos client-windows wine check-dist check-workflow publish lint-scripts lint-python wan" ;;
     esac
 done

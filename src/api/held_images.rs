@@ -1,8 +1,9 @@
 //! Ends a node's holds on cluster images when it leaves its cluster, where no leader can do that.
 
 use crate::Ports;
-use crate::backend::{Holdings, SwarmState};
+use crate::backend::SwarmState;
 use std::time::Duration;
+use swarm_core::image::protocol::Holdings;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 

@@ -18,9 +18,6 @@ mod server;
 
 pub use api_types::{browser, detach, json};
 pub use axum::serve::Listener;
-/// The former name of [`backend`].
-pub use backend as ports;
-pub use executors::unfenced::{run_image_keeper, run_upgrade_sweeper, run_volume_mover};
 pub use handlers::metrics::listener::serve as serve_metrics;
 pub use held_images::release_images_after_leaving;
 pub use server::auth::Caller;
@@ -64,16 +61,7 @@ struct Server {
 /// Serves the API on a listener until `shutdown` is cancelled, and what concerns this node's containers on the
 /// connections that managers carry here. The listener says of each client who it is. Connections that are open at
 /// the end are told so.
-pub async fn serve<L>(listener: L, carried: Connections, ports: Ports, shutdown: CancellationToken)
-where
-    L: Listener<Addr = Caller>,
-{
-    let audit = audit::Recorder::start(ports.clone(), None, shutdown.clone());
-    serve_with_page(listener, carried, ports, browser::Page::default(), audit, shutdown).await;
-}
-
-/// As [`serve`], with the dashboard's files, and with the daemon's recorder of audit records.
-pub async fn serve_with_page<L>(
+pub async fn serve<L>(
     mut listener: L,
     carried: Connections,
     ports: Ports,

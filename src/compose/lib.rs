@@ -77,7 +77,7 @@ pub use context::compose_service_name;
 pub use dotenv::{Variables, variables, variables_in};
 pub use fields::Places;
 pub use inputs::Inputs;
-pub use local_mounts::{LocalMount, MountChoice};
+pub use local_mounts::LocalMount;
 pub use project::project_name;
 pub use report::{ComposeError, Note, Warning};
 pub use stack::{Attachment, FileUse, Lookup, Stack, StackService, UnknownName};

@@ -5,8 +5,7 @@ use super::context::Context;
 use super::parse::brief;
 use super::paths;
 use super::value::Node;
-pub use swarm_core::model::MountChoice;
-use swarm_core::model::{Mount, MountSource};
+use swarm_core::model::{Mount, MountChoice, MountSource};
 use swarm_core::warning::WarningCode;
 
 pub(crate) const KEY: &str = "x-mounts";

@@ -12,8 +12,8 @@
 //! images/ containers/ volumes/ network/   of the runtime and the overlay
 //! ```
 
-use crate::trust::{SealError, TrustError, UnlockKey, random_bytes, write_private_file};
 use nix::fcntl::{Flock, FlockArg};
+use pki::{SealError, TrustError, UnlockKey, random_bytes, write_private_file};
 use serde::{Deserialize, Serialize};
 use std::fs::File;
 use std::io;

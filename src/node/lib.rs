@@ -26,9 +26,10 @@ pub mod raft;
 mod reserved;
 mod resume;
 pub mod storage;
+#[cfg(test)]
+mod testing;
 pub mod tracker;
 pub mod transport;
-pub mod trust;
 
 pub use member::MemberError;
 pub use member::ask::{ask_leader, unexpected};

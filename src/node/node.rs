@@ -1,14 +1,15 @@
 //! The node: in no cluster, or a member of one. One task owns which; others hold a [`Node`] handle.
 
 use crate::agent::engine::{Engine, Fabric};
-use crate::backup::{Backup, RestoreReport};
+use crate::backup::RestoreReport;
 use crate::carry::Carrier;
 use crate::certificates::Received;
 use crate::clock::Clock;
 use crate::disk::{DataDir, DirLock, DiskError};
 use crate::manager::{Controllers, Issuer, StoreFeed, Writer};
 use crate::member::{self, Duplicate, Member, MemberError};
-use crate::trust::UnlockKey;
+use backup::Backup;
+use pki::UnlockKey;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use swarm_core::model::{Availability, ClusterSpec, NodeDescription};

@@ -16,7 +16,6 @@ use cli::program::{NodeCommand, NodeCommands, Program};
 use std::process::ExitCode;
 
 pub use cli::commands::stack::{config_of as stack_config, load_of as stack_load};
-pub use daemon::backend as bind;
 
 /// Version of this binary.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");

@@ -136,7 +136,7 @@ const IMPORTS: [Imports; 20] = [
     },
     Imports {
         name: "engine",
-        ours: &["core", "fsutil", "helper", "wire", "overlay", "proxy", "runtime", "node", "api", "backup"],
+        ours: &["core", "fsutil", "helper", "wire", "overlay", "proxy", "runtime", "node", "api", "backup", "pki"],
         never: &["axum", "clap", "raft", "redb", "quinn", "libcontainer"],
         only: None,
     },
@@ -159,7 +159,7 @@ const IMPORTS: [Imports; 20] = [
     Imports { name: "sim", ours: &["core"], never: &["tokio"], only: Some(&["bytes", "rand", "serde_json"]) },
     Imports {
         name: "swarm",
-        ours: &["core", "fsutil", "overlay", "proxy", "runtime", "node", "api", "engine", "cli"],
+        ours: &["core", "fsutil", "overlay", "proxy", "runtime", "node", "api", "engine", "cli", "backup", "pki"],
         never: &["raft", "redb", "quinn", "prost", "libcontainer"],
         only: None,
     },

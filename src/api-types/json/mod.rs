@@ -37,7 +37,7 @@ pub use fields::says_nothing;
 pub use fields::{Fields, Written, strings};
 pub use maintenance::{maintenance_state_name, write_maintenance};
 pub use network::{read_network_spec, scope_name, write_network, write_subnet};
-pub use node::{merge_node_spec, parse_availability, read_node_spec, role_name, state_name, write_node};
+pub use node::{merge_node_spec, parse_availability, role_name, state_name, write_node};
 pub use object::Object;
 pub use policy::write_policy;
 pub use route::{write_proxy, write_route};

@@ -11,12 +11,8 @@ use swarm_core::dispatch::conditions;
 use swarm_core::model::*;
 use swarm_core::store::View;
 
-/// Reads API `NodeSpec`; an empty name keeps none.
-pub fn read_node_spec(object: Object) -> Result<NodeSpec, ApiError> {
-    merge_node_spec(object, &NodeSpec::default())
-}
-
-/// The same, but an absent extension keeps its value in `old`: Docker's clients drop the fields they do not know.
+/// Reads API `NodeSpec`. An absent extension keeps its value in `old`, because Docker's clients drop the fields that they
+/// do not know.
 pub fn merge_node_spec(mut object: Object, old: &NodeSpec) -> Result<NodeSpec, ApiError> {
     let mut manager_eligible = old.manager_eligible;
     if let Some(mut extension) = object.object("Swarm")? {

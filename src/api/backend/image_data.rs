@@ -4,10 +4,9 @@ use super::{Answer, Archive, Upload};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use swarm_core::image::collect::Stored;
+use swarm_core::image::protocol::{Garbage, Holdings, ImageReport};
 use swarm_core::model::PlatformImage;
 use swarm_core::volume_move::NeededImage;
-
-pub use swarm_core::image::protocol::{Garbage, Holdings, ImageReport};
 
 /// What a node accepts as a cluster image.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

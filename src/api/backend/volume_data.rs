@@ -2,8 +2,7 @@
 
 use super::{Answer, Archive, Failure, Upload};
 use swarm_core::standby::{Operation, Reply, Transfer};
-
-pub use swarm_core::volume_move::{Arrival, Expected, Inventory, NeededImage, Pass, Seal, VolumeCopy};
+use swarm_core::volume_move::{Arrival, Expected, Inventory, NeededImage, Pass, Seal};
 
 /// The volumes of one node. Only after `Unavailable` can the same request succeed without an operator's help.
 pub trait VolumeData: Send + Sync + 'static {

@@ -2,13 +2,14 @@
 
 use super::{REQUEST_TIMEOUT, on};
 use crate::Ports;
-use crate::backend::{Collected, Failure, Garbage, Holdings, ImageIntake, ImageReport};
+use crate::backend::{Collected, Failure, ImageIntake};
 use crate::peer::fan_out::within;
 use crate::peer::images::images_of;
 use std::time::Duration;
 use swarm_core::NodeId;
 use swarm_core::controller::CallError;
 use swarm_core::image::outdated::{Lookup, Verdict};
+use swarm_core::image::protocol::{Garbage, Holdings, ImageReport};
 use swarm_core::image::{fetcher, replication, survey};
 use swarm_core::model::PlatformImage;
 

@@ -2,7 +2,6 @@
 
 use super::on;
 use crate::Ports;
-use crate::backend::{Inventory, Pass};
 use crate::peer::fan_out::within;
 use crate::peer::volumes::{run_backup, standbys_of, volumes_of};
 use std::time::{Duration, Instant};
@@ -10,6 +9,7 @@ use swarm_core::backup::{Operation, Reply};
 use swarm_core::controller::CallError;
 use swarm_core::volume_move::mover::{Request, Response};
 use swarm_core::volume_move::reserver::SendList;
+use swarm_core::volume_move::{Inventory, Pass};
 use swarm_core::{NodeId, standby};
 
 const LIST_TIMEOUT: Duration = Duration::from_secs(5);

@@ -3,15 +3,14 @@
 use super::Elsewhere;
 use super::client::{Peer, download, escape};
 use crate::Ports;
-use crate::backend::{
-    Answer, Archive, Collected, Failure, Garbage, Holdings, ImageData, ImageIntake, ImageReport, Upload,
-};
+use crate::backend::{Answer, Archive, Collected, Failure, ImageData, ImageIntake, Upload};
 use axum::body::Body;
 use axum::http::Method;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use swarm_core::NodeId;
+use swarm_core::image::protocol::{Garbage, Holdings, ImageReport};
 use swarm_core::model::PlatformImage;
 use swarm_core::volume_move::NeededImage;
 

@@ -3,15 +3,14 @@
 use super::Elsewhere;
 use super::client::{Peer, download, escape, to_json};
 use crate::Ports;
-use crate::backend::{
-    Answer, Archive, Arrival, Expected, Failure, Inventory, NeededImage, Pass, Seal, Standbys, Upload, VolumeData,
-};
+use crate::backend::{Answer, Archive, Failure, Standbys, Upload, VolumeData};
 use axum::body::Body;
 use axum::http::{Method, StatusCode};
 use std::sync::Arc;
 use swarm_core::backup::choice::Catalog;
 use swarm_core::backup::snapshot::Snapshot;
 use swarm_core::backup::{Location, Operation, Reply};
+use swarm_core::volume_move::{Arrival, Expected, Inventory, NeededImage, Pass, Seal};
 use swarm_core::{NodeId, standby};
 
 /// At a time. Each runs restic.

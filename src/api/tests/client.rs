@@ -86,7 +86,9 @@ impl World {
         let connections = futures_util::stream::unfold(connections, |mut connections| async move {
             connections.recv().await.map(|connection| (connection, connections))
         });
-        let served = Some(tokio::spawn(serve(listener, connections.boxed(), ports, stop.clone())));
+        let audit = crate::audit::Recorder::start(ports.clone(), None, stop.clone());
+        let server = serve(listener, connections.boxed(), ports, Default::default(), audit, stop.clone());
+        let served = Some(tokio::spawn(server));
         Self { cluster, local, socket, headers: Default::default(), caller, carried, stop, served }
     }
 

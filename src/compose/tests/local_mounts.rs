@@ -1,6 +1,7 @@
 //! Mounts of paths on the client, `x-mounts`, and Windows paths.
 
 use super::*;
+use swarm_core::model::MountChoice;
 use swarm_core::model::MountSource;
 
 const WINDOWS: Project = Project {

@@ -2,11 +2,10 @@
 
 use super::images::{failure, reader};
 use super::{BoundLocal, blocking, on_own_thread};
-use api::backend::{
-    Answer, Archive, Collected, Failure, Garbage, Holdings, ImageData, ImageIntake, ImageReport, Upload,
-};
+use api::backend::{Answer, Archive, Collected, Failure, ImageData, ImageIntake, Upload};
 use runtime::image::{Digest, Image, ImageError, Intake, Reference, RegistryAuth, Removed};
 use swarm_core::distribution::Need;
+use swarm_core::image::protocol::{Garbage, Holdings, ImageReport};
 use swarm_core::model::{Platform, PlatformImage};
 use swarm_core::platform::ImagePlatform;
 use swarm_core::volume_move::NeededImage;

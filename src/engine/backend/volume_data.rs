@@ -3,9 +3,7 @@
 use super::images::reader;
 use super::{internal, on_own_thread, usage};
 use crate::tasks::{LocalEngine, name_of, task_of};
-use api::backend::{
-    Answer, Archive, Arrival, Expected, Failure, Inventory, NeededImage, Pass, Seal, Upload, VolumeCopy, VolumeData,
-};
+use api::backend::{Answer, Archive, Failure, Upload, VolumeData};
 use runtime::Containers;
 use runtime::container::{Error, Status};
 use runtime::volumes::VolumeError;
@@ -14,6 +12,7 @@ use std::path::Path;
 use std::sync::Arc;
 use swarm_core::distribution::Need;
 use swarm_core::model::PullPolicy;
+use swarm_core::volume_move::{Arrival, Expected, Inventory, NeededImage, Pass, Seal, VolumeCopy};
 use tokio::runtime::Handle;
 
 /// The content of this host's volumes.

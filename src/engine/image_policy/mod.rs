@@ -152,7 +152,7 @@ impl State {
             true => fsutil::remove(path),
             false => serde_json::to_vec(&policy)
                 .map_err(io::Error::other)
-                .and_then(|bytes| node::trust::write_private_file(path, &bytes)),
+                .and_then(|bytes| pki::write_private_file(path, &bytes)),
         };
         match &saved {
             Ok(()) => tracing::info!(rules = policy.rules.len(), hook = policy.hook.is_some(), "new image policy"),

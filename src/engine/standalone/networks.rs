@@ -92,7 +92,7 @@ fn path(dir: &Path, id: NetworkId) -> std::path::PathBuf {
 /// Written when this returns, also for a host that stops hard.
 pub(super) async fn save(dir: &Path, network: &Network) -> io::Result<()> {
     let (path, text) = (path(dir, network.id), serde_json::to_vec(network)?);
-    tokio::task::spawn_blocking(move || node::trust::write_private_file(&path, &text)).await?
+    tokio::task::spawn_blocking(move || pki::write_private_file(&path, &text)).await?
 }
 
 pub(super) async fn remove(dir: &Path, id: NetworkId) -> io::Result<()> {
@@ -108,7 +108,7 @@ pub(super) fn load_all(dir: &Path) -> io::Result<Networks> {
     if is_first_start
         && let Some(bridge) = predefined_avoiding(&routed(&std::fs::read_to_string(ROUTES).unwrap_or_default()))
     {
-        node::trust::write_private_file(&path(dir, BRIDGE), &serde_json::to_vec(&bridge)?)?;
+        pki::write_private_file(&path(dir, BRIDGE), &serde_json::to_vec(&bridge)?)?;
     }
     let mut networks: Networks = predefined().map(|bridge| (BRIDGE, Arc::new(bridge))).into_iter().collect();
     for entry in std::fs::read_dir(dir)? {

@@ -69,7 +69,7 @@ impl Record {
     /// Written when this returns, also for a host that stops hard.
     pub(super) async fn save(&self, dir: &Path) -> std::io::Result<()> {
         let (path, text) = (path(dir, &self.id), serde_json::to_vec(self)?);
-        tokio::task::spawn_blocking(move || node::trust::write_private_file(&path, &text)).await?
+        tokio::task::spawn_blocking(move || pki::write_private_file(&path, &text)).await?
     }
 
     fn read(text: &[u8]) -> serde_json::Result<Self> {

@@ -116,8 +116,8 @@ impl Cni {
 
     fn save<'a>(&self, task: TaskId, attachments: impl Iterator<Item = &'a Attachment>) -> Result<(), String> {
         let (path, text) = (self.records.join(task.to_string()), json!(Vec::from_iter(attachments)).to_string());
-        let saved = std::fs::create_dir_all(&self.records)
-            .and_then(|()| node::trust::write_private_file(&path, text.as_bytes()));
+        let saved =
+            std::fs::create_dir_all(&self.records).and_then(|()| pki::write_private_file(&path, text.as_bytes()));
         saved.map_err(|error| format!("cannot write {}: {error}", path.display()))
     }
 

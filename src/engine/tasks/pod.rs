@@ -2,13 +2,13 @@
 
 use super::{EngineError, LocalEngine, Notes, Role, container_id, container_line, line, spec};
 use crate::backend::helper::{self, Helper};
-use api::backend::NeededImage;
 use runtime::container::Status;
 use runtime::image::Image;
 use runtime::spec::{ContainerSpec, LogLimits, ProcessSpec};
 use std::collections::VecDeque;
 use swarm_core::TaskId;
 use swarm_core::model::{InitContainer, PullPolicy, Task, stack_of};
+use swarm_core::volume_move::NeededImage;
 use tokio_util::sync::CancellationToken;
 
 /// On a sidecar's container: the task that it has joined.

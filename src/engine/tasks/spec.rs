@@ -305,7 +305,7 @@ impl Volume<'_> {
             let containers = place.containers.clone();
             // A record that cannot be read holds nothing up: the copy takes the directory from nobody.
             let in_use = move |data: &Path| containers.binding(data).is_ok_and(|users| !users.is_empty());
-            let filled = volumes.populate_mapped(&made.name, place.rootfs, Path::new(target), place.ids, in_use).await;
+            let filled = volumes.populate(&made.name, place.rootfs, Path::new(target), place.ids, in_use).await;
             filled.map_err(|error| line(&error))?;
         }
         let directory = made.mountpoint;

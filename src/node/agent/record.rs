@@ -9,7 +9,7 @@ use swarm_core::model::Task;
 use wire::{Message, Wire, WireError, pb};
 
 use super::engine::Contents;
-use crate::trust::{write_private_file, write_private_file_soon};
+use pki::{write_private_file, write_private_file_soon};
 
 /// A record that can't be read or written.
 #[derive(Debug, thiserror::Error)]

@@ -1,16 +1,15 @@
 //! Backups of the cluster's state: taking one, checking one, and the protocol by which a restored manager finds the
 //! surviving nodes. The restore itself is `Member::restore`.
 //!
-//! The daemon handles only plaintext. The client encrypts and decrypts with [`envelope`], so the passphrase never
+//! The daemon handles only plaintext. The client encrypts and decrypts with [`backup::envelope`], so the passphrase never
 //! reaches a manager.
 
 pub(crate) mod recall;
 pub(crate) mod rejoin;
 
-pub use backup::{Backup, RestoreError, check, envelope};
-
 use crate::manager::WriteError;
 use crate::node::MemberStatus;
+use backup::Backup;
 use swarm_core::WallTime;
 use swarm_core::store::Store;
 

@@ -6,8 +6,8 @@
 use super::rejoin::{CALLS_MAX, call};
 use crate::manager::{Addresses, StoreFeed};
 use crate::transport::Endpoint;
-use crate::trust::write_private_file;
 use futures_util::{StreamExt as _, stream};
+use pki::write_private_file;
 use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};

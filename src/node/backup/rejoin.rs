@@ -3,10 +3,10 @@
 //! A node obeys only a manager's certificate, and only while it has no session with a leader. So a backup that is
 //! restored beside the running cluster cannot take its nodes away.
 
-use super::RestoreError;
 use crate::agent::Records;
 use crate::manager::Addresses;
 use crate::transport::{CONTROL, Endpoint, Expect, Peer, REJOIN, ServeGuard, Stream, TransportError};
+use backup::RestoreError;
 use futures_util::{StreamExt as _, stream};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

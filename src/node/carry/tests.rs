@@ -1,9 +1,9 @@
 //! Carried connections between endpoints on loopback, with real certificates.
 
 use super::*;
+use crate::testing::TestCluster;
 use crate::transport::Refusal;
-use crate::trust::NodeIdentity;
-use crate::trust::testing::TestCluster;
+use pki::NodeIdentity;
 use std::collections::BTreeSet;
 use std::net::UdpSocket;
 use swarm_core::trust::KnownManagers;

@@ -1,11 +1,11 @@
 //! The steps of ACME (RFC 8555). Each may be repeated by another leader, and continues from the state at the CA.
 
 use super::http::Http;
-use crate::trust::{TrustError, route};
 use instant_acme::{
     Account, AccountBuilder, AuthorizationStatus, CertificateIdentifier, ChallengeStatus, ChallengeType, Error,
     ExternalAccountKey, Identifier, Key, NewAccount, NewOrder, Order, OrderStatus, Problem,
 };
+use pki::{TrustError, route};
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 use std::time::Duration;
 use swarm_core::backoff::Backoff;

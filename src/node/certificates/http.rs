@@ -40,7 +40,7 @@ impl Http {
         for root in extra_roots {
             roots.add(CertificateDer::from(root))?;
         }
-        let tls = rustls::ClientConfig::builder_with_provider(crate::trust::tls::provider())
+        let tls = rustls::ClientConfig::builder_with_provider(pki::tls::provider())
             .with_safe_default_protocol_versions()?
             .with_root_certificates(roots)
             .with_no_client_auth();

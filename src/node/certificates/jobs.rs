@@ -2,7 +2,7 @@
 
 use super::acme::Client;
 use super::lego::{self, RunTask};
-use crate::trust::route;
+use pki::route;
 use swarm_core::WallTime;
 use swarm_core::certificate::{Fault, FaultKind, Job, Outcome, Source, Work};
 use swarm_core::model::Secret;
@@ -14,7 +14,7 @@ pub async fn run_job(
     tasks: Option<&RunTask>,
     confirmation: impl Future<Output = Result<String, Fault>>,
 ) -> Outcome {
-    let local = |error: crate::trust::TrustError| Fault::new(FaultKind::Outage, crate::error::chain(&error));
+    let local = |error: pki::TrustError| Fault::new(FaultKind::Outage, crate::error::chain(&error));
     let result = match (&job.source, &job.work) {
         (Source::Secrets { certificate, key }, _) => load(certificate, key, &job.host, now),
         (Source::Internal, Work::Sign(ca)) => route::sign(ca, &job.host, now).map(Outcome::Issued).map_err(local),

@@ -2,9 +2,9 @@
 //!
 //! It gets the cluster's ACME account and a signing request. The certificate's key stays here.
 
-use crate::trust::route;
 use base64::Engine as _;
 use futures_util::future::BoxFuture;
+use pki::route;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! Nodes that were off until their certificates expired.
 
 use super::*;
-use crate::trust::{NodeIdentity, NodeKey, SealingKey, SigningRequest, open_ca};
+use pki::{NodeIdentity, NodeKey, SealingKey, SigningRequest, open_ca};
 use swarm_core::trust::{CertSpec, LABEL_READMIT, Validity};
 
 const DAY_MS: i64 = 24 * 3600 * 1000;

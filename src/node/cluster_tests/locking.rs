@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::node::NodeStatus;
-use crate::trust::UnlockKey;
+use pki::UnlockKey;
 use swarm_core::control::{KeyRotation, update_cluster};
 
 impl Host {

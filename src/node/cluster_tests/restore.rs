@@ -1,9 +1,10 @@
 //! Restoring a backup beside nodes that still run.
 
 use super::*;
-use crate::backup::{Backup, RestoreError, RestoreReport};
+use crate::backup::RestoreReport;
 use crate::member::MemberError;
 use crate::node::RestoreRequest;
+use ::backup::{Backup, RestoreError};
 use swarm_core::store::{Change, Object, Txn};
 
 impl Host {

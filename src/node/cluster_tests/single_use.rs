@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::transport::Endpoint;
-use crate::trust::NodeKey;
+use pki::NodeKey;
 use swarm_core::trust::{TokenSecret, create_single_use_token};
 use wire::pb::trust::{JoinRequest, Joined, joined};
 use wire::{Message as _, Wire as _};

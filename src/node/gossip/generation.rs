@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use swarm_core::WallTime;
 
-use crate::trust::write_private_file;
+use pki::write_private_file;
 
 /// Generations set aside for renewals during this life. A node renews when it was wrongly believed
 /// dead or its addresses change: rarely a thousand times between two starts, and more often than that

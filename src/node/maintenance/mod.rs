@@ -4,8 +4,6 @@
 mod command;
 mod journal;
 
-pub use systemctl::is_shutdown_pending;
-
 use command::Command;
 use futures_util::future::BoxFuture;
 use journal::{Journal, JournalError};

@@ -5,7 +5,7 @@
 
 use super::join::{Issuer, Refusal};
 use super::write::Writer;
-use crate::trust::{PeerIdentity, SigningRequest};
+use pki::{PeerIdentity, SigningRequest};
 use std::time::Duration;
 use swarm_core::WallTime;
 use swarm_core::model::{NodeRole, NodeState, NodeStatus};
@@ -54,7 +54,7 @@ impl Issuer {
     fn proof(&self, view: &View, expired: &[u8], csr_der: &[u8]) -> Result<(PeerIdentity, SigningRequest), Refusal> {
         let cluster = view.cluster().ok_or_else(|| Refusal::invalid("the cluster is not initialized yet"))?;
         let csr = SigningRequest::parse(csr_der).map_err(Refusal::denied)?;
-        let old = crate::trust::tls::issued_for(expired, &csr, &swarm_core::trust::authorities(cluster));
+        let old = pki::tls::issued_for(expired, &csr, &swarm_core::trust::authorities(cluster));
         let old = old.filter(|old| old.cluster == cluster.id && old.node == csr.node());
         Ok((
             old.ok_or_else(|| Refusal::denied("the expired certificate is not this node's, or not of this cluster"))?,

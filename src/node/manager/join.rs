@@ -4,8 +4,8 @@ use super::control::{Answering, failure};
 use super::machine::StoreFeed;
 use super::write::{WriteError, Writer};
 use crate::clock::Clock;
-use crate::trust::client::{ServerNames, server_config};
-use crate::trust::{
+use pki::client::{ServerNames, server_config};
+use pki::{
     ClientRequest, ClientSpec, ClusterCa, PeerIdentity, SealingKey, SigningRequest, TrustError, open_ca, pem, seal_ca,
 };
 use std::net::IpAddr;
@@ -319,7 +319,7 @@ pub fn new_node(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::trust::NodeKey;
+    use pki::NodeKey;
     use swarm_core::model::{AccessScope, ClusterSpec};
     use swarm_core::trust::begin_ca_rotation;
     use swarm_core::{AccessId, ClusterId};

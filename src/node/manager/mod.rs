@@ -34,7 +34,6 @@ pub use controllers::Controllers;
 pub use join::{IssuedClient, Issuer, new_node};
 pub use machine::{News, StoreFeed, StoreMachine};
 pub use measure::ca_certificate;
-pub use pki::{open_ca, seal_ca};
 pub use quota::{StoreFull, Usage};
 pub use raft::Member;
 pub use unlock::seal_unlock_key;

@@ -1,7 +1,7 @@
 //! The key that opens locked managers, as the store has it.
 
 use super::join::Issuer;
-use crate::trust::{SealError, SealingKey, TrustError, UnlockKey};
+use pki::{SealError, SealingKey, TrustError, UnlockKey};
 use swarm_core::Sensitive;
 use swarm_core::model::Cluster;
 

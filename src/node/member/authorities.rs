@@ -3,7 +3,7 @@
 use super::ask::{ask_manager, unexpected};
 use super::{Member, MemberError};
 use crate::disk::DataDir;
-use crate::trust::{NodeIdentity, NodeKey};
+use pki::{NodeIdentity, NodeKey};
 use swarm_core::model::{NodeDescription, NodeRole};
 use swarm_core::trust::CaDigest;
 use wire::pb::control::{reply::Reply, request::Request};

@@ -2,7 +2,7 @@
 
 use super::{Member, MemberError};
 use crate::disk::DataDir;
-use crate::trust::{NodeIdentity, NodeKey};
+use pki::{NodeIdentity, NodeKey};
 use swarm_core::trust::CaDigest;
 use wire::{WireError, pb};
 

@@ -34,10 +34,10 @@ use crate::ports::PortChecker;
 use crate::raft::RaftError;
 use crate::storage::{DataKey, StorageError};
 use crate::transport::{Endpoint, ServeGuard, TransportError};
-use crate::trust::{TrustError, UnlockKey};
 use ask::{ask_leader, unexpected};
 use authorities::described;
 use gossip::Gossip;
+use pki::{TrustError, UnlockKey};
 use rand::Rng;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -86,7 +86,7 @@ pub enum MemberError {
     #[error(transparent)]
     Storage(#[from] StorageError),
     #[error(transparent)]
-    Restore(#[from] crate::backup::RestoreError),
+    Restore(#[from] backup::RestoreError),
     #[error(transparent)]
     Gossip(#[from] crate::gossip::GossipError),
     #[error(transparent)]

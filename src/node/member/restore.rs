@@ -5,7 +5,7 @@
 use super::entry::bind;
 use super::vault::Vault;
 use super::{Member, MemberError};
-use crate::backup::{self, Backup, RestoreError, RestoreReport, recall, rejoin};
+use crate::backup::{RestoreReport, recall, rejoin};
 use crate::disk::{DataDir, DiskError, ManagerKeys, MemberState, random_key};
 use crate::gossip::GOSSIP_PORT;
 use crate::manager::{Issuer, StoreMachine, new_node};
@@ -13,7 +13,8 @@ use crate::node::{NodeContext, RestoreRequest};
 use crate::raft::StateMachine as _;
 use crate::storage::{DataKey, Identity, RaftStorage};
 use crate::transport::Endpoint;
-use crate::trust::{ClusterCa, NodeIdentity, NodeKey, SigningRequest, TrustError, random_bytes};
+use backup::{Backup, RestoreError};
+use pki::{ClusterCa, NodeIdentity, NodeKey, SigningRequest, TrustError, random_bytes};
 use std::net::SocketAddr;
 use swarm_core::consensus::bootstrap_at;
 use swarm_core::model::{Cluster, NodeRole, RaftMember};

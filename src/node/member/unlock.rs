@@ -3,7 +3,7 @@
 use super::{Member, MemberError};
 use crate::disk::DataDir;
 use crate::node::NodeContext;
-use crate::trust::{TrustError, UnlockKey};
+use pki::{TrustError, UnlockKey};
 use swarm_core::store::View;
 use tokio::sync::watch;
 

@@ -6,7 +6,7 @@
 
 use super::MemberError;
 use crate::disk::{DataDir, LockedKeys, ManagerKeys, StoredKeys};
-use crate::trust::{NodeIdentity, PeerIdentity, SealingKey, StoredIdentity, UnlockKey};
+use pki::{NodeIdentity, PeerIdentity, SealingKey, StoredIdentity, UnlockKey};
 
 /// The only one who reads and writes these files while the member runs.
 #[derive(Debug)]

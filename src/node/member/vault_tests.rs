@@ -1,5 +1,5 @@
 use super::*;
-use crate::trust::{ClusterCa, NodeKey, SigningRequest};
+use pki::{ClusterCa, NodeKey, SigningRequest};
 use swarm_core::model::NodeRole;
 use swarm_core::trust::{CertSpec, Validity};
 use swarm_core::{ClusterId, NodeId, Sensitive, WallTime};

@@ -1,5 +1,5 @@
 use super::*;
-use crate::trust::testing::TestCluster;
+use crate::testing::TestCluster;
 
 #[test]
 fn only_an_offset_beyond_the_round_trip_is_skew() {

@@ -23,7 +23,7 @@ use super::error::Refusal;
 use super::runtime::Driver;
 use super::stream::Stream;
 use crate::reserved::Thread;
-use crate::trust::PeerIdentity;
+use pki::PeerIdentity;
 
 /// A handler's future.
 pub type BoxFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;

@@ -41,8 +41,8 @@ mod tests {
     use super::super::CONTROL;
     use super::super::config::{DialTrust, client_config, server_config};
     use super::*;
-    use crate::trust::testing::TestCluster;
-    use crate::trust::tls::SERVER_NAME;
+    use crate::testing::TestCluster;
+    use pki::tls::SERVER_NAME;
 
     #[tokio::test]
     async fn a_handshake_that_waited_too_long_is_shed_and_succeeds_when_retransmitted() {

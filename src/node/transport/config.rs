@@ -12,8 +12,8 @@ use ring::hmac;
 
 use super::conversation::{CONVERSATIONS, Conversation, DISPATCH, ENGINE, IMAGE_TRACKER, LOGS};
 use super::error::TransportError;
-use crate::trust::tls::{self, FailureSlot};
-use crate::trust::{NodeIdentity, TrustError, random_bytes};
+use pki::tls::{self, FailureSlot};
+use pki::{NodeIdentity, TrustError, random_bytes};
 use swarm_core::trust::CaDigest;
 
 /// Streams a peer may have open at once on one connection.

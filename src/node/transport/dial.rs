@@ -16,8 +16,8 @@ use super::config::{DialTrust, client_config};
 use super::conversation::Conversation;
 use super::error::{TransportError, from_connection, from_handshake};
 use super::probe::LastResponse;
-use crate::trust::tls::SERVER_NAME;
-use crate::trust::{PeerError, PeerIdentity};
+use pki::tls::SERVER_NAME;
+use pki::{PeerError, PeerIdentity};
 
 /// How long a node may take to answer the first packet and finish the handshake: several losses on
 /// a LAN, and short enough for a person to wait.

@@ -26,7 +26,7 @@ use super::socket::ClosableSocket;
 use super::stream::Stream;
 use super::tunnel::{self, GossipTunnel};
 use crate::reserved::Thread;
-use crate::trust::{NodeIdentity, PeerIdentity};
+use pki::{NodeIdentity, PeerIdentity};
 
 /// UDP port on which nodes listen for each other.
 pub const QUIC_PORT: u16 = 2377;

@@ -9,7 +9,7 @@ use quinn::{ConnectionError, VarInt};
 use swarm_core::NodeId;
 use swarm_core::trust::ValidityError;
 
-use crate::trust::{PeerError, TrustError};
+use pki::{PeerError, TrustError};
 
 /// Why the other side closed a connection or refused a stream: its code on the wire.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

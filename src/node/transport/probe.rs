@@ -83,7 +83,7 @@ mod tests {
     use super::super::config::{DialTrust, server_config};
     use super::super::dial::{Expect, WELCOME, dial};
     use super::*;
-    use crate::trust::testing::TestCluster;
+    use crate::testing::TestCluster;
     use tokio::sync::oneshot;
 
     #[tokio::test]

@@ -230,7 +230,7 @@ fn a_directory_of_the_image_is_never_renamed_by_its_name_alone() {
 fn what_a_kept_root_holds_outlives_a_reboot_and_its_image() {
     let (_dir, store) = store();
     let image = store.load(&two_layers().docker_save(&["web:2"])[..]).expect("loads").remove(0).image;
-    let root = store.prepare_kept("c1", &image).expect("mounts");
+    let root = store.prepare_as("c1", &image, true, None).expect("mounts");
     fs::write(root.path.join("etc/name"), "mine").expect("write");
     overlay::unmount(&root.path).expect("unmount");
     store.remove("web:2", true).expect("untags");
@@ -369,8 +369,8 @@ fn a_damaged_snapshot_record_affects_one_container_and_keeps_its_mounted_layers(
     let (_dir, store) = store();
     let load = |name: &str| store.load(&one_layer(name).docker_save(&[name])[..]).expect("loads").remove(0).image;
     let (a, b) = (load("a:1"), load("b:1"));
-    let root = store.prepare_kept("damaged", &a).expect("mounts");
-    store.prepare_kept("sound", &b).expect("mounts");
+    let root = store.prepare_as("damaged", &a, true, None).expect("mounts");
+    store.prepare_as("sound", &b, true, None).expect("mounts");
     fs::write(root.path.with_file_name("snapshot.json"), "{").expect("damage");
     let store = reopen(store);
     store.remount("sound").expect("is unaffected");

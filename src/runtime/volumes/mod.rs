@@ -262,18 +262,8 @@ impl Volumes {
     /// Copies what the image has at `target` into an empty volume, with owners, modes and attributes. `rootfs` is
     /// the container's root directory. Nothing happens if the volume has content, if the image lacks the directory, or if
     /// the volume has a file system of its own that is `in_use`.
+    /// If the root is mounted with `ids`, the volume still gets the image's owners.
     pub async fn populate(
-        &self,
-        name: &str,
-        rootfs: &Path,
-        target: &Path,
-        in_use: impl FnOnce(&Path) -> bool + Send + 'static,
-    ) -> Result<()> {
-        self.populate_mapped(name, rootfs, target, IdMap(None), in_use).await
-    }
-
-    /// As [`Self::populate`], from a root that is mounted with `ids`. The volume gets the image's owners all the same.
-    pub async fn populate_mapped(
         &self,
         name: &str,
         rootfs: &Path,
@@ -414,13 +404,13 @@ mod tests {
         std::fs::set_permissions(&source, std::fs::Permissions::from_mode(0o750)).expect("chmod");
         std::os::unix::fs::chown(source.join("sub/file"), Some(1000), Some(1001)).expect("chown");
         let data = volumes.create("v", BTreeMap::new(), BTreeMap::new()).await.expect("create").mountpoint;
-        volumes.populate("v", &rootfs, Path::new("/srv/data"), |_| false).await.expect("populate");
+        volumes.populate("v", &rootfs, Path::new("/srv/data"), IdMap(None), |_| false).await.expect("populate");
         let meta = data.join("sub/file").metadata().expect("copied");
         assert_eq!((meta.uid(), meta.gid(), meta.nlink()), (1000, 1001, 2));
         assert_eq!(data.metadata().expect("meta").mode() & 0o777, 0o750);
         assert_eq!(std::fs::read_link(data.join("link")).expect("a link"), Path::new("/etc/passwd"));
         std::fs::write(source.join("sub/file"), "two").expect("write");
-        volumes.populate("v", &rootfs, Path::new("/srv/data"), |_| false).await.expect("again");
+        volumes.populate("v", &rootfs, Path::new("/srv/data"), IdMap(None), |_| false).await.expect("again");
         assert_eq!(std::fs::read_to_string(data.join("sub/file")).expect("read"), "one");
     }
 
@@ -431,7 +421,7 @@ mod tests {
         std::fs::create_dir(&rootfs).expect("mkdir");
         std::os::unix::fs::symlink("/etc", rootfs.join("data")).expect("symlink");
         let data = volumes.create("v", BTreeMap::new(), BTreeMap::new()).await.expect("create").mountpoint;
-        volumes.populate("v", &rootfs, Path::new("/data"), |_| false).await.expect("populate");
+        volumes.populate("v", &rootfs, Path::new("/data"), IdMap(None), |_| false).await.expect("populate");
         assert_eq!(std::fs::read_dir(data).expect("read").count(), 0);
     }
 

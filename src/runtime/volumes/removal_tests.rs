@@ -22,7 +22,10 @@ fn the_lock_stays_with_the_work_of_a_caller_that_gave_up() {
         let mut unlocked = Vec::new();
         for (call, future) in [
             ("create", create(&volumes).map(drop).boxed_local()),
-            ("populate", volumes.populate("v", &volumes.dir, Path::new("/none"), |_| false).map(drop).boxed_local()),
+            (
+                "populate",
+                volumes.populate("v", &volumes.dir, Path::new("/none"), IdMap(None), |_| false).map(drop).boxed_local(),
+            ),
             ("remove", volumes.remove("v").map(drop).boxed_local()),
         ] {
             let (release, released) = mpsc::channel::<()>();

@@ -45,13 +45,7 @@ pub struct DaemonArgs {
     #[arg(long, value_name = "DIR", default_value = "/run/swarm", env = "SWARM_RUN_DIR")]
     pub run_dir: PathBuf,
     /// Address to serve the API on: unix://PATH, tcp://HOST:PORT or fd:// (repeatable)
-    #[arg(
-        short = 'H',
-        long = "host",
-        alias = "socket",
-        value_name = "ADDRESS",
-        default_value = DEFAULT_HOST
-    )]
+    #[arg(short = 'H', long = "host", value_name = "ADDRESS", default_value = DEFAULT_HOST)]
     pub hosts: Vec<String>,
     /// Group whose members may use the Unix socket [default: swarm, if that group exists]
     #[arg(short = 'G', long, value_name = "GROUP")]

@@ -262,7 +262,7 @@ async fn serve(
     background.spawn("image-holds", ports.clone(), api::release_images_after_leaving);
     background.spawn("staged-binaries", installation, upgrade::Installation::expire_staged);
     let doors = listener::Identified::new(doors);
-    let api = api::serve_with_page(doors, connections(carried), ports, crate::DASHBOARD, audit, stop.clone());
+    let api = api::serve(doors, connections(carried), ports, crate::DASHBOARD, audit, stop.clone());
     let api = node.tasks().spawn_essential("api", &stop, api);
     node.tasks().spawn_with_state("reload", &stop, (reloader, engine.images.clone()), |mut state| async move {
         let (reloader, images) = &mut *state;

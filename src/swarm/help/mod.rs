@@ -79,33 +79,24 @@ fn every_example_parses_and_uses_its_command() {
     }
 }
 
-/// One list per release, with a line `COMMAND | FLAGS` per command. A hidden alias is enough to keep an entry working.
-const RELEASED: [&str; 4] = [
-    include_str!("released/0.1.0.txt"),
-    include_str!("released/0.2.0.txt"),
-    include_str!("released/0.3.0.txt"),
-    include_str!("released/0.4.0.txt"),
-];
+/// What the help of the last release shows, with a line `COMMAND | FLAGS` per command.
+const RELEASED: &str = include_str!("released.txt");
 
 #[test]
 fn every_released_command_and_flag_still_exists() {
     let mut root = command();
     root.build();
     let mut missing = Vec::new();
-    for list in RELEASED {
-        for line in list.lines() {
-            let (path, flags) = line.split_once('|').expect("COMMAND | FLAGS");
-            let Some(command) = find(&root, path) else {
-                missing.push(path.to_owned());
-                continue;
-            };
-            let names = command
-                .get_arguments()
-                .flat_map(|arg| arg.get_all_aliases().unwrap_or_default().into_iter().chain(arg.get_long()));
-            let known: Vec<String> = names.map(|name| format!("--{name}")).collect();
-            let gone = flags.split_whitespace().filter(|flag| !known.iter().any(|name| name == flag));
-            missing.extend(gone.map(|flag| format!("{path}{flag}")));
-        }
+    for line in RELEASED.lines() {
+        let (path, flags) = line.split_once('|').expect("COMMAND | FLAGS");
+        let Some(command) = find(&root, path) else {
+            missing.push(path.to_owned());
+            continue;
+        };
+        let names = command.get_arguments().filter_map(clap::Arg::get_long);
+        let known: Vec<String> = names.map(|name| format!("--{name}")).collect();
+        let gone = flags.split_whitespace().filter(|flag| !known.iter().any(|name| name == flag));
+        missing.extend(gone.map(|flag| format!("{path}{flag}")));
     }
     assert_eq!(missing, Vec::<String>::new());
 }

@@ -2,7 +2,7 @@
 
 use super::survey;
 use crate::Ports;
-use crate::backend::{Collected, Failure, Garbage};
+use crate::backend::{Collected, Failure};
 use crate::handlers::services::decide_and_submit;
 use crate::server::request::{Call, Outcome, ok};
 use api_types::warnings::Warnings;
@@ -10,6 +10,7 @@ use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use swarm_core::image::collect::{Collector, Stored};
+use swarm_core::image::protocol::Garbage;
 use swarm_core::store::{Store, View};
 use swarm_core::warning::WarningCode;
 use swarm_core::{NodeId, feature, image};

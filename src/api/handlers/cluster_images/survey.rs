@@ -1,11 +1,12 @@
 //! Sends nodes what they hold, gathers their reports, and has them remove images.
 
 use crate::Ports;
-use crate::backend::{Collected, Failure, Garbage, ImageReport};
+use crate::backend::{Collected, Failure};
 use crate::executors::images;
 use crate::peer::fan_out;
 use std::collections::{BTreeMap, BTreeSet};
 use swarm_core::NodeId;
+use swarm_core::image::protocol::{Garbage, ImageReport};
 use swarm_core::image::survey::holdings;
 use swarm_core::store::View;
 

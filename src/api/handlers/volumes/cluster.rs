@@ -1,6 +1,6 @@
 //! `/cluster-volumes`, beyond the Engine API: which node holds each named volume, and moving, adopting and releasing them.
 
-use crate::backend::{Failure, Inventory, VolumeCopy};
+use crate::backend::Failure;
 use crate::handlers::services::decide_and_submit;
 use crate::peer::fan_out;
 use crate::peer::volumes::volumes_of;
@@ -19,6 +19,7 @@ use swarm_core::copies::CopyState;
 use swarm_core::model::{CopyContent, CopyStamp, MovePhase, NodeState, Volume};
 use swarm_core::store::View;
 use swarm_core::volume_move::plan;
+use swarm_core::volume_move::{Inventory, VolumeCopy};
 use swarm_core::warning::{Warning, WarningCode};
 use swarm_core::{NodeId, VolumeId, feature, volume};
 

@@ -3,7 +3,7 @@
 //! It is served only on connections that managers open to a node, never to API clients.
 
 use super::archive::import_id;
-use crate::backend::{Archive, Arrival, Failure, VolumeData};
+use crate::backend::{Archive, Failure, VolumeData};
 use crate::handlers::images::upload;
 use crate::peer::client::{from_json, to_json};
 use crate::server::drain::hear_out;
@@ -13,6 +13,7 @@ use axum::body::Body;
 use axum::http::StatusCode;
 use axum::response::IntoResponse as _;
 use std::sync::Arc;
+use swarm_core::volume_move::Arrival;
 use tokio_util::sync::CancellationToken;
 
 /// The first step of every handler below.

@@ -26,7 +26,6 @@ const DOCKER_HOST_VARIABLES: [&str; 4] = ["DOCKER_HOST", "DOCKER_TLS", "DOCKER_T
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Tool {
-    #[value(alias = "docker")]
     Buildx,
     Podman,
     Buildah,

@@ -24,7 +24,7 @@ const KEYS: [(&str, &str); 7] = [
 pub struct RouteChanges {
     /// Add an HTTP route, written as for "service create --route", or change the given settings of an existing one
     /// (repeatable)
-    #[arg(long, alias = "route", value_name = "HOST[/PATH][:PORT]")]
+    #[arg(long, value_name = "HOST[/PATH][:PORT]")]
     route_add: Vec<String>,
     /// Remove an HTTP route, HOST[/PATH] (repeatable)
     #[arg(long, value_name = "ROUTE")]

@@ -269,11 +269,6 @@ impl Subject<'_> {
         Ok((record.node, current))
     }
 
-    /// Whether one freeze backs up both.
-    pub fn is_frozen_with(&self, view: &View, other: &Self) -> bool {
-        other.is_among(self.target.id, &self.companions(view))
-    }
-
     /// The volumes that tasks mount together with this one, if it is frozen. That also holds while there is no task,
     /// since one could start between two backups.
     pub(super) fn companions(&self, view: &View) -> Vec<String> {

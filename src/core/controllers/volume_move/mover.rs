@@ -411,7 +411,7 @@ impl Job {
                 }
             }
             Step::Finish => {
-                let finish = |name: &str| control::finish_move_with(view, name, delivered(name).as_ref(), now.leader);
+                let finish = |name: &str| control::finish_move(view, name, delivered(name).as_ref(), now.leader);
                 return commit(plan, effects, finish);
             }
         }

@@ -21,11 +21,6 @@ use crate::{NodeId, feature, volume};
 use standing::{Located, given_up, has_recorded_disk, is_from_snapshot, report, share_address};
 use std::sync::Arc;
 
-/// Whether the copy with this stamp on `node` is [`Standing::Restored`].
-pub fn is_abandoned_restore(view: &View, record: &Volume, node: NodeId, stamp: &CopyStamp) -> bool {
-    standings(view, record).any(|(at, copy, standing)| (at, &copy.stamp, standing) == (node, stamp, Standing::Restored))
-}
-
 /// Whether the copy was released, replaced by an adoption or a restore, or is a clone.
 pub fn is_given_up(view: &View, name: &str, node: NodeId, copy: &HeldCopy) -> bool {
     given_up(view, name, (node, copy)).is_some()

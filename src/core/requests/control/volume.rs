@@ -153,12 +153,8 @@ pub fn begin_cutover(view: &View, name: &str, now: WallTime) -> Result<Txn, Refu
 }
 
 /// Makes the target the volume's home. The caller has copied all data since `view` showed the volume idle.
-pub fn finish_move(view: &View, name: &str, now: WallTime) -> Result<Txn, Refusal> {
-    finish_move_with(view, name, None, now)
-}
-
-/// As [`finish_move`], of a move that has given the target's copy this stamp.
-pub fn finish_move_with(view: &View, name: &str, stamp: Option<&CopyStamp>, now: WallTime) -> Result<Txn, Refusal> {
+/// `stamp` is the one that the move has given the target's copy.
+pub fn finish_move(view: &View, name: &str, stamp: Option<&CopyStamp>, now: WallTime) -> Result<Txn, Refusal> {
     let (old, moving) = moving(view, name, MovePhase::Cutover)?;
     if !volume::is_ready_for_cutover(view, name) {
         return not_now(format!("volume {name} is still in use on {}", view.node_name(old.node)));

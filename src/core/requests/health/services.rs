@@ -48,10 +48,6 @@ pub(crate) fn of_service(
         .caused_by(node.as_deref())
 }
 
-pub fn oom_remedy(service: &Service) -> String {
-    oom_advice(service).text
-}
-
 pub(crate) fn oom_advice(service: &Service) -> Remedy {
     advise!("raise its memory limit or make it use less; {} shows the usage", Advice::service_top(&service.spec.name))
 }

@@ -9,7 +9,7 @@ use swarm_core::trust::KnownManagers;
 use tokio::runtime::Runtime;
 
 use super::*;
-use crate::trust::testing::now;
+use crate::testing::now;
 
 /// A server in its own runtime. Ending the runtime ends the server as SIGKILL would: no packet
 /// says goodbye.

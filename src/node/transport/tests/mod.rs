@@ -11,8 +11,8 @@ use bytes::Bytes;
 use swarm_core::NodeId;
 
 use super::*;
-use crate::trust::NodeIdentity;
-use crate::trust::testing::TestCluster;
+use crate::testing::TestCluster;
+use pki::NodeIdentity;
 
 /// Long enough on a loaded machine, short enough to fail a test that hangs.
 const WITHIN: Duration = Duration::from_secs(10);

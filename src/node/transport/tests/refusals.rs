@@ -7,10 +7,10 @@ use swarm_core::trust::{CaDigest, Validity, ValidityError};
 use swarm_core::{ClusterId, WallTime};
 
 use super::*;
+use crate::testing::now;
 use crate::transport::config::DialTrust;
 use crate::transport::dial::dial;
-use crate::trust::PeerError;
-use crate::trust::testing::now;
+use pki::PeerError;
 
 fn at(offset_secs: i64) -> WallTime {
     WallTime(now().0 + offset_secs * 1000)
@@ -168,7 +168,7 @@ async fn an_address_that_does_not_answer_is_unreachable_and_then_fails_fast() {
 async fn a_quic_server_of_something_else_is_not_a_swarm_node() {
     let cluster = TestCluster::new(1);
     let identity = cluster.manager(10);
-    let tls = crate::trust::tls::server_config(&identity, &[b"h3"]).unwrap();
+    let tls = pki::tls::server_config(&identity, &[b"h3"]).unwrap();
     let crypto = quinn::crypto::rustls::QuicServerConfig::try_from(tls).unwrap();
     let config = quinn::ServerConfig::with_crypto(std::sync::Arc::new(crypto));
     let other = quinn::Endpoint::server(config, "127.0.0.1:0".parse().unwrap()).unwrap();

@@ -103,12 +103,6 @@ impl ImageStore {
         self.prepare_as(container_id, image, false, None)
     }
 
-    /// As [`Self::prepare`], for a container that is started again after the host was: what it has written stays until
-    /// its root is released. See [`Self::remount`].
-    pub fn prepare_kept(&self, container_id: &str, image: &Image) -> Result<Rootfs> {
-        self.prepare_as(container_id, image, true, None)
-    }
-
     /// The root of a container that was prepared to be kept, mounted again if the host restarted meanwhile; its image may
     /// be gone. Blocks.
     /// Errors: [`ImageError::NotFound`] when none was prepared, [`ImageError::Damaged`].
@@ -121,7 +115,8 @@ impl ImageStore {
         self.inner.mount_snapshot(&meta, true)
     }
 
-    /// [`Self::prepare`] or [`Self::prepare_kept`]. With a pool the root is ID-mapped to a free range of it, which stays
+    /// As [`Self::prepare`]. What a `kept` root has written stays across reboots until it is released; see
+    /// [`Self::remount`]. With a pool the root is ID-mapped to a free range of it, which stays
     /// allocated until the root is released.
     pub fn prepare_as(&self, container_id: &str, image: &Image, kept: bool, pool: Option<Pool>) -> Result<Rootfs> {
         check_id(container_id)?;

@@ -3,8 +3,8 @@
 use super::addresses;
 use super::cluster::node_error;
 use api::backend::{Failure, RestoreReport, RestoreRequest};
+use backup::{Backup, RestoreError};
 use engine::backend::blocking;
-use node::backup::{Backup, RestoreError};
 use node::node::{MemberStatus, Node};
 use swarm_core::{Sensitive, WallTime};
 

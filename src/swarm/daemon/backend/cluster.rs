@@ -14,7 +14,7 @@ use node::clock::Clock;
 use node::manager::{Issuer, News, WriteError, Writer};
 use node::node::{MemberStatus, Node, NodeError};
 use node::transport::QUIC_PORT;
-use node::trust::NotAnUnlockKey;
+use pki::NotAnUnlockKey;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;

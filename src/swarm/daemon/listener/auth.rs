@@ -3,7 +3,7 @@
 use super::{Connection, Secured, Settings, browser, tcp::Places};
 use api::Caller;
 use bytes::{Bytes, BytesMut};
-use node::trust::ClientIdentity;
+use pki::ClientIdentity;
 use std::io;
 use swarm_core::trust::{AccessKey, Credential};
 use tokio::io::{AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};

@@ -2,7 +2,7 @@
 
 use api::Caller;
 use api::browser::{Page, SESSION_PATH, TLS_COOKIE, split_host};
-use node::trust::client::ServerNames;
+use pki::client::ServerNames;
 use std::net::IpAddr;
 use std::sync::Arc;
 use tokio_rustls::rustls::client::verify_server_name;

@@ -8,7 +8,7 @@ use super::{Names, Reception, Settings};
 use cli::tls::ALPN;
 use nix::ifaddrs::getifaddrs;
 use node::node::{MemberStatus, Node, NodeStatus};
-use node::trust::client::{SERVING_LIFETIME, ServerNames};
+use pki::client::{SERVING_LIFETIME, ServerNames};
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;

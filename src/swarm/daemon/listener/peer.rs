@@ -34,7 +34,7 @@ impl Identified {
             }
             Connection::Tls(secured) => {
                 let (tcp, tls) = secured.stream.get_ref();
-                let subject = tls.peer_certificates().and_then(|chain| node::trust::client::subject(chain.first()?));
+                let subject = tls.peer_certificates().and_then(|chain| pki::client::subject(chain.first()?));
                 let user = subject.map(|name| User { kind: UserKind::Certificate, name, login: String::new() });
                 Peer { user: user.unwrap_or_default(), address: tcp.peer_addr().ok().map(|address| address.ip()) }
             }

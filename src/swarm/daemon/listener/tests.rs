@@ -2,8 +2,8 @@ use super::*;
 use api::Caller;
 use cli::client::endpoint::{Endpoint, Host, Io};
 use cli::tls::{self, Pair};
-use node::trust::client::{ServerNames, server_config};
-use node::trust::{ClientRequest, ClientSpec, ClusterCa, NodeKey, SigningRequest, pem};
+use pki::client::{ServerNames, server_config};
+use pki::{ClientRequest, ClientSpec, ClusterCa, NodeKey, SigningRequest, pem};
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
 };

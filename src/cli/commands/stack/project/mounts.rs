@@ -11,12 +11,13 @@ use super::deployed::Deployed;
 use super::warnings::{self, abridged};
 use crate::error::{CliError, Result};
 use crate::json::{flag, text};
-use compose::{LocalMount, MountChoice, Stack};
+use compose::{LocalMount, Stack};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use swarm_core::model::MountChoice;
 use swarm_core::model::*;
 use swarm_core::warning::{Warning, WarningCode};
 

@@ -106,7 +106,7 @@ impl Shop {
                     self.world.apply(&control::begin_cutover(&view, name, now).unwrap());
                     let view = self.world.view();
                     self.world
-                        .apply(&control::finish_move_with(&view, name, Some(&one.restored(&view, name)), now).unwrap());
+                        .apply(&control::finish_move(&view, name, Some(&one.restored(&view, name)), now).unwrap());
                 }
             }
         }

@@ -258,10 +258,10 @@ fn a_move_stops_the_task_only_for_the_cutover() {
     assert_eq!(runs_on(&world, db), 1);
     world.apply(&control::begin_cutover(&world.view(), "data", world.now).unwrap());
     world.settle();
-    assert!(control::finish_move(&world.view(), "data", world.now).is_err(), "the task is still stopping");
+    assert!(control::finish_move(&world.view(), "data", None, world.now).is_err(), "the task is still stopping");
     assert!(world.wait(MINUTE, |view| volume::is_idle(view, "data")));
     assert_eq!(reason(&world, db), "waiting for volume data, which is being moved to host3");
-    world.apply(&control::finish_move(&world.view(), "data", world.now).unwrap());
+    world.apply(&control::finish_move(&world.view(), "data", None, world.now).unwrap());
     world.settle();
     assert_eq!(runs_on(&world, db), 3);
     assert_eq!(world.view().volume_by_name("data").unwrap().stale, [NodeId(1)]);

@@ -1,7 +1,7 @@
 //! The promotions that would follow the loss of hosts. A dry run has no dispatcher and no mover, so their writes are made here.
 
 use super::super::Rehearsal;
-use crate::control::volume::finish_move_with;
+use crate::control::volume::finish_move;
 use crate::model::{CopyContent, Disk, HeldCopy, TaskState, TaskStatus};
 use crate::standby::{self, Group, promotion};
 use crate::store::{Change, Txn};
@@ -41,7 +41,7 @@ fn promote_group(rehearsal: &mut Rehearsal, group: &Group, now: WallTime, wait: 
     for name in &group.names {
         let view = rehearsal.view();
         let (stamp, mut disk) = (plan.restored(&view, name), Disk::clone(view.disk(copy.node)?));
-        let mut txn: Txn = finish_move_with(&view, name, Some(&stamp), now).ok()?;
+        let mut txn: Txn = finish_move(&view, name, Some(&stamp), now).ok()?;
         disk.copies.insert(name.clone(), HeldCopy { stamp, content: CopyContent::Data, disowned: false });
         txn.changes.push(Change::Replace(disk.into()));
         rehearsal.apply(&txn).ok()?;

@@ -6,7 +6,7 @@ use swarm_core::model::NodeRole;
 use swarm_core::trust::{CertSpec, Validity};
 use swarm_core::{ClusterId, NodeId, WallTime};
 
-use super::{ClusterCa, NodeIdentity, NodeKey, SigningRequest};
+use pki::{ClusterCa, NodeIdentity, NodeKey, SigningRequest};
 
 /// A CA and the cluster it is of.
 pub(crate) struct TestCluster {
