@@ -1,9 +1,8 @@
-//! The one reader of passphrases, passwords and tokens. It returns what an editor shows, whatever encoding, byte order
-//! mark and line ends the editor has saved.
+//! The one reader of passphrases, passwords and tokens. It returns what an editor shows, whatever byte order mark and
+//! line ends the editor has saved.
 
 use crate::error::{CliError, Result};
 use std::fmt::Display;
-use std::io::{self, BufRead};
 
 /// The text without its final line ends. Spaces stay, because another system's password may end with one. `source` names
 /// the file or the variable in an error, which repeats nothing of the content.
@@ -29,28 +28,17 @@ pub fn variable(name: &str) -> Result<Option<String>> {
     }
 }
 
-/// Reads no further than the end of the first line.
-pub fn first_line(mut input: impl BufRead) -> io::Result<Vec<u8>> {
-    let mut line = Vec::new();
-    input.read_until(b'\n', &mut line)?;
-    // In little-endian UTF-16, a line feed has a second byte.
-    if matches!(line[..], [0xff, 0xfe, .., b'\n'] | [_, 0, .., b'\n']) {
-        input.read_until(0, &mut line)?;
-    }
-    Ok(line)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn every_way_of_saving_gives_the_text_that_the_editor_shows() {
-        for text in ["pass wörd", "pass wörd\r", "pass wörd \r\n\r\n", "\u{feff}pass wörd\r\n"] {
-            let utf16 = |bytes: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(bytes).collect::<Vec<u8>>();
-            for saved in [text.as_bytes().to_vec(), utf16(u16::to_le_bytes), utf16(u16::to_be_bytes)] {
+        for text in ["pass wörd", "pass wörd\r", "pass wörd \r\n\r\n"] {
+            let marked = format!("\u{feff}{text}");
+            let utf16 = |bytes: fn(u16) -> [u8; 2]| marked.encode_utf16().flat_map(bytes).collect::<Vec<u8>>();
+            for saved in [text.into(), marked.clone().into(), utf16(u16::to_le_bytes), utf16(u16::to_be_bytes)] {
                 assert_eq!(token(&saved, "file").unwrap(), "pass wörd", "{saved:?}");
-                assert_eq!(token(&first_line(&saved[..]).unwrap(), "input").unwrap(), "pass wörd", "{saved:?}");
             }
         }
         assert_eq!(password(b" a \r\n", "file").unwrap(), " a ");

@@ -82,7 +82,7 @@ pub use project::project_name;
 pub use report::{ComposeError, Note, Warning};
 pub use stack::{Attachment, FileUse, Lookup, Stack, StackService, UnknownName};
 pub use standby::Standbys;
-pub use text::{NotText, decode, lookalike};
+pub use text::{decode, lookalike};
 pub use words::split_like_compose;
 
 use differences::Cached;

@@ -127,7 +127,7 @@ pub(crate) type Variable = (String, Option<String>);
 /// `export` may stand before a name. The error has the line's number and what is wrong.
 pub(crate) fn env_file(text: &str) -> Result<Vec<Variable>, (usize, String)> {
     let mut variables = Vec::new();
-    for (index, line) in text.trim_start_matches('\u{feff}').lines().enumerate() {
+    for (index, line) in text.lines().enumerate() {
         let line = line.trim_start();
         if line.is_empty() || line.starts_with('#') {
             continue;

@@ -17,7 +17,7 @@ pub mod state;
 
 // Code names a module by its short path, without the directory.
 pub use agent::{standalone, worker};
-pub use base::{backoff, database_files, error, ids, platform, sensitive, time, units, warning};
+pub use base::{backoff, database_files, error, ids, platform, sensitive, text, time, units, warning};
 pub use cluster::{consensus, membership, trust};
 pub use controllers::{
     autoscale, backup, canary, certificate, controller, distribution, image, maintenance, managers, monitor, notify,

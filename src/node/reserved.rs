@@ -39,7 +39,10 @@ impl Reserved {
         let (report, built) = std::sync::mpsc::channel();
         std::thread::Builder::new().name(self.name.to_owned()).spawn(move || {
             // On Linux, the nice value belongs to the thread.
-            if let Err(error) = rustix::process::nice(self.nice) {
+            nix::errno::Errno::clear();
+            // SAFETY: the call takes and returns plain numbers.
+            if unsafe { libc::nice(self.nice) } == -1 && nix::errno::Errno::last_raw() != 0 {
+                let error = io::Error::last_os_error();
                 tracing::debug!(thread = self.name, %error, "cannot raise a thread's priority");
             }
             match Builder::new_current_thread().enable_all().build() {

@@ -53,9 +53,9 @@ pub enum Unusable {
 }
 
 /// The labels and contents of the PEM blocks whose label ends with `kind`. It accepts what editors and tools make of
-/// such files: text around the blocks, any line ends and indentation or none, `\n` escapes, and UTF-16.
+/// such files: text around the blocks, any line ends and indentation or none, and `\n` escapes.
 fn blocks(file: &[u8], kind: &str) -> Result<Vec<(String, Vec<u8>)>, Unusable> {
-    let text = String::from_utf8_lossy(file).replace('\0', "").replace("\\r", "").replace("\\n", "");
+    let text = swarm_core::text::decode_lossy(file).replace("\\r", "").replace("\\n", "");
     let labelled = text.split("-----BEGIN ").skip(1).map(|block| block.split_once("-----").unwrap_or((block, "")));
     let decode = |(label, rest): (&str, &str)| {
         let (body, _) = rest.split_once("-----END ").ok_or(Unusable::Damaged)?;

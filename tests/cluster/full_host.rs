@@ -1,9 +1,9 @@
 //! A request costs what its answer needs, however many containers and volumes the host has.
 
 use crate::harness::{Cluster, Probe as _, SOON};
+use nix::sys::inotify::{AddWatchFlags, InitFlags, Inotify};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use rustix::fs::inotify::{self, CreateFlags, WatchFlags};
 use std::path::PathBuf;
 
 const OTHERS: usize = 5;
@@ -11,15 +11,12 @@ const REQUESTS: usize = 20;
 
 /// How often one request opens each of the files, rounded down. The daemon's periodic work opens them far less often.
 fn opens(files: &[PathBuf], request: impl Fn()) -> usize {
-    let watcher = inotify::init(CreateFlags::NONBLOCK).expect("inotify");
+    let watcher = Inotify::init(InitFlags::IN_NONBLOCK).expect("inotify");
     for file in files {
-        inotify::add_watch(&watcher, file, WatchFlags::OPEN)
-            .unwrap_or_else(|error| panic!("{}: {error}", file.display()));
+        watcher.add_watch(file, AddWatchFlags::IN_OPEN).unwrap_or_else(|error| panic!("{}: {error}", file.display()));
     }
     (0..REQUESTS).for_each(|_| request());
-    let mut buffer = [std::mem::MaybeUninit::uninit(); 4096];
-    let mut events = inotify::Reader::new(watcher, &mut buffer);
-    std::iter::from_fn(|| events.next().ok().map(drop)).count() / (REQUESTS * files.len())
+    std::iter::from_fn(|| watcher.read_events().ok()).flatten().count() / (REQUESTS * files.len())
 }
 
 #[test]

@@ -87,6 +87,7 @@ const IMPORTS: [Imports; 20] = [
             "sha2",
             "base64",
             "hex",
+            "encoding_rs",
             "idna",
             "time",
             "croner",
@@ -102,7 +103,12 @@ const IMPORTS: [Imports; 20] = [
     },
     Imports { name: "helper", ours: &[], never: &[], only: Some(&["libc", "nix", "tokio"]) },
     Imports { name: "fsutil", ours: &[], never: &[], only: Some(&[]) },
-    Imports { name: "compose", ours: &["core"], never: &[], only: Some(&["base64", "thiserror", "saphyr-parser"]) },
+    Imports {
+        name: "compose",
+        ours: &["core"],
+        never: &[],
+        only: Some(&["base64", "strsim", "thiserror", "saphyr-parser"]),
+    },
     Imports {
         name: "wire",
         ours: &["core"],
@@ -210,7 +216,7 @@ fn every_crate_of_src_is_in_the_import_table() {
 }
 
 /// The lowest modules of core, in order. Each may use those before it, and every other module may use them all.
-const CORE_BASE: [&str; 7] = ["sensitive", "time", "ids", "platform", "codes", "warning", "model"];
+const CORE_BASE: [&str; 8] = ["sensitive", "text", "time", "ids", "platform", "codes", "warning", "model"];
 
 /// Every other module of core, and what it may use beside [`CORE_BASE`].
 const CORE_IMPORTS: &[(&str, &[&str])] = &[

@@ -15,19 +15,20 @@ use std::sync::OnceLock;
 /// When it cannot be read, or is no JSON.
 pub fn read() -> Result<Option<(PathBuf, Value)>> {
     let Some(path) = path() else { return Ok(None) };
-    let text = match std::fs::read_to_string(&path) {
-        Ok(text) => text,
+    let bytes = match std::fs::read(&path) {
+        Ok(bytes) => bytes,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(CliError::file("read", &path, &error)),
     };
-    let config = parse(&text)
+    let config = parse(&bytes)
         .map_err(|error| CliError::usage(format!("{} is not a valid Docker config file: {error}", path.display())))?;
     Ok(Some((path, config)))
 }
 
 /// An empty file is an empty configuration. The keys about credentials match in any letter case, as in Docker.
-fn parse(text: &str) -> serde_json::Result<Value> {
-    let text = text.trim_start_matches('\u{feff}').trim();
+fn parse(bytes: &[u8]) -> serde_json::Result<Value> {
+    let text = swarm_core::text::decode_lossy(bytes);
+    let text = text.trim();
     let mut config: Value = serde_json::from_str(if text.is_empty() { "{}" } else { text })?;
     respell(&mut config, &["auths", "credsStore", "credHelpers"]);
     for entry in config.get_mut("auths").and_then(Value::as_object_mut).into_iter().flat_map(Map::values_mut) {
@@ -137,9 +138,10 @@ mod tests {
 
     #[test]
     fn credentials_are_read_in_any_letter_case() {
-        let config = parse("\u{feff}{\"Auths\": {\"Reg\": {\"AUTH\": \"x\"}}, \"credsstore\": \"pass\"}\r\n").ok();
+        let config =
+            parse("\u{feff}{\"Auths\": {\"Reg\": {\"AUTH\": \"x\"}}, \"credsstore\": \"pass\"}\r\n".as_bytes()).ok();
         assert_eq!(config, Some(json!({ "auths": { "Reg": { "auth": "x" } }, "credsStore": "pass" })));
-        assert_eq!(parse("\n").ok(), Some(json!({})));
+        assert_eq!(parse(b"\n").ok(), Some(json!({})));
     }
 
     #[test]

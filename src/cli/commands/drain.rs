@@ -101,8 +101,10 @@ async fn watch(client: &Client, id: &str, name: &str, timeout: Duration, board: 
             (left_before, changed) = (left.len(), Instant::now());
         } else if !timeout.is_zero() && changed.elapsed() >= timeout {
             let (task, why) = lines.iter().next().map_or(("", ""), |(task, why)| (task, why));
-            let message =
-                format!("no progress in draining {name} for {}: {task}: {why}", humantime::format_duration(timeout));
+            let message = format!(
+                "no progress in draining {name} for {}: {task}: {why}",
+                swarm_core::units::format_duration(timeout)
+            );
             return Err(CliError::hinted(
                 message,
                 format!("the drain continues; check it with \"swarm node ps {name}\""),

@@ -24,8 +24,9 @@ const LINE_BYTES_MAX: u64 = 64 << 10;
 /// Asks for a line, without its end.
 pub fn line(question: &str) -> Result<String> {
     eprint!("{question}");
-    let read = crate::secret_text::first_line(std::io::stdin().lock().take(LINE_BYTES_MAX));
-    let answer = read.map_err(|error| CliError::usage(format!("cannot read from standard input: {error}")))?;
+    let mut answer = Vec::new();
+    let read = std::io::stdin().lock().take(LINE_BYTES_MAX).read_until(b'\n', &mut answer);
+    read.map_err(|error| CliError::usage(format!("cannot read from standard input: {error}")))?;
     crate::secret_text::password(&answer, "standard input")
 }
 

@@ -115,7 +115,7 @@ fn words_keep_what_quotes_protect_and_refuse_open_ones() {
 
 #[test]
 fn lines_of_environment_files_are_literal() {
-    let read = words::env_file("\u{feff}A=1\n # note\n\n  B='x' $Y\nC\r\nD=\n").unwrap();
+    let read = words::env_file("A=1\n # note\n\n  B='x' $Y\nC\r\nD=\n").unwrap();
     let wanted = [("A", Some("1")), ("B", Some("'x' $Y")), ("C", None), ("D", Some(""))];
     assert_eq!(read, wanted.map(|(name, value)| (name.to_owned(), value.map(str::to_owned))));
     assert_eq!(words::env_file("A=1\nno name=1\n").unwrap_err().0, 2);

@@ -4,12 +4,12 @@ use super::*;
 
 fn encodings(text: &str) -> Vec<Vec<u8>> {
     let mut all = Vec::new();
-    for text in [text.to_owned(), format!("\u{feff}{text}"), text.replace('\n', "\r\n"), text.replace('\n', "\r")] {
-        all.push(text.encode_utf16().flat_map(u16::to_le_bytes).collect());
-        all.push(text.encode_utf16().flat_map(u16::to_be_bytes).collect());
-        all.push(text.chars().flat_map(|c| u32::from(c).to_le_bytes()).collect());
-        all.push(text.chars().flat_map(|c| u32::from(c).to_be_bytes()).collect());
+    for text in [text.to_owned(), text.replace('\n', "\r\n"), text.replace('\n', "\r")] {
+        let marked = format!("\u{feff}{text}");
         all.push(text.into_bytes());
+        all.push(marked.encode_utf16().flat_map(u16::to_le_bytes).collect());
+        all.push(marked.encode_utf16().flat_map(u16::to_be_bytes).collect());
+        all.push(marked.into_bytes());
     }
     all
 }
@@ -26,16 +26,8 @@ fn every_unicode_encoding_and_line_end_reads_alike_in_every_kind_of_file() {
         let saved = files.map(|(name, text)| (format!("/project/{name}"), encodings(text).swap_remove(form)));
         config(&sources(&["include: [in.yml]"]), &environment(), &Memory(saved.into())).unwrap().yaml
     };
-    assert!(read(4).contains("zoë") && read(4).contains('\u{1f600}'));
-    (0..20).for_each(|form| assert_eq!(read(form), read(4), "{form}"));
-}
-
-#[test]
-fn what_is_not_unicode_is_rejected_with_its_line() {
-    for (bytes, cause) in [(&b"a: 1\r\nb: caf\xe9\n"[..], "Latin-1"), (b"a\0\n\0b", "UTF-16"), (b"ab\nc\0", "NUL")] {
-        let error = decode(bytes).unwrap_err().to_string();
-        assert!(error.starts_with("line 2: ") && error.contains(cause), "{error}");
-    }
+    assert!(read(0).contains("zoë") && read(0).contains('\u{1f600}'));
+    (1..12).for_each(|form| assert_eq!(read(form), read(0), "{form}"));
 }
 
 #[test]

@@ -7,6 +7,7 @@ pub mod error;
 pub mod ids;
 pub mod platform;
 pub mod sensitive;
+pub mod text;
 pub mod time;
 pub mod units;
 pub mod warning;

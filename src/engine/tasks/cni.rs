@@ -129,11 +129,11 @@ impl Cni {
         let (mut paths, mut unread) = (entries.filter(is_config).collect::<Vec<_>>(), String::new());
         paths.sort();
         for path in paths {
-            let text = std::fs::read_to_string(&path).map_err(|error| error.to_string());
-            let parse = |text: String| {
-                serde_json::from_str::<Value>(text.trim_start_matches('\u{feff}')).map_err(|it| it.to_string())
+            let bytes = std::fs::read(&path).map_err(|error| error.to_string());
+            let parse = |bytes: Vec<u8>| {
+                serde_json::from_str::<Value>(&swarm_core::text::decode_lossy(&bytes)).map_err(|it| it.to_string())
             };
-            match text.and_then(parse) {
+            match bytes.and_then(parse) {
                 Ok(network) if network["name"] == name => return plugins_of(&network),
                 Ok(_) => {}
                 Err(error) => unread = format!("; {} cannot be read: {error}", path.display()),

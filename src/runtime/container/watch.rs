@@ -4,19 +4,14 @@
 //! may have hundreds of containers whose logs are followed.
 
 use std::collections::HashMap;
-use std::ffi::CString;
 use std::io;
-use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
+use std::os::fd::{AsFd as _, AsRawFd, RawFd};
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use nix::sys::inotify::{AddWatchFlags, InitFlags, Inotify, InotifyEvent, WatchDescriptor};
 use tokio::io::unix::AsyncFd;
 use tokio::sync::watch;
-
-/// Bytes of events read at a time: about 200 of them.
-const EVENT_BYTES: usize = 16 << 10;
-/// Bytes of an event before its name: watch, mask, cookie, length of the name (`struct inotify_event`).
-const HEADER_BYTES: usize = 16;
 
 /// All watched directories; clonable.
 #[derive(Debug, Clone, Default)]
@@ -26,16 +21,26 @@ pub(super) struct Watches {
 
 #[derive(Debug)]
 struct Shared {
-    fd: AsyncFd<OwnedFd>,
+    fd: AsyncFd<Instance>,
     /// By the kernel's number. The same directory has the same number, so readers of one share it.
-    directories: Mutex<HashMap<i32, watch::Sender<()>>>,
+    directories: Mutex<HashMap<WatchDescriptor, watch::Sender<()>>>,
+}
+
+/// `AsyncFd` needs `AsRawFd`, which `Inotify` lacks.
+#[derive(Debug)]
+struct Instance(Inotify);
+
+impl AsRawFd for Instance {
+    fn as_raw_fd(&self) -> RawFd {
+        self.0.as_fd().as_raw_fd()
+    }
 }
 
 /// One reader's watch; ends when it is dropped.
 #[derive(Debug)]
 pub struct Watch {
     shared: Arc<Shared>,
-    number: i32,
+    number: WatchDescriptor,
     /// Taken out only when this is dropped.
     receiver: Option<watch::Receiver<()>>,
 }
@@ -44,14 +49,13 @@ impl Watches {
     /// Watches a directory from now on.
     pub(super) fn add(&self, dir: &Path) -> io::Result<Watch> {
         let shared = self.shared()?;
-        let path = CString::new(dir.as_os_str().as_encoded_bytes())?;
-        let events = libc::IN_MODIFY | libc::IN_CREATE | libc::IN_MOVED_TO | libc::IN_DELETE | libc::IN_DELETE_SELF;
+        let events = AddWatchFlags::IN_MODIFY
+            | AddWatchFlags::IN_CREATE
+            | AddWatchFlags::IN_MOVED_TO
+            | AddWatchFlags::IN_DELETE
+            | AddWatchFlags::IN_DELETE_SELF;
         let mut directories = lock(&shared.directories);
-        // SAFETY: the path outlives the call.
-        let number = unsafe { libc::inotify_add_watch(shared.fd.as_raw_fd(), path.as_ptr(), events) };
-        if number < 0 {
-            return Err(io::Error::last_os_error());
-        }
+        let number = shared.fd.get_ref().0.add_watch(dir, events)?;
         let sender = directories.entry(number).or_insert_with(|| watch::Sender::new(()));
         let receiver = Some(sender.subscribe());
         drop(directories);
@@ -64,14 +68,7 @@ impl Watches {
         if let Some(shared) = current.as_ref() {
             return Ok(shared.clone());
         }
-        // SAFETY: the descriptor returned is new and ours.
-        let fd = unsafe {
-            let fd = libc::inotify_init1(libc::IN_CLOEXEC | libc::IN_NONBLOCK);
-            if fd < 0 {
-                return Err(io::Error::last_os_error());
-            }
-            OwnedFd::from_raw_fd(fd)
-        };
+        let fd = Instance(Inotify::init(InitFlags::IN_CLOEXEC | InitFlags::IN_NONBLOCK)?);
         // SAFETY: the descriptor is owned by what is registered, so it stays open for as long.
         let fd = unsafe { AsyncFd::register(fd) }?;
         let shared = Arc::new(Shared { fd, directories: Mutex::default() });
@@ -99,8 +96,8 @@ impl Drop for Watch {
         let mut directories = lock(&self.shared.directories);
         if directories.get(&self.number).is_some_and(|sender| sender.receiver_count() == 0) {
             directories.remove(&self.number);
-            // SAFETY: plain numbers; a directory that is gone has lost its watch already.
-            unsafe { libc::inotify_rm_watch(self.shared.fd.as_raw_fd(), self.number) };
+            // A directory that is gone has lost its watch already.
+            let _ = self.shared.fd.get_ref().0.rm_watch(self.number);
         }
     }
 }
@@ -108,17 +105,9 @@ impl Drop for Watch {
 /// Hands out the events for as long as the runtime lives: an idle instance costs one descriptor.
 async fn read(shared: Arc<Shared>, owner: Arc<Mutex<Option<Arc<Shared>>>>) {
     loop {
-        let mut buffer = [0u8; EVENT_BYTES];
-        let count = shared
-            .fd
-            .async_io(tokio::io::Interest::READABLE, |fd| {
-                // SAFETY: the buffer outlives the call and its true length is given; the descriptor never blocks.
-                let count = unsafe { libc::read(fd.as_raw_fd(), buffer.as_mut_ptr().cast(), buffer.len()) };
-                usize::try_from(count).map_err(|_| io::Error::last_os_error())
-            })
-            .await;
-        match count {
-            Ok(count) => wake(&shared, &buffer[..count]),
+        let read = |instance: &Instance| instance.0.read_events().map_err(io::Error::from);
+        match shared.fd.async_io(tokio::io::Interest::READABLE, read).await {
+            Ok(events) => wake(&shared, &events),
             Err(error) => {
                 tracing::error!(%error, "the log directory watcher failed; the next log reader restarts it");
                 *lock(&owner) = None;
@@ -129,17 +118,14 @@ async fn read(shared: Arc<Shared>, owner: Arc<Mutex<Option<Arc<Shared>>>>) {
     }
 }
 
-fn wake(shared: &Shared, mut events: &[u8]) {
+fn wake(shared: &Shared, events: &[InotifyEvent]) {
     let directories = lock(&shared.directories);
-    while let Some(header) = events.first_chunk::<HEADER_BYTES>() {
-        let word = |at: usize| u32::from_ne_bytes([header[at], header[at + 1], header[at + 2], header[at + 3]]);
-        let (number, mask, name_bytes) = (word(0) as i32, word(4), word(12) as usize);
-        if mask & libc::IN_Q_OVERFLOW != 0 {
+    for event in events {
+        if event.mask.contains(AddWatchFlags::IN_Q_OVERFLOW) {
             directories.values().for_each(|sender| sender.send_replace(()));
-        } else if let Some(sender) = directories.get(&number) {
+        } else if let Some(sender) = directories.get(&event.wd) {
             sender.send_replace(());
         }
-        events = events.get(HEADER_BYTES + name_bytes..).unwrap_or_default();
     }
 }
 

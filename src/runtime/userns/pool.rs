@@ -99,7 +99,7 @@ impl IdRange {
 /// The IDs of local users and groups, their subordinate IDs, and those that any running process has mapped. Blocks.
 pub fn reserved_on_host() -> Result<Vec<Range<u64>>, Error> {
     let read = |path: &str| match std::fs::read(path) {
-        Ok(bytes) => Ok(String::from_utf8_lossy(&bytes).into_owned()),
+        Ok(bytes) => Ok(swarm_core::text::decode_lossy(&bytes).into_owned()),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(String::new()),
         Err(error) => Err(failed(format!("read {path}"))(error)),
     };
@@ -122,8 +122,7 @@ fn accounts(text: &str) -> impl Iterator<Item = Range<u64>> {
 
 /// subuid(5). An entry for `swarm` reserves the pool against other tools.
 fn subordinate(text: &str) -> impl Iterator<Item = Range<u64>> {
-    let is_ours = |line: &str| line.trim_start_matches('\u{feff}').starts_with("swarm:");
-    text.lines().filter(move |line| !is_ours(line)).filter_map(|line| {
+    text.lines().filter(|line| !line.starts_with("swarm:")).filter_map(|line| {
         let mut fields = line.split(':').skip(1);
         span(fields.next()?, fields.next()?)
     })
@@ -188,7 +187,7 @@ mod tests {
         let pool: Pool = "1000000:500000".parse().unwrap();
         let first = |number: u32| 1_000_000 + number * RANGE_SIZE;
         let passwd = format!("root:x:0:0::/root:/bin/sh\nbroken\nad:x:5:{}::/:/bin/sh\n", first(1) - 1);
-        let subuid = format!("\u{feff}swarm:{pool}\r\nann:{}:65537\r\n\r\n# comment\n", first(2));
+        let subuid = format!("swarm:{pool}\r\nann:{}:65537\r\n\r\n# comment\n", first(2));
         let uid_map = format!("0 {} 10\n0 0 4294967295\n", first(5));
         let mut taken: Vec<_> = accounts(&passwd).chain(subordinate(&subuid)).chain(mapped(&uid_map)).collect();
         let mut chosen = Vec::new();

@@ -30,8 +30,8 @@ enum Problem {
     Read(#[from] io::Error),
     #[error("the configuration file is larger than 1 MiB")]
     TooLarge,
-    #[error("the configuration file is not valid text: save it as UTF-8")]
-    Encoding,
+    #[error("the configuration file is not valid text: {0}")]
+    Encoding(#[from] swarm_core::text::NotText),
     #[error("invalid JSON (comments and trailing commas are not allowed): {0}")]
     Syntax(serde_json::Error),
     #[error("{0}")]
@@ -187,8 +187,7 @@ fn load(path: Option<&Path>) -> Result<File, ConfigError> {
 }
 
 fn parse(bytes: &[u8]) -> Result<File, Problem> {
-    let text = decode(bytes).ok_or(Problem::Encoding)?;
-    let text = text.trim_start_matches('\u{feff}');
+    let text = &swarm_core::text::decode(bytes)?;
     if text.trim().is_empty() {
         return Ok(File::default());
     }
@@ -199,17 +198,6 @@ fn parse(bytes: &[u8]) -> Result<File, Problem> {
     // From the text again, for line numbers and duplicate keys.
     let file: File = serde_json::from_str(text).map_err(classify)?;
     check_values(&file).map(|()| file)
-}
-
-/// UTF-8, or UTF-16 with a byte order mark.
-fn decode(bytes: &[u8]) -> Option<String> {
-    let unit: fn([u8; 2]) -> u16 = match bytes {
-        [0xff, 0xfe, ..] => u16::from_le_bytes,
-        [0xfe, 0xff, ..] => u16::from_be_bytes,
-        _ => return String::from_utf8(bytes.to_vec()).ok(),
-    };
-    let (pairs, []) = bytes.as_chunks::<2>() else { return None };
-    char::decode_utf16(pairs.iter().copied().map(unit)).collect::<Result<_, _>>().ok()
 }
 
 fn check_key(key: &str) -> Result<(), Problem> {

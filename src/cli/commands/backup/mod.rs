@@ -1,6 +1,7 @@
 //! `swarm backup`, and backup files: `create`, `verify` and `swarm init --restore`. The client encrypts those.
 
 mod passphrase;
+mod passphrase_format;
 pub(crate) mod recover;
 pub(crate) mod runs;
 pub(crate) mod scheduled;

@@ -1,6 +1,7 @@
 //! Where the passphrase of a backup comes from: a file, the environment or the terminal, and never an argument, which
 //! other users could read.
 
+use super::passphrase_format::{as_shown, without_line_ends};
 use crate::error::{CliError, Result};
 use crate::output::prompt;
 use crate::output::warnings::warn;
@@ -71,18 +72,6 @@ impl PassphraseArgs {
             None => Ok(std::env::var_os(PASSPHRASE_VARIABLE).map(|value| value.into_encoded_bytes())),
         }
     }
-}
-
-/// Text as an editor shows it. Anything else is a binary key.
-fn as_shown(given: &[u8]) -> Vec<u8> {
-    crate::secret_text::token(given, "passphrase").map_or_else(|_| without_line_ends(given), String::into_bytes)
-}
-
-/// A file and `$(cat FILE)` must give the same passphrase.
-fn without_line_ends(bytes: &[u8]) -> Vec<u8> {
-    let mut bytes = bytes.to_vec();
-    while bytes.pop_if(|end| matches!(end, b'\n' | b'\r')).is_some() {}
-    bytes
 }
 
 fn read(path: &Path) -> Result<Vec<u8>> {

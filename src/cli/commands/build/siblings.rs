@@ -40,7 +40,7 @@ pub fn take_bases<'a>(
         Dockerfile::Inline(text) => text.clone(),
         Dockerfile::Path(path) if !siblings.is_empty() && !is_remote_context(&build.context) => {
             let bytes = std::fs::read(path).map_err(|error| format!("Dockerfile {path}: {error}"))?;
-            String::from_utf8_lossy(&bytes).into_owned()
+            swarm_core::text::decode_lossy(&bytes).into_owned()
         }
         Dockerfile::Path(_) | Dockerfile::Default => String::new(),
     };
@@ -56,7 +56,7 @@ pub fn take_bases<'a>(
 
 /// The images that the stages up to the build's target use.
 fn references(dockerfile: &str, build: &Build) -> Vec<Reference> {
-    let lines = dockerfile.trim_start_matches('\u{feff}').lines().map(str::trim);
+    let lines = dockerfile.lines().map(str::trim);
     let lines: Vec<&str> = lines.filter(|line| !line.is_empty() && !line.starts_with('#')).collect();
     let given: BTreeMap<&str, &str> = build.args.iter().filter_map(|arg| arg.split_once('=')).collect();
     let (mut variables, mut stages, mut found) = (BTreeMap::new(), Vec::<String>::new(), Vec::new());
@@ -109,7 +109,7 @@ mod tests {
             FROM ${BASE:-base} AS release\nCOPY --from=app /a /a\nCOPY --chown=1 --from=assets:1 /b /b\n\
             RUN --mount=type=bind,from=tools,target=/t mail --from=me\nFROM later\n";
         let build = Build { args: vec!["TAG=dev".into()], target: "release".into(), ..Build::default() };
-        for text in [clean.to_owned(), format!("\u{feff}{}", clean.replace('\n', " \r\n"))] {
+        for text in [clean.to_owned(), clean.replace('\n', " \r\n")] {
             let names: Vec<String> = references(&text, &build).into_iter().map(|it| it.name).collect();
             assert_eq!(names, ["localhost/app:dev", "base", "assets:1", "tools"]);
         }

@@ -107,7 +107,7 @@ pub async fn allow_upgrade(machine: &Machine, progress: &Progress) -> Result<()>
 
 /// The content of `daemon.json` with the opt-in; `None` if it has it.
 fn with_opt_in(config: &str) -> Result<Option<String>> {
-    let mut options: Map<String, Value> = match config.trim_start_matches('\u{feff}').trim() {
+    let mut options: Map<String, Value> = match config.trim() {
         "" => Map::new(),
         config => serde_json::from_str(config)
             .map_err(|error| CliError::usage(format!("/etc/swarm/daemon.json is not a JSON object: {error}")))?,
@@ -123,7 +123,7 @@ mod tests {
 
     #[test]
     fn the_opt_in_keeps_other_options_and_is_written_once() {
-        let written = with_opt_in("\u{feff}{\"labels\": [\"a=b\"]}\r\n").unwrap().unwrap();
+        let written = with_opt_in("{\"labels\": [\"a=b\"]}\r\n").unwrap().unwrap();
         assert_eq!(written.parse::<Value>().unwrap(), json!({ "labels": ["a=b"], "allow-upgrade": true }));
         assert_eq!(with_opt_in(&written).unwrap(), None);
         assert_eq!(with_opt_in("").unwrap().unwrap(), "{\n  \"allow-upgrade\": true\n}\n");

@@ -63,7 +63,7 @@ impl Release {
         let release = Self::new(architecture, read(path)?);
         let hint = "the tarball and the SHA256SUMS of its release must be in one directory";
         let listed = read(&sums).map_err(|error| CliError::hinted(error.to_string(), hint))?;
-        let problem = match checksum_of(&String::from_utf8_lossy(&listed), &name) {
+        let problem = match checksum_of(&swarm_core::text::decode_lossy(&listed), &name) {
             Some(expected) if expected.eq_ignore_ascii_case(&release.sha256) => return Ok(release),
             Some(_) => format!("{} does not match its checksum in {}", path.display(), sums.display()),
             None => format!("{} does not list {name}", sums.display()),
@@ -102,7 +102,7 @@ fn download(url: &Path) -> Result<Vec<u8>> {
 
 /// Looks a file up in the output of `sha256sum`.
 fn checksum_of<'a>(sums: &'a str, name: &str) -> Option<&'a str> {
-    let mut lines = sums.trim_start_matches('\u{feff}').split(['\r', '\n']);
+    let mut lines = sums.split(['\r', '\n']);
     lines.find_map(|line| {
         let (checksum, file) = line.trim().split_once(char::is_whitespace)?;
         (file.trim_start().trim_start_matches('*') == name).then_some(checksum)
@@ -145,7 +145,7 @@ mod tests {
         let sum = hex::encode(Sha256::digest("content"));
         assert!(with_sums(format!("{sum}  other-{name}\n")).unwrap_err().contains("does not list"));
         assert!(with_sums(format!("{}  {name}\n", "0".repeat(64))).unwrap_err().contains("does not match"));
-        for text in [format!("00  a\n{sum}  {name}"), format!("\u{feff}{} *{name}\r\n\r\n", sum.to_uppercase())] {
+        for text in [format!("00  a\n{sum}  {name}"), format!("{} *{name}\r\n\r\n", sum.to_uppercase())] {
             assert_eq!(with_sums(text).as_deref(), Ok("Linux aarch64"));
         }
         assert!(Release::load(&[tarballs[0].clone(), tarballs[0].clone()], true).is_err());

@@ -36,8 +36,7 @@ pub fn parse_keys(file: &[u8]) -> Result<Vec<SigningKey>, KeyError> {
     if file.len() > KEY_FILE_BYTES_MAX {
         return Err(KeyError::TooLarge);
     }
-    // PEM is ASCII. Dropping all else also reads UTF-16, which is what PowerShell's `>` writes.
-    let text: String = file.iter().filter(|byte| (1..128).contains(*byte)).copied().map(char::from).collect();
+    let text = crate::text::decode_lossy(file);
     if text.contains("PRIVATE KEY-----") {
         return Err(KeyError::Private);
     }

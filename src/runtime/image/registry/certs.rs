@@ -121,9 +121,9 @@ fn list(directory: &Path) -> Result<Vec<PathBuf>> {
     }
 }
 
-/// PEM is ASCII, so dropping all other bytes removes byte order marks and no-break spaces and decodes UTF-16.
+/// The parser needs each marker at the start of a line, and no white space around lines.
 fn pem(bytes: &[u8]) -> String {
-    let text: String = bytes.iter().filter(|byte| matches!(byte, 1..=127)).map(|byte| char::from(*byte)).collect();
+    let text = swarm_core::text::decode_lossy(bytes);
     text.replace("-----BEGIN", "\n-----BEGIN").lines().flat_map(|line| [line.trim(), "\n"]).collect()
 }
 

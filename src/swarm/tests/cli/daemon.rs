@@ -144,7 +144,7 @@ fn set_times(value: &mut Value, now: SystemTime) {
                 let since = at.duration_since(SystemTime::UNIX_EPOCH).expect("after 1970");
                 *value = Value::from(since.as_secs());
             } else if let Some(at) = text.strip_prefix("@-").and_then(before) {
-                *value = Value::from(humantime::format_rfc3339_nanos(at).to_string());
+                *value = Value::from(format!("{:.9}", jiff::Timestamp::try_from(at).expect("a recent time")));
             }
         }
         Value::Array(items) => items.iter_mut().for_each(|item| set_times(item, now)),
