@@ -2,8 +2,7 @@
 
 use crate::warnings::Warnings;
 use serde::{Deserialize, Serialize};
-use swarm_core::backup::coverage;
-use swarm_core::model::{RestoreScope, RestoreStep};
+use swarm_model::model::{RestoreScope, RestoreStep};
 
 /// An entry of `GET /backups/missing`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -14,12 +13,6 @@ pub struct Unprotected {
     /// A volume's name, or a path on a host.
     pub name: String,
     pub is_host_directory: bool,
-}
-
-impl From<coverage::Unprotected> for Unprotected {
-    fn from(coverage::Unprotected { stack, name, is_host_directory, service, .. }: coverage::Unprotected) -> Self {
-        Self { stack, service, name, is_host_directory }
-    }
 }
 
 /// The response to `GET /stacks/{name}/backup`.

@@ -7,9 +7,8 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use http::StatusCode;
-use swarm_core::access::Denied;
-use swarm_core::control::{Refusal, Refused};
-use swarm_core::trust::AccessRefusal;
+use swarm_model::control::{Denied, Refusal, Refused};
+use swarm_model::trust::AccessRefusal;
 
 /// An answer that is an error.
 #[derive(Clone, Debug, PartialEq, Eq)]

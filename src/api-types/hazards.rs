@@ -1,7 +1,6 @@
 //! The hazards for which a change was refused, and how a request accepts them.
 
 use serde::{Deserialize, Serialize};
-use swarm_core::hazard::Hazard;
 
 /// The query parameter with one code that the request accepts. It may be repeated.
 pub const ACCEPT: &str = "accept";
@@ -23,16 +22,6 @@ pub struct RefusedHazard {
 }
 
 impl RefusedHazard {
-    pub fn new(hazard: &Hazard, can_accept: bool) -> Self {
-        Self {
-            code: hazard.code().name().to_owned(),
-            object: hazard.object().to_owned(),
-            message: hazard.to_string(),
-            remedy: hazard.harm.remedy(),
-            can_accept,
-        }
-    }
-
     /// The message, with the code.
     pub fn summary(&self) -> String {
         format!("{} ({})", self.message, self.code)

@@ -2,7 +2,6 @@
 
 use crate::warnings::Warnings;
 use serde::{Deserialize, Serialize};
-use swarm_core::image::outdated::{Lookup, Verdict};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -30,15 +29,4 @@ pub struct CheckedTag {
     pub new_digest: String,
     pub error: String,
     pub services: Vec<String>,
-}
-
-impl CheckedTag {
-    pub fn new(Lookup { tag, digest, services, .. }: Lookup, verdict: Verdict) -> Self {
-        let (status, new_digest, error) = match verdict {
-            Verdict::Current => (TagStatus::Current, String::new(), String::new()),
-            Verdict::Outdated(digest) => (TagStatus::Outdated, digest, String::new()),
-            Verdict::Unknown(error) => (TagStatus::Unknown, String::new(), error),
-        };
-        Self { image: tag, status, digest: digest.unwrap_or_default(), new_digest, error, services }
-    }
 }

@@ -3,8 +3,8 @@
 use crate::error::ApiError;
 use std::str::FromStr;
 use std::sync::Arc;
-use swarm_core::model::{Config, Network, Node, Secret, Service, Task};
-use swarm_core::store::View;
+use swarm_model::model::{Config, Network, Node, Secret, Service, Task};
+use swarm_model::store::View;
 
 type Found<'a, T> = Result<&'a Arc<T>, ApiError>;
 

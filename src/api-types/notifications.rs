@@ -15,6 +15,6 @@ pub struct Settings {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Relayed {
     pub channel: String,
-    pub notices: Vec<swarm_core::model::Notice>,
+    pub notices: Vec<swarm_model::model::Notice>,
     pub dropped: u64,
 }

@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
-use swarm_core::model::{self, Family, Subnet};
-use swarm_core::{ClusterId, NodeId, Sensitive};
+use swarm_model::model::{self, Family, Subnet};
+use swarm_model::{ClusterId, NodeId, Sensitive};
 
 /// API `LocalNodeState`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

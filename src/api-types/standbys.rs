@@ -2,9 +2,6 @@
 
 use crate::warnings::Warnings;
 use serde::{Deserialize, Serialize};
-use swarm_core::WallTime;
-use swarm_core::standby::{Group, promotion, status};
-use swarm_core::store::View;
 
 /// Volumes that are copied and promoted as one: an entry of `GET /standbys`, and the response to a promotion.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -45,35 +42,4 @@ pub struct StandbyCopy {
     pub frozen_ms: u64,
     pub sent_bytes: u64,
     pub size_bytes: u64,
-}
-
-impl StandbyGroup {
-    pub fn of(view: &View, group: &Group, now: WallTime) -> Self {
-        let copy = group.copy(view).map(|copy| StandbyCopy {
-            node_id: copy.node.to_string(),
-            node: view.node_name(copy.node),
-            time: copy.time.0,
-            age_ms: now.since(copy.time).as_millis() as u64,
-            frozen_ms: copy.cost.frozen.as_millis() as u64,
-            sent_bytes: copy.cost.sent_bytes,
-            size_bytes: copy.cost.size_bytes,
-        });
-        let failed = group.records(view).filter_map(|record| record.standby.as_ref()).find(|it| it.failures > 0);
-        Self {
-            volumes: group.names.clone(),
-            node: view.node_name(group.node),
-            copy,
-            is_automatic: group.policy.auto_promote_within.is_some(),
-            is_moving: group.records(view).any(|record| record.moving.is_some()),
-            may_have_writers: group
-                .names
-                .iter()
-                .any(|name| swarm_core::volume::live_writers(view, name).next().is_some()),
-            lease_wait_ms: promotion::lease_wait(view, group).map_or(0, |wait| wait.as_millis() as u64),
-            misfit: group.misfit(view).unwrap_or_default(),
-            error: failed.map(|standby| standby.error.clone()).unwrap_or_default(),
-            problem: status::problem(view, group, now).map(|problem| problem.message).unwrap_or_default(),
-            warnings: Warnings::default(),
-        }
-    }
 }

@@ -4,7 +4,7 @@
 use crate::json::Fields;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use swarm_core::warning::{Warning, WarningCode};
+use swarm_model::warning::{Warning, WarningCode};
 
 /// To be flattened into a response.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

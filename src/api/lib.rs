@@ -13,10 +13,11 @@ pub mod faults;
 pub mod fuzzing;
 mod handlers;
 mod held_images;
+pub mod json;
 mod peer;
 mod server;
 
-pub use api_types::{browser, detach, json};
+pub use api_types::{browser, detach};
 pub use axum::serve::Listener;
 pub use handlers::metrics::listener::serve as serve_metrics;
 pub use held_images::release_images_after_leaving;

@@ -7,10 +7,10 @@ pub use wire::Backup;
 
 use pki::{ClusterCa, SealingKey, TrustError, open_ca};
 use std::sync::Arc;
-use swarm_core::WallTime;
-use swarm_core::model::Cluster;
-use swarm_core::restore::Displaced;
-use swarm_core::store::Conflict;
+use swarm_model::WallTime;
+use swarm_model::model::Cluster;
+use swarm_model::restore::Displaced;
+use swarm_model::store::Conflict;
 
 /// Displaced tasks that an error lists.
 const LISTED_MAX: usize = 20;
@@ -24,7 +24,7 @@ pub enum RestoreError {
     TooNew { level: u32 },
     #[error("the backup contains no cluster")]
     NoCluster,
-    #[error("the CA in the backup is not usable: {}", swarm_core::error::chain(.0))]
+    #[error("the CA in the backup is not usable: {}", swarm_model::error::chain(.0))]
     Ca(TrustError),
     #[error("the backup is inconsistent: {0}")]
     Inconsistent(Conflict),
@@ -54,7 +54,7 @@ fn listed(displaced: &[Displaced]) -> String {
 /// Checks that the backup has a cluster whose CA can issue a certificate at `now`, and returns both.
 pub fn check(backup: &Backup, now: WallTime) -> Result<(Arc<Cluster>, ClusterCa), RestoreError> {
     let cluster = backup.store.view().cluster().cloned().ok_or(RestoreError::NoCluster)?;
-    if cluster.feature_level > swarm_core::feature::LEVEL {
+    if cluster.feature_level > swarm_model::feature::LEVEL {
         return Err(RestoreError::TooNew { level: cluster.feature_level });
     }
     let ca = open_ca(&cluster, &SealingKey::new(&backup.sealing_key)).map_err(RestoreError::Ca)?;
@@ -76,7 +76,7 @@ mod tests {
         let view = backup.store.view();
         assert_eq!(view.secret_by_name("pw").unwrap().spec.data.expose(), b"s\n");
         assert_eq!((view.services().count(), view.nodes().count(), backup.addresses.len()), (2, 4, 4));
-        let other_key = Backup { sealing_key: swarm_core::Sensitive::new([0; 32]), ..backup.clone() };
+        let other_key = Backup { sealing_key: swarm_model::Sensitive::new([0; 32]), ..backup.clone() };
         assert!(matches!(check(&other_key, backup.created), Err(RestoreError::Ca(_))));
     }
 }

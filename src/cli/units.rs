@@ -1,7 +1,7 @@
 //! Durations, sizes and times as docker reads and prints them.
 
 use crate::error::{CliError, Result};
-use swarm_core::units;
+use swarm_model::units;
 use time::format_description::well_known::Rfc3339;
 use time::macros::format_description;
 use time::{OffsetDateTime, UtcOffset};

@@ -6,7 +6,7 @@ use super::units;
 use super::value::Node;
 use std::str::FromStr;
 use std::time::Duration;
-use swarm_core::model::Labels;
+use swarm_model::model::Labels;
 
 /// A mapping to strings; null counts as empty.
 pub(crate) fn pairs(node: Option<&Node>) -> Labels {

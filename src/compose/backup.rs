@@ -8,10 +8,10 @@ use super::report::Report;
 use super::stack::StackService;
 use super::value::Node;
 use std::collections::BTreeSet;
-use swarm_core::control::backup::check_schedules;
-use swarm_core::model::{BackupMode, BackupPolicy, MountSource, Retention, ServiceSpec, clean_path, kept_volume_path};
-use swarm_core::spec;
-use swarm_core::warning::WarningCode;
+use swarm_model::control::new_service::check_schedules;
+use swarm_model::model::{BackupMode, BackupPolicy, MountSource, Retention, ServiceSpec, clean_path, kept_volume_path};
+use swarm_model::spec;
+use swarm_model::warning::WarningCode;
 
 /// The `x-backup` of a volume.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -79,7 +79,7 @@ impl ProjectBackup {
         let of_project = specs().filter(|spec| spec.compose.is_some() && !spec.mode.is_global());
         let shared = of_project.flat_map(|spec| spec::written_sources(&spec.task.container));
         let owned =
-            specs().flat_map(swarm_core::volume::owned_sources).chain(shared.filter(|name| !name.contains("{{")));
+            specs().flat_map(swarm_model::spec::owned_sources).chain(shared.filter(|name| !name.contains("{{")));
         let owned = owned.filter(|name| is_written(name) && !has_policy(name));
         let owned: BTreeSet<String> = owned.map(str::to_owned).collect();
         for volume in owned.difference(&self.except).cloned() {

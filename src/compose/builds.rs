@@ -10,9 +10,9 @@ use super::origin::{Origins, is_remote};
 use super::parse::brief;
 use super::value::{Entry, Node, Pos, Value};
 use std::collections::BTreeSet;
-use swarm_core::Sensitive;
-use swarm_core::platform::ImagePlatform;
-use swarm_core::warning::WarningCode;
+use swarm_model::Sensitive;
+use swarm_model::platform::ImagePlatform;
+use swarm_model::warning::WarningCode;
 
 /// The inputs of a build. Equal values give the same image.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -9,8 +9,8 @@ use super::report::Report;
 use super::value::{Entry, Map, Node, Value};
 use super::{depends, literal, merge};
 use std::collections::{BTreeMap, BTreeSet};
-use swarm_core::model::clean_path;
-use swarm_core::warning::WarningCode;
+use swarm_model::model::clean_path;
+use swarm_model::warning::WarningCode;
 
 /// The kernel's default CFS period, in microseconds.
 const CPU_PERIOD_DEFAULT: u64 = 100_000;

@@ -10,11 +10,11 @@ use super::value::Node;
 use super::{host, local_mounts, stateful, units, words};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
-use swarm_core::model::{
+use swarm_model::model::{
     ContainerSpec, DnsConfig, EndpointProbe, HOST_GATEWAY, HealthConfig, Mount, MountSource, Probe, ProbeAction, Ulimit,
 };
-use swarm_core::spec::is_tmpfs_option;
-use swarm_core::warning::WarningCode;
+use swarm_model::spec::is_tmpfs_option;
+use swarm_model::warning::WarningCode;
 
 pub(crate) fn container(context: &mut Context<'_>, service: &str, node: &Node, path: &str) -> ContainerSpec {
     let mut mounts = mounts(context, service, node, path);
@@ -334,7 +334,7 @@ fn volume(
     let mut labels = if external { Default::default() } else { context.labels(declared.get("labels")) };
     labels.extend(stateful::placement_label(context, Some(&declared), &join("volumes", source)));
     let is_scratch = flag(&declared, "x-scratch");
-    labels.extend(is_scratch.then(|| (swarm_core::model::LABEL_SCRATCH.to_owned(), source.to_owned())));
+    labels.extend(is_scratch.then(|| (swarm_model::model::LABEL_SCRATCH.to_owned(), source.to_owned())));
     if let Some(key) = ["external", "x-backup", "x-standby"]
         .into_iter()
         .find(|key| is_scratch && declared.get(key).is_some_and(|node| !super::backup::is_off(node)))

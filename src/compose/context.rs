@@ -6,7 +6,7 @@ use super::origin::Origins;
 use super::report::{Report, closest};
 use super::value::{Node, Pos};
 use std::collections::BTreeSet;
-use swarm_core::model::{LABEL_NAMESPACE, Labels};
+use swarm_model::model::{LABEL_NAMESPACE, Labels};
 
 /// Errors after which no similar name is suggested. Each suggestion reads every declaration.
 const SUGGESTIONS_MAX: usize = 20;
@@ -35,7 +35,7 @@ pub fn compose_service_name(stack: &str, key: &str) -> String {
         return name;
     }
     // A hash that no release changes.
-    let suffix = format!("-{:08x}", swarm_core::VolumeId::of(&name).0 >> 96);
+    let suffix = format!("-{:08x}", swarm_model::VolumeId::of(&name).0 >> 96);
     format!("{}{suffix}", &name[..name.floor_char_boundary(NAME_BYTES_MAX - suffix.len())])
 }
 

@@ -3,10 +3,10 @@
 use crate::{Stack, StackService, VolumeBackup};
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use swarm_core::database::is_database;
-use swarm_core::model::*;
-use swarm_core::spec::writes_host_directory;
-use swarm_core::warning::{Warning, WarningCode};
+use swarm_model::database::is_database;
+use swarm_model::model::*;
+use swarm_model::spec::writes_host_directory;
+use swarm_model::warning::{Warning, WarningCode};
 
 /// Applies the defaults, and attaches the backups and standbys. Returns the warnings. Managers of earlier releases cannot
 /// back up the volumes that images declare.
@@ -74,7 +74,7 @@ fn record_own_aliases(stack: &mut Stack) {
     let aliases = |service: &StackService| service.networks.iter().flat_map(|it| it.aliases.clone()).collect();
     let all: Vec<BTreeSet<String>> = stack.services.iter().map(aliases).collect();
     for (StackService { spec, networks, .. }, own) in stack.services.iter_mut().zip(&all) {
-        let is_single = swarm_core::spec::is_singleton(spec);
+        let is_single = swarm_model::spec::is_singleton(spec);
         let Some(compose) = spec.compose.as_mut().filter(|_| is_single) else { continue };
         let is_own = |alias: &&String| {
             ![&compose.name, &compose.container_name].contains(alias)

@@ -12,9 +12,9 @@ use super::schema::{DEPENDENCY, Kind};
 use super::value::{Entry, Map, Mark, Node, Pos, Value};
 use super::{Dialect, merge, networks};
 use std::collections::{BTreeMap, BTreeSet};
-use swarm_core::model::{Dependency, DependencyCondition};
-use swarm_core::spec;
-use swarm_core::warning::WarningCode;
+use swarm_model::model::{Dependency, DependencyCondition};
+use swarm_model::spec;
+use swarm_model::warning::WarningCode;
 
 const CONDITIONS: [(&str, DependencyCondition); 3] = [
     ("service_started", DependencyCondition::Started),

@@ -10,7 +10,7 @@ use super::value::{Node, Value};
 use super::{Dialect, Files, emit, schema};
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
-use swarm_core::warning::WarningCode;
+use swarm_model::warning::WarningCode;
 
 /// Keys that are not compared: their effect is compared elsewhere, or has a warning of its own.
 const SKIPPED: [&str; 2] = ["env_file", "driver_opts"];

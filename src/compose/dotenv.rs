@@ -10,7 +10,7 @@ use super::parse::brief;
 use super::report::{ComposeError, NOTES_MAX, Note, Warning};
 use super::{Dialect, SourceFile};
 use std::collections::{BTreeMap, BTreeSet};
-use swarm_core::warning::WarningCode;
+use swarm_model::warning::WarningCode;
 
 /// Most bytes of one file of variables.
 const FILE_BYTES_MAX: usize = 1024 * 1024;

@@ -11,10 +11,10 @@ use super::stack::{Lookup, Stack};
 use super::value::{Entry, Node, Pos, Value};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use swarm_core::control::{Refusal, create_config, create_network, create_secret, create_service, predefined_networks};
-use swarm_core::model::{ConfigSpec, InterfaceConfig, MountSource, NetworkDriver, NetworkSpec, SecretSpec};
-use swarm_core::store::{Change, Object, Store, Txn, View};
-use swarm_core::{ConfigId, NetworkId, SecretId, Sensitive, ServiceId, WallTime};
+use swarm_model::control::{Refusal, create_config, create_network, create_secret, predefined_networks};
+use swarm_model::model::{ConfigSpec, InterfaceConfig, MountSource, NetworkDriver, NetworkSpec, SecretSpec};
+use swarm_model::store::{Change, Object, Store, Txn, View};
+use swarm_model::{ConfigId, NetworkId, SecretId, Sensitive, ServiceId, WallTime};
 
 const NOW: WallTime = WallTime(0);
 
@@ -102,7 +102,7 @@ impl Rehearsal<'_, '_> {
             }
             let key = place.1.strip_prefix("networks.").unwrap_or_default();
             if let Some(entry) = self.context.root.get("networks").and_then(|networks| networks.as_map()?.entry(key)) {
-                for warning in swarm_core::spec::ignored_in_network(&spec) {
+                for warning in swarm_model::spec::ignored_in_network(&spec) {
                     let (pos, path, message) = locate("networks", entry, &warning.note.message);
                     self.context.report.warn(warning.code, pos, &path, message);
                 }
@@ -170,7 +170,7 @@ impl Rehearsal<'_, '_> {
                     }
                     let key = place.1.strip_prefix("services.").unwrap_or_default();
                     if let Some(entry) = self.context.root.get("services").and_then(|all| all.as_map()?.entry(key)) {
-                        let mut warnings = swarm_core::spec::ignored_in_service(&spec);
+                        let mut warnings = swarm_model::spec::ignored_in_service(&spec);
                         for (at, to) in spec.task.networks.iter().enumerate() {
                             let interface = InterfaceConfig::of_options(&to.driver_options);
                             warnings.extend(
@@ -191,7 +191,7 @@ impl Rehearsal<'_, '_> {
                     }
                     let id = ServiceId(self.id());
                     let view = self.store.view();
-                    let alone = swarm_core::spec::service(&spec);
+                    let alone = swarm_model::spec::service(&spec);
                     // What subnet a network has that exists already is for the cluster to know.
                     for (to, on) in spec.task.networks.iter_mut().zip(&service.networks) {
                         let is_overlay =
@@ -200,7 +200,7 @@ impl Rehearsal<'_, '_> {
                             (to.address, to.address6) = (None, None);
                         }
                     }
-                    let made = alone.and_then(|()| create_service(&view, spec, id, NOW));
+                    let made = alone.and_then(|()| swarm_model::control::new_service::create(&view, spec, id, NOW));
                     self.make(made, place);
                 }
                 Err(unknown) => self.context.report.error(place.0, &place.1, unknown.to_string()),

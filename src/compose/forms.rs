@@ -8,8 +8,8 @@ use super::parse::brief;
 use super::schema;
 use super::value::{Map, Node, Pos, Value};
 use std::net::IpAddr;
-use swarm_core::model::Protocol;
-use swarm_core::warning::WarningCode;
+use swarm_model::model::Protocol;
+use swarm_model::warning::WarningCode;
 
 /// Most ports one service may publish: what ranges expand to.
 const PORTS_MAX: usize = 10_000;

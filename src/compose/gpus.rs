@@ -8,7 +8,7 @@ use super::context::Context;
 use super::interpolate::join;
 use super::parse::brief;
 use super::value::Node;
-use swarm_core::model::{Device, GPU_RESOURCE, is_gpu_capability};
+use swarm_model::model::{Device, GPU_RESOURCE, is_gpu_capability};
 
 /// The only vendor whose name the specification does not ask for.
 const NVIDIA: &str = "nvidia.com/gpu";

@@ -8,8 +8,8 @@ use super::context::Context;
 use super::interpolate::join;
 use super::parse::brief;
 use super::value::Node;
-use swarm_core::model::{Device, Hook, HostAccess, IpcMode, Namespace, PullPolicy, Seccomp, UsernsMode};
-use swarm_core::warning::WarningCode;
+use swarm_model::model::{Device, Hook, HostAccess, IpcMode, Namespace, PullPolicy, Seccomp, UsernsMode};
+use swarm_model::warning::WarningCode;
 
 /// What `security_opt` says.
 #[derive(Default)]
@@ -204,7 +204,7 @@ pub(crate) fn init_containers(
     context: &mut Context<'_>,
     node: &Node,
     path: &str,
-) -> Vec<swarm_core::model::InitContainer> {
+) -> Vec<swarm_model::model::InitContainer> {
     let deploy = node.get("deploy");
     let has_many = deploy
         .is_some_and(|deploy| deploy.get("x-autoscale").is_some() || text(deploy, "mode").starts_with("global"))
@@ -216,7 +216,7 @@ pub(crate) fn init_containers(
     }
     items
         .iter()
-        .map(|item| swarm_core::model::InitContainer { image: text(item, "image"), process: hook(item) })
+        .map(|item| swarm_model::model::InitContainer { image: text(item, "image"), process: hook(item) })
         .collect()
 }
 

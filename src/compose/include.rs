@@ -15,7 +15,7 @@ use super::value::{Map, Node, Value};
 use super::{SourceFile, Variables, marks, merge, paths, variables_in};
 use std::ops::Range;
 use std::sync::Arc;
-use swarm_core::warning::WarningCode;
+use swarm_model::warning::WarningCode;
 
 /// Deepest chain of files that include one another; people write one or two.
 const DEPTH_MAX: usize = 16;

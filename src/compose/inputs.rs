@@ -3,8 +3,8 @@
 use super::Stack;
 use super::interpolate::Environment;
 use std::collections::{BTreeMap, BTreeSet};
-use swarm_core::hazard::SourceReport;
-use swarm_core::model::{EnvFile, ProjectSource};
+use swarm_model::hazard::SourceReport;
+use swarm_model::model::{EnvFile, ProjectSource};
 
 /// Collected while the files are read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

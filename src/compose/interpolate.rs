@@ -8,7 +8,7 @@ use super::parse::brief;
 use super::report::Report;
 use super::value::{Node, Value};
 use std::collections::{BTreeMap, BTreeSet};
-use swarm_core::warning::WarningCode;
+use swarm_model::warning::WarningCode;
 
 /// Deepest nesting of `${A:-${B:-…}}`.
 const NESTING_MAX: usize = 32;

@@ -92,7 +92,7 @@ use origin::Origins;
 use read::Reader;
 use report::Report;
 use std::collections::BTreeMap;
-use swarm_core::warning::WarningCode;
+use swarm_model::warning::WarningCode;
 use value::{Node, Pos};
 
 /// Most files of one stack.

@@ -4,9 +4,9 @@
 use super::report::Report;
 use super::value::{Node, Value};
 use std::cell::Cell;
-use swarm_core::model::ContainerSpec;
-use swarm_core::template::task::{check_container, is_template};
-use swarm_core::template::{Mention, Template, Uses};
+use swarm_model::model::ContainerSpec;
+use swarm_model::template::task::{check_container, is_template};
+use swarm_model::template::{Mention, Template, Uses};
 
 /// A template that expands to `{{`.
 const ESCAPED: &str = r#"{{"{{"}}"#;

@@ -5,8 +5,8 @@ use super::context::Context;
 use super::parse::brief;
 use super::paths;
 use super::value::Node;
-use swarm_core::model::{Mount, MountChoice, MountSource};
-use swarm_core::warning::WarningCode;
+use swarm_model::model::{Mount, MountChoice, MountSource};
+use swarm_model::warning::WarningCode;
 
 pub(crate) const KEY: &str = "x-mounts";
 

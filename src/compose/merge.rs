@@ -10,7 +10,7 @@ use super::interpolate::join;
 use super::report::Report;
 use super::schema::{Key, Kind, Merge};
 use super::value::{Map, Mark, Node, Value};
-use swarm_core::warning::WarningCode;
+use swarm_model::warning::WarningCode;
 
 /// Puts `over` on top of `base`; both have the shape of the mapping `keys`.
 pub(crate) fn merge(dialect: Dialect, keys: &[Key], base: Node, over: Node) -> Node {

@@ -10,7 +10,7 @@ use super::parse::brief;
 use super::stack::{Attachment, StackService};
 use super::value::{Entry, Node};
 use std::net::{Ipv4Addr, Ipv6Addr};
-use swarm_core::model::{IFNAME_OPTION, MAC_OPTION};
+use swarm_model::model::{IFNAME_OPTION, MAC_OPTION};
 
 /// Networks that every node has for itself: nobody is found there by a name.
 const OF_NODES: [&str; 3] = ["host", "none", "bridge"];

@@ -8,7 +8,7 @@ use super::report::{Report, closest};
 use super::schema::{Key, Kind, Standing};
 use super::value::{Entry, Map, Node, Pos, Value, float_text_up_to};
 use super::{forms, near_miss, schema, units, words};
-use swarm_core::warning::WarningCode;
+use swarm_model::warning::WarningCode;
 
 /// Brings `node` into the form of `kind`. `None`: it is wrong, and `report` says why.
 pub(crate) fn normal(kind: &Kind, node: Node, path: &str, report: &mut Report) -> Option<Node> {

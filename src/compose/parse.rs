@@ -12,7 +12,7 @@ use super::value::{Entry, Map, Mark, Node, Pos, Value};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use saphyr_parser::{Event, Parser, ScalarStyle, Tag};
 use std::collections::{BTreeMap, BTreeSet};
-use swarm_core::warning::WarningCode;
+use swarm_model::warning::WarningCode;
 
 /// Most bytes of one compose file; larger ones are a mistake.
 pub(crate) const FILE_BYTES_MAX: usize = 4 * 1024 * 1024;

@@ -1,7 +1,7 @@
 //! Paths on the client, as text with forward slashes. The client may run on Windows, where a path starts with a drive
 //! (`C:/app`) or a share (`//server/share/app`).
 
-use swarm_core::model::clean_path;
+use swarm_model::model::clean_path;
 
 /// The drive or share that `path` starts with; empty for a Unix path.
 fn root(path: &str) -> &str {

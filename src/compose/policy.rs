@@ -4,8 +4,8 @@ use super::context::Context;
 use super::interpolate::join;
 use super::value::Node;
 use std::str::FromStr;
-use swarm_core::model::{Party, Policy, PolicyRule};
-use swarm_core::warning::WarningCode;
+use swarm_model::model::{Party, Policy, PolicyRule};
+use swarm_model::warning::WarningCode;
 
 /// That of `owner`, which is at `path`.
 pub(crate) fn policy(context: &mut Context<'_>, owner: &Node, path: &str) -> Option<Policy> {

@@ -12,7 +12,7 @@ use super::report::Report;
 use super::schema::Kind;
 use super::value::{Node, Pos};
 use std::collections::{BTreeMap, BTreeSet};
-use swarm_core::warning::WarningCode;
+use swarm_model::warning::WarningCode;
 
 const VARIABLE: &str = "COMPOSE_PROFILES";
 

@@ -7,8 +7,8 @@ use super::budget::{Budget, EXPANDED_BYTES_MAX};
 use super::local_mounts::Base;
 use super::value::Pos;
 use std::collections::{BTreeMap, BTreeSet};
-use swarm_core::warning::WarningCode;
-pub use swarm_core::warning::{Note, Warning};
+use swarm_model::warning::WarningCode;
+pub use swarm_model::warning::{Note, Warning};
 
 /// Most errors, and most warnings, kept of one run; a person reads no more, and a hostile file must not grow them without end.
 pub(crate) const NOTES_MAX: usize = 1000;

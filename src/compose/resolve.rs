@@ -13,8 +13,8 @@ use super::parse::brief;
 use super::report::Report;
 use super::value::{Entry, Map, Mark, Node, Value};
 use super::{Files, SourceFile, compose_rules, dotenv, paths, words};
-use swarm_core::seccomp;
-use swarm_core::warning::WarningCode;
+use swarm_model::seccomp;
+use swarm_model::warning::WarningCode;
 
 /// Most bytes of an environment file.
 const ENV_FILE_BYTES_MAX: usize = 1024 * 1024;

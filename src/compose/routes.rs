@@ -6,10 +6,10 @@ use super::interpolate::join;
 use super::normal::Normal;
 use super::schema::{Kind, TLS_SECRETS};
 use super::value::Node;
-use swarm_core::SecretId;
-use swarm_core::model::*;
-use swarm_core::spec::{BadRoute, route_list};
-use swarm_core::warning::WarningCode;
+use swarm_model::SecretId;
+use swarm_model::model::*;
+use swarm_model::spec::{BadRoute, route_list};
+use swarm_model::warning::WarningCode;
 
 /// Brings `tls` into its canonical form: a word, or a mapping of secrets. Tools that read YAML 1.1 turn `off` into
 /// `false`.

@@ -7,7 +7,7 @@ use super::parse::brief;
 use super::units;
 use super::value::Node;
 use std::time::Duration;
-use swarm_core::model::{Overlap, Schedule};
+use swarm_model::model::{Overlap, Schedule};
 
 /// `at` is the path of `deploy`.
 pub(crate) fn schedule(context: &mut Context<'_>, deploy: Option<&Node>, at: &str) -> Option<Schedule> {

@@ -155,7 +155,7 @@ pub(crate) enum Kind {
 use Kind::*;
 use objects::{CONFIG, NETWORK, SECRET, VOLUME};
 pub(crate) use objects::{PROJECT_BACKUP, TLS_SECRETS};
-use swarm_core::warning::WarningCode;
+use swarm_model::warning::WarningCode;
 
 const fn merged(name: &'static str, kind: Kind, merge: Merge) -> Key {
     Key { name, kind, standing: Standing::Honoured, in_compose: None, merge, keep: false, fine: &[] }

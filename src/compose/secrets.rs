@@ -5,7 +5,7 @@ use super::context::Context;
 use super::value::Node;
 use std::collections::BTreeMap;
 
-/// See [`swarm_core::model::ContainerSpec::secret_env`].
+/// See [`swarm_model::model::ContainerSpec::secret_env`].
 pub(crate) fn variables(context: &mut Context<'_>, service: &Node, path: &str) -> BTreeMap<String, String> {
     let mut variables = BTreeMap::new();
     for section in ["secrets", "configs"] {

@@ -10,17 +10,16 @@ use super::stack::{FileUse, StackService};
 use super::value::{Entry, Node};
 use super::{container, depends, gpus, networks, stateful, units};
 use std::time::Duration;
-use swarm_core::constraint::Constraint;
-use swarm_core::lease::LEASE_DEFAULT;
-use swarm_core::model::LABEL_IMAGE;
-use swarm_core::model::{
+use swarm_model::constraint::Constraint;
+use swarm_model::lease::LEASE_DEFAULT;
+use swarm_model::model::{
     AUTOSCALE_DELAY_DEFAULT, AUTOSCALE_WINDOW_DEFAULT, Autoscale, Balance, ComposeService, EndpointMode, EndpointSpec,
-    FailureAction, FileTarget, LogDriver, Placement, Platform, PortConfig, Protocol, PublishMode, ResourceRequirements,
-    Resources, RestartCondition, RestartPolicy, ServiceMode, ServiceRole, ServiceSpec, TaskSpec, UpdateConfig,
-    UpdateOrder,
+    FailureAction, FileTarget, LABEL_IMAGE, LogDriver, Placement, Platform, PortConfig, Protocol, PublishMode,
+    ResourceRequirements, Resources, RestartCondition, RestartPolicy, ServiceMode, ServiceRole, ServiceSpec, TaskSpec,
+    UpdateConfig, UpdateOrder,
 };
-use swarm_core::spec::unheeded_log_options;
-use swarm_core::warning::WarningCode;
+use swarm_model::spec::unheeded_log_options;
+use swarm_model::warning::WarningCode;
 
 /// Mode of a secret's or config's file when nothing is said (docker: 0444).
 const FILE_MODE_DEFAULT: u32 = 0o444;

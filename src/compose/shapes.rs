@@ -7,7 +7,7 @@ use super::interpolate::join;
 use super::normal::{Normal, alone, single};
 use super::schema::{self, Kind};
 use super::value::{Map, Node, Pos, Value};
-use swarm_core::warning::WarningCode;
+use swarm_model::warning::WarningCode;
 
 impl Normal<'_> {
     pub(super) fn hosts(&mut self, node: Node, path: &str) -> Option<Node> {

@@ -14,12 +14,12 @@ use super::value::{Entry, Node};
 use super::{Files, accessors, depends, dry_run, networks, service, unsupported, unused};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use swarm_core::model::{
+use swarm_model::model::{
     CONFIG_BYTES_MAX, ConfigReference, ConfigSpec, FileTarget, IpamSubnet, NetworkDriver, NetworkSpec, NetworkTarget,
     RouteTls, SECRET_BYTES_MAX, SecretReference, SecretSpec, ServiceSpec, TlsSecrets,
 };
-use swarm_core::warning::WarningCode;
-use swarm_core::{ConfigId, NetworkId, SecretId, Sensitive, spec};
+use swarm_model::warning::WarningCode;
+use swarm_model::{ConfigId, NetworkId, SecretId, Sensitive, spec};
 
 /// What the files describe. Names are final.
 #[derive(Clone, Debug, PartialEq, Eq)]

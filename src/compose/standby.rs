@@ -7,13 +7,11 @@ use super::stack::StackService;
 use super::units;
 use super::value::Node;
 use std::collections::BTreeSet;
-use swarm_core::group::replicas;
-use swarm_core::model::{
+use swarm_model::model::{
     LABEL_PLACEMENT, MountSource, PLACEMENT_REPLACEABLE, ServiceSpec, StandbyPolicy, kept_volume_path,
 };
-use swarm_core::spec;
-use swarm_core::warning::Warning;
-use swarm_core::warning::WarningCode;
+use swarm_model::spec;
+use swarm_model::warning::{Warning, WarningCode};
 
 const KEY: &str = "x-standby";
 
@@ -145,8 +143,8 @@ impl Standbys {
 }
 
 fn owns(spec: &ServiceSpec, name: &str) -> bool {
-    let is_stopped = spec.mode == swarm_core::model::ServiceMode::Replicated { replicas: 0 };
-    swarm_core::volume::owned_sources(spec).chain(replicas::shared_sources(spec)).any(|own| own == name)
+    let is_stopped = spec.mode == swarm_model::model::ServiceMode::Replicated { replicas: 0 };
+    swarm_model::spec::owned_sources(spec).chain(swarm_model::spec::shared_sources(spec)).any(|own| own == name)
         || is_stopped && spec::is_opted_out(&spec.task.container, name) == Some(false)
         || spec.task.container.keep_data && kept_volume_path(&spec.name, &name.replace("{{.Task.Slot}}", "1")).is_some()
 }

@@ -6,7 +6,7 @@ use super::interpolate::join;
 use super::parse::brief;
 use super::units;
 use super::value::Node;
-use swarm_core::model::{
+use swarm_model::model::{
     LABEL_PLACEMENT, Labels, Mount, MountSource, PLACEMENT_ANY, PLACEMENT_REPLACEABLE, ReplaceAfter,
 };
 

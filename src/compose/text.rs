@@ -2,7 +2,7 @@
 //!
 //! Compose files and files of variables or labels all go through [`decode`]. Secrets and configs stay bytes.
 
-use swarm_core::text::{self, NotText};
+use swarm_model::text::{self, NotText};
 
 /// The file's text, with lines that end in `\n`.
 pub fn decode(bytes: &[u8]) -> Result<String, NotText> {

@@ -1,8 +1,8 @@
 //! Durations and sizes as docker writes them: `1m30s`, `64m`.
 
 use std::time::Duration;
-use swarm_core::units::parse_size;
-pub(crate) use swarm_core::units::{format_duration as duration_text, parse_duration as duration};
+use swarm_model::units::parse_size;
+pub(crate) use swarm_model::units::{format_duration as duration_text, parse_duration as duration};
 
 /// A duration that starts with weeks or days, which only Compose accepts: `1w2d12h`.
 pub(crate) fn long_duration(text: &str) -> Option<Duration> {

@@ -8,9 +8,9 @@ use super::context::Context;
 use super::interpolate::join;
 use super::stack::driver_trouble;
 use super::value::{Entry, Node};
-use swarm_core::model::{CNI_OPTION, IPVLAN_MODE_OPTION, Labels, MTU_OPTION, PARENT_OPTION, ROUTED_OPTION};
-use swarm_core::spec::volume_options;
-use swarm_core::warning::WarningCode;
+use swarm_model::model::{CNI_OPTION, IPVLAN_MODE_OPTION, Labels, MTU_OPTION, PARENT_OPTION, ROUTED_OPTION};
+use swarm_model::spec::volume_options;
+use swarm_model::warning::WarningCode;
 
 const NOT_USED: &str = "no service uses it, so it is not created";
 

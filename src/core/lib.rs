@@ -6,36 +6,25 @@
 #![forbid(unsafe_code)]
 
 pub mod agent;
-pub mod base;
 pub mod cluster;
 pub mod controllers;
 pub mod invariants;
-pub mod network;
 pub mod orchestration;
 pub mod requests;
-pub mod state;
 
 // Code names a module by its short path, without the directory.
-pub use agent::{standalone, worker};
-pub use base::{backoff, database_files, error, ids, platform, sensitive, text, time, units, warning};
-pub use cluster::{consensus, membership, trust};
+pub use agent::worker;
+pub use cluster::{consensus, membership};
 pub use controllers::{
     autoscale, backup, canary, certificate, controller, distribution, image, maintenance, managers, monitor, notify,
     standby, volume_move,
 };
 pub use invariants::audit;
-pub use network::{dns, fabric, location, path, readiness, route, route_auth};
 pub use orchestration::{
     allocator, copies, dependency, dispatch, group, leader, plan, pod, schedule, scheduler, volume,
 };
-pub use requests::{access, control, hazard, health, image_policy, rehearsal, restore};
-pub use state::{
-    audit_log, constraint, database, feature, guard, lease, logging, model, seccomp, spec, store, template,
-};
+pub use requests::{access, control, hazard, health, rehearsal, restore};
 
-pub use ids::{
-    AccessId, CertificateId, ClusterId, ConfigId, DiskId, ImageNameId, NetworkId, NodeId, RepositoryId, SecretId,
-    ServiceId, StackId, TargetId, TaskId, VolumeId,
-};
-pub use sensitive::Sensitive;
-pub use time::{Mono, Stamp, WallTime};
+// A module above that has the name of one in the model re-exports that one's items.
+#[doc(no_inline)]
+pub use swarm_model::*;

@@ -4,11 +4,11 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
-use swarm_core::fabric::{FabricNetwork, Offloads};
-use swarm_core::model::{DnsConfig, Family, InterfaceConfig, PortConfig, Subnet, TaskAttachment, Wiring};
-use swarm_core::{NetworkId, NodeId, Sensitive};
+use swarm_model::fabric::{FabricNetwork, Offloads};
+use swarm_model::model::{DnsConfig, Family, InterfaceConfig, PortConfig, Subnet, TaskAttachment, Wiring};
+use swarm_model::{NetworkId, NodeId, Sensitive};
 
-pub use swarm_core::fabric::PORT_DEFAULT;
+pub use swarm_model::fabric::PORT_DEFAULT;
 
 /// How a node's fabric is set up.
 #[derive(Clone, Debug)]

@@ -5,7 +5,7 @@ use crate::names::fnv;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
 use std::net::IpAddr;
-use swarm_core::model::Balance;
+use swarm_model::model::Balance;
 
 /// What clients are hashed into, the same for any number of tasks so that a client keeps its bucket. With 10 tasks each
 /// gets its part to within a tenth or so; with hundreds, roughly.

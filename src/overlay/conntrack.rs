@@ -10,7 +10,7 @@ use crate::netfilter::Netfilter;
 use crate::nfnetlink::{attributes, find, message, nested};
 use crate::rules::numbered;
 use std::net::{self, IpAddr};
-use swarm_core::model::Protocol;
+use swarm_model::model::Protocol;
 
 /// `NFNL_SUBSYS_CTNETLINK << 8` with `IPCTNL_MSG_CT_NEW`, `_GET`, `_DELETE`, `_GET_STATS`.
 const CT_NEW: u16 = 0x0100;

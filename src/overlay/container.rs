@@ -13,7 +13,7 @@ use crate::rules::network::REPLY_TABLE;
 use crate::shard::FRAME_SEGMENTS_MAX;
 use ipnet::IpNet;
 use std::collections::{BTreeMap, BTreeSet};
-use swarm_core::model::{Family, Wiring};
+use swarm_model::model::{Family, Wiring};
 
 /// The routing table in a container for its first link, if that is on a routed network.
 const LINK_TABLES_FROM: u32 = 1000;

@@ -11,7 +11,7 @@ use crate::netns::Netns;
 use crate::{forwarding, nft, rules};
 use ipnet::Ipv4Net;
 use std::path::Path;
-use swarm_core::model::Family;
+use swarm_model::model::Family;
 
 /// Forwards and masquerades what `subnet` sends through `link`, and lets only replies back in. `run_dir` keeps what
 /// [`close`] needs to know.

@@ -153,4 +153,4 @@ impl FabricError {
 }
 
 /// The error with all its causes, on one line: for logs and task statuses.
-pub use swarm_core::error::full_chain as chain;
+pub use swarm_model::error::full_chain as chain;

@@ -4,7 +4,7 @@ use crate::api::AttachSpec;
 use crate::uplink::End;
 use std::fmt::Write;
 use std::net::IpAddr;
-use swarm_core::model::{HOST_GATEWAY, TaskAttachment};
+use swarm_model::model::{HOST_GATEWAY, TaskAttachment};
 
 /// The values of each line of a resolv.conf(5) that starts with one of `keys`.
 fn directives<'a>(text: &'a str, keys: &[&str]) -> Vec<Vec<&'a str>> {
@@ -100,8 +100,8 @@ pub(crate) fn hosts(spec: &AttachSpec) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use swarm_core::NetworkId;
-    use swarm_core::fabric::FabricNetwork;
+    use swarm_model::NetworkId;
+    use swarm_model::fabric::FabricNetwork;
 
     fn spec() -> AttachSpec {
         let addr = "10.0.1.5".parse().expect("address");

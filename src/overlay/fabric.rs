@@ -18,8 +18,8 @@ use std::io;
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
-use swarm_core::fabric::{Denials, Doubts, FabricState, FabricStatus};
-use swarm_core::{NetworkId, NodeId, Sensitive, ServiceId};
+use swarm_model::fabric::{Denials, Doubts, FabricState, FabricStatus};
+use swarm_model::{NetworkId, NodeId, Sensitive, ServiceId};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
@@ -163,7 +163,7 @@ impl Fabric {
         namespaces.is_ok_and(|mut namespaces| namespaces.next().is_some()) || Self::has_attached(run_dir)
     }
 
-    /// A socket on which the tunnel carries the caller's own datagrams; see [`swarm_core::path::TunnelMessage`].
+    /// A socket on which the tunnel carries the caller's own datagrams; see [`swarm_model::path::TunnelMessage`].
     pub async fn control_socket(&self) -> Result<std::os::unix::net::UnixDatagram> {
         let failed = |source| FabricError::Socket { what: "open a socket to the data path".into(), source };
         self.call(Manager::control_socket).await?.map_err(failed)

@@ -13,7 +13,7 @@ use crate::netns::Netns;
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
-use swarm_core::model::Family;
+use swarm_model::model::Family;
 
 /// Changes with each boot, which turns the switch back to what the host's own settings say.
 const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";

@@ -8,7 +8,7 @@ use crate::network::Network;
 use crate::uplink::End;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use swarm_core::model::Family;
+use swarm_model::model::Family;
 
 /// Behind the routes to local containers, which may get such an address before the state says so.
 pub(crate) const METRIC: u32 = 2000;

@@ -8,7 +8,7 @@ use crate::files::replace;
 use std::fs;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
-use swarm_core::fabric::{FabricDelta, FabricState};
+use swarm_model::fabric::{FabricDelta, FabricState};
 
 pub(crate) struct Journal {
     pub path: PathBuf,
@@ -80,8 +80,8 @@ impl Journal {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use swarm_core::NodeId;
-    use swarm_core::fabric::{FabricPeer, diff};
+    use swarm_model::NodeId;
+    use swarm_model::fabric::{FabricPeer, diff};
 
     #[test]
     fn what_was_saved_is_loaded_but_for_a_line_that_is_cut_short() {

@@ -7,7 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
-use swarm_core::Sensitive;
+use swarm_model::Sensitive;
 use x25519_dalek::{PublicKey, StaticSecret};
 
 /// The key in use, and during a rotation the next one.

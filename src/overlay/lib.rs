@@ -10,7 +10,7 @@
 //! device, whose reader (the shard) finds the peer that owns the address and sends the packet through
 //! WireGuard. Published ports enter by a veth between the host and the network's namespace.
 //!
-//! [`FabricState`]: swarm_core::fabric::FabricState
+//! [`FabricState`]: swarm_model::fabric::FabricState
 
 mod api;
 mod balance;

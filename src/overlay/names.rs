@@ -5,7 +5,7 @@
 //! needs none.
 
 use std::path::{Path, PathBuf};
-use swarm_core::model::Family;
+use swarm_model::model::Family;
 
 /// The tunnel device inside a network's namespace.
 pub const TUN: &str = "ovl0";

@@ -11,7 +11,7 @@ use crate::rules::{Batch, get_table};
 use nix::sys::socket::{setsockopt, sockopt};
 use rtnetlink::sys::Socket;
 use std::io;
-use swarm_core::model::Family;
+use swarm_model::model::Family;
 
 /// Characters of a rejected command that are passed on.
 const COMMAND_CHARS_MAX: usize = 200;

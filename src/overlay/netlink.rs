@@ -23,7 +23,7 @@ use std::collections::BTreeSet;
 use std::fs::File;
 use std::net::{IpAddr, Ipv4Addr};
 use std::os::fd::AsRawFd;
-use swarm_core::model::Family;
+use swarm_model::model::Family;
 
 /// Behind every route that others make: what people and other daemons leave to the kernel is 0, and what network
 /// managers and DHCP clients choose is below 2^16.

@@ -23,9 +23,9 @@ use crate::uplink::{self, End};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};
 use std::os::fd::OwnedFd;
-use swarm_core::fabric::Offloads;
-use swarm_core::model::Family;
-use swarm_core::spec::IPV6_MTU_MIN;
+use swarm_model::fabric::Offloads;
+use swarm_model::model::Family;
+use swarm_model::spec::IPV6_MTU_MIN;
 
 /// The next hop of IPv6 on each link that we make: unlike ARP, neighbour discovery answers for no other link's address.
 pub(crate) const ROUTER6: IpAddr = IpAddr::V6(Ipv6Addr::new(0xfe80, 0, 0, 0, 0, 0, 0, 1));

@@ -10,10 +10,10 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::time::{Duration, Instant};
-use swarm_core::fabric::{Catalog, FabricEndpoint, FabricService, FabricState};
-use swarm_core::model::{Family, Policy, PortConfig, Protocol, PublishMode};
-use swarm_core::standalone::networks::BRIDGE;
-use swarm_core::{NetworkId, NodeId, ServiceId};
+use swarm_model::fabric::{Catalog, FabricEndpoint, FabricService, FabricState};
+use swarm_model::model::{Family, Policy, PortConfig, Protocol, PublishMode};
+use swarm_model::standalone::networks::BRIDGE;
+use swarm_model::{NetworkId, NodeId, ServiceId};
 
 /// How long the default bridge network outlives its last container. Building and removing it takes longer than all the rest
 /// of a `docker run`.

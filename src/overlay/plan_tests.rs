@@ -6,9 +6,9 @@ use crate::share::{Front, Share, Shares};
 use crate::stale::Stale;
 use crate::uplink::End;
 use proptest::prelude::*;
-use swarm_core::fabric::{FabricEndpoint, FabricNetwork, FabricState};
-use swarm_core::model::{EndpointMode, TaskAttachment, VirtualIp};
-use swarm_core::{ServiceId, TaskId};
+use swarm_model::fabric::{FabricEndpoint, FabricNetwork, FabricState};
+use swarm_model::model::{EndpointMode, TaskAttachment, VirtualIp};
+use swarm_model::{ServiceId, TaskId};
 
 const ME: NodeId = NodeId(1);
 const OTHER: NodeId = NodeId(2);
@@ -274,7 +274,7 @@ fn a_route_builds_the_ingress_network_and_opens_only_its_own_tasks_to_the_proxy(
     state.services[&ServiceId(1)].ports.clear();
     let plan = |state: &FabricState| Plan::default().next(&Catalog::of(state), ME, [].iter());
     assert!(plan(&state).networks.is_empty());
-    state.services[&ServiceId(1)].routing.routes = vec![swarm_core::model::Route::new("shop.example", 80)];
+    state.services[&ServiceId(1)].routing.routes = vec![swarm_model::model::Route::new("shop.example", 80)];
     let share = whole(&state, &plan(&state), 9);
     assert_eq!(share.proxied, [attachment(9, 6).addr, attachment(9, 7).addr].into());
     assert_eq!(share.proxy_source, Some(End([248, 0, 0, 1].into())));
@@ -283,12 +283,12 @@ fn a_route_builds_the_ingress_network_and_opens_only_its_own_tasks_to_the_proxy(
 #[test]
 fn the_nearest_tasks_are_on_this_node_then_in_its_zone_then_anywhere() {
     let mut state = state();
-    state.services.get_mut(&ServiceId(1)).expect("web").balance = swarm_core::model::Balance::Nearest;
+    state.services.get_mut(&ServiceId(1)).expect("web").balance = swarm_model::model::Balance::Nearest;
     state.endpoints.insert(TaskId(5), endpoint(NodeId(3), 9, &[1], true));
     for (node, zone) in [(ME, "east"), (OTHER, "east"), (NodeId(3), "west")] {
-        let location = Some(swarm_core::location::Location { zone: zone.into(), ..Default::default() });
+        let location = Some(swarm_model::location::Location { zone: zone.into(), ..Default::default() });
         let (name, endpoint) = (String::new(), ([192, 0, 2, 1], 4789).into());
-        let peer = swarm_core::fabric::FabricPeer { name, endpoint, wireguard_key: [0; 32], aes_gcm: false, location };
+        let peer = swarm_model::fabric::FabricPeer { name, endpoint, wireguard_key: [0; 32], aes_gcm: false, location };
         state.peers.insert(node, peer);
     }
     for (task, host) in [(1, 5), (2, 6), (5, 9)] {

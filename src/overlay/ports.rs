@@ -12,7 +12,7 @@ use socket2::{Domain, Socket, Type};
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{Shutdown, SocketAddr};
-use swarm_core::model::Protocol;
+use swarm_model::model::Protocol;
 
 /// Keeps a port by being there.
 #[derive(Debug)]

@@ -12,8 +12,8 @@ use ipnet::Ipv4Net;
 use std::fmt;
 use std::net::Ipv4Addr;
 use std::path::Path;
-use swarm_core::NetworkId;
-use swarm_core::model::{Family, Subnet};
+use swarm_model::NetworkId;
+use swarm_model::model::{Family, Subnet};
 
 const ROUTES: &str = "/proc/thread-self/net/route";
 
@@ -57,7 +57,7 @@ pub struct HostRoute {
 /// `File`: `/proc` cannot be read.
 pub fn routes() -> Result<Vec<HostRoute>> {
     let text = std::fs::read_to_string(ROUTES).map_err(FabricError::file(Path::new(ROUTES), "read it"))?;
-    let foreign = swarm_core::standalone::networks::routes(&text).filter(|(_, interface)| !is_uplink(interface));
+    let foreign = swarm_model::standalone::networks::routes(&text).filter(|(_, interface)| !is_uplink(interface));
     Ok(foreign.map(|(subnet, interface)| HostRoute { subnet, interface: interface.to_owned() }).collect())
 }
 

@@ -13,8 +13,8 @@ use crate::rules::{no_table, words};
 use crate::uplink::End;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
-use swarm_core::NodeId;
-use swarm_core::model::{Family, Protocol};
+use swarm_model::NodeId;
+use swarm_model::model::{Family, Protocol};
 
 /// A proxy sends a datagram to this port of a task once it has only long-lived streams to it. Nobody waits for those.
 pub const DRAINED_PORT: u16 = 9;

@@ -11,8 +11,8 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::net::IpAddr;
 use std::path::Path;
-use swarm_core::NetworkId;
-use swarm_core::model::{Family, HOST_GATEWAY, InterfaceConfig, Wiring, mac_address};
+use swarm_model::NetworkId;
+use swarm_model::model::{Family, HOST_GATEWAY, InterfaceConfig, Wiring, mac_address};
 
 /// Characters of an attachment's id.
 const ID_CHARACTERS_MAX: usize = 64;
@@ -205,8 +205,8 @@ impl Record {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use swarm_core::fabric::FabricNetwork;
-    use swarm_core::model::TaskAttachment;
+    use swarm_model::fabric::FabricNetwork;
+    use swarm_model::model::TaskAttachment;
 
     fn spec(networks: &[(u128, bool, bool)]) -> AttachSpec {
         let mut spec = AttachSpec::default();
@@ -259,7 +259,7 @@ mod tests {
     #[test]
     fn interface_names_never_collide_and_the_highest_priority_has_the_default_route() {
         let named = |count: usize, id: u128, name: &str| {
-            let options = [(swarm_core::model::IFNAME_OPTION.to_owned(), name.to_owned())].into();
+            let options = [(swarm_model::model::IFNAME_OPTION.to_owned(), name.to_owned())].into();
             let interface = InterfaceConfig { gateway_priority: 1, ..InterfaceConfig::of_options(&options) };
             let networks = [(1, false, false), (2, false, false), (3, false, false)];
             AttachSpec { interfaces: [(NetworkId(id), interface)].into(), ..spec(&networks[..count]) }

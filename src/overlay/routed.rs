@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::io::{self, Read};
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
-use swarm_core::model::Family;
+use swarm_model::model::Family;
 
 /// The host's routing tables: for its own tasks, which a routing daemon can announce, and for those of its neighbours.
 pub(crate) const TASK_TABLE: u32 = 4789;

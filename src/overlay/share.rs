@@ -9,9 +9,9 @@ use crate::uplink::End;
 use ipnet::IpNet;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use swarm_core::fabric::{Catalog, Doubt};
-use swarm_core::model::{Balance, EndpointMode, Family, PolicyRule, Subnet, rules_for};
-use swarm_core::{NodeId, ServiceId};
+use swarm_model::fabric::{Catalog, Doubt};
+use swarm_model::model::{Balance, EndpointMode, Family, PolicyRule, Subnet, rules_for};
+use swarm_model::{NodeId, ServiceId};
 
 /// What a client asks for that stands for tasks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

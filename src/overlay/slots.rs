@@ -9,7 +9,7 @@ use crate::shard::SLOT_BITS;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
-use swarm_core::NodeId;
+use swarm_model::NodeId;
 
 /// Hop limits that are doors: none that runs out on a usual way, and not the 255 that only neighbours may have (RFC 5082).
 pub(crate) const DOORS: Range<u8> = 64..192;

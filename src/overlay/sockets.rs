@@ -9,7 +9,7 @@ use std::io;
 use std::net::IpAddr;
 use std::path::Path;
 use std::time::Duration;
-use swarm_core::worker::connections::{Connection, Sockets};
+use swarm_model::connections::{Connection, Sockets};
 
 const SOCK_DIAG_BY_FAMILY: u16 = 20;
 /// The attribute that holds `tcp_info`.

@@ -10,7 +10,7 @@ use crate::share::{Backends, Front, Share};
 use crate::uplink::End;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use swarm_core::model::{Family, Protocol};
+use swarm_model::model::{Family, Protocol};
 
 /// What has happened on a network since its connections were looked through.
 #[derive(Debug, Default)]

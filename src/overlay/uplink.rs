@@ -8,7 +8,7 @@ use crate::netlink::{FarEnd, Link, Netlink, Route, everywhere};
 use crate::netns::Netns;
 use crate::network::{Host, ROUTER6};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
-use swarm_core::model::Family;
+use swarm_model::model::Family;
 
 /// Addresses of uplinks, and the host's address on each of them. Link-local (RFC 3927): they mean
 /// nothing off this host. The range avoids the addresses clouds and their agents use.

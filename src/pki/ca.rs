@@ -8,9 +8,9 @@ use rcgen::{
 };
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
-use swarm_core::model::NodeRole;
-use swarm_core::trust::{CLIENT_UNIT, CaDigest, CertSpec, Validity, organizational_unit};
-use swarm_core::{ClusterId, NodeId, Sensitive, WallTime};
+use swarm_model::model::NodeRole;
+use swarm_model::trust::{CLIENT_UNIT, CaDigest, CertSpec, Validity, organizational_unit};
+use swarm_model::{ClusterId, NodeId, Sensitive, WallTime};
 use time::OffsetDateTime;
 
 use super::client::{ClientSpec, ServerNames};

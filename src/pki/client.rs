@@ -10,8 +10,8 @@ use std::time::Duration;
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 use rustls::server::WebPkiClientVerifier;
 use rustls::{RootCertStore, ServerConfig};
-use swarm_core::trust::{CLIENT_UNIT, Validity};
-use swarm_core::{AccessId, ClusterId, WallTime};
+use swarm_model::trust::{CLIENT_UNIT, Validity};
+use swarm_model::{AccessId, ClusterId, WallTime};
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 use super::tls::provider;
@@ -102,9 +102,9 @@ pub fn server_config(
 mod tests {
     use super::super::{ClientRequest, SigningRequest};
     use super::*;
-    use swarm_core::NodeId;
-    use swarm_core::model::NodeRole;
-    use swarm_core::trust::CertSpec;
+    use swarm_model::NodeId;
+    use swarm_model::model::NodeRole;
+    use swarm_model::trust::CertSpec;
 
     #[test]
     fn a_client_and_a_node_are_told_apart_by_their_certificates() {

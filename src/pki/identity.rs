@@ -12,8 +12,8 @@ use rustls::client::verify_server_cert_signed_by_trust_anchor;
 use rustls::pki_types::pem::{PemObject, SectionKind};
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer, UnixTime};
 use rustls::server::ParsedCertificate;
-use swarm_core::Sensitive;
-use swarm_core::trust::CaDigest;
+use swarm_model::Sensitive;
+use swarm_model::trust::CaDigest;
 
 use super::tls::provider;
 use super::{NodeKey, PeerIdentity, SealingKey, TrustError, write_private_file};

@@ -1,8 +1,8 @@
 use super::*;
 use crate::{ClusterCa, SigningRequest};
-use swarm_core::model::NodeRole;
-use swarm_core::trust::{CertSpec, Validity};
-use swarm_core::{ClusterId, NodeId, WallTime};
+use swarm_model::model::NodeRole;
+use swarm_model::trust::{CertSpec, Validity};
+use swarm_model::{ClusterId, NodeId, WallTime};
 
 const NOW: WallTime = WallTime(1_800_000_000_000);
 

@@ -5,8 +5,8 @@ use rcgen::{
     PKCS_ECDSA_P256_SHA256, PublicKeyData,
 };
 use rustls::pki_types::CertificateSigningRequestDer;
-use swarm_core::trust::CLIENT_UNIT;
-use swarm_core::{NodeId, Sensitive};
+use swarm_model::trust::CLIENT_UNIT;
+use swarm_model::{NodeId, Sensitive};
 
 use super::TrustError;
 

@@ -2,7 +2,7 @@
 //!
 //! Owns everything that touches private keys and X.509. The managers' trust service calls
 //! [`ClusterCa`]; the daemon keeps a [`NodeIdentity`] on disk; the transport turns it into TLS 1.3
-//! configurations. What may be issued to whom is decided in `swarm_core::trust`, never here. Private
+//! configurations. What may be issued to whom is decided in `swarm_model::trust`, never here. Private
 //! keys leave this module only sealed ([`SealingKey`]) or into the identity file (mode 0600; on a manager that locks,
 //! the key in it is sealed too).
 #![forbid(unsafe_code)]

@@ -1,8 +1,8 @@
 //! What a certificate says about the node that shows it.
 
-use swarm_core::model::NodeRole;
-use swarm_core::trust::{CaDigest, Validity, ValidityError, role_of_unit};
-use swarm_core::{ClusterId, NodeId, WallTime};
+use swarm_model::model::NodeRole;
+use swarm_model::trust::{CaDigest, Validity, ValidityError, role_of_unit};
+use swarm_model::{ClusterId, NodeId, WallTime};
 use x509_parser::prelude::{FromDer, X509Certificate, X509Name};
 
 use super::TrustError;

@@ -14,9 +14,9 @@ use rcgen::{
 use rustls::pki_types::PrivateKeyDer;
 use std::net::IpAddr;
 use std::time::Duration;
-use swarm_core::model::{CertifiedKey, RouteCa};
-use swarm_core::trust::Validity;
-use swarm_core::{Sensitive, WallTime};
+use swarm_model::model::{CertifiedKey, RouteCa};
+use swarm_model::trust::Validity;
+use swarm_model::{Sensitive, WallTime};
 use x509_parser::prelude::{GeneralName, X509Certificate, parse_x509_certificate};
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
@@ -55,7 +55,7 @@ pub enum Unusable {
 /// The labels and contents of the PEM blocks whose label ends with `kind`. It accepts what editors and tools make of
 /// such files: text around the blocks, any line ends and indentation or none, and `\n` escapes.
 fn blocks(file: &[u8], kind: &str) -> Result<Vec<(String, Vec<u8>)>, Unusable> {
-    let text = swarm_core::text::decode_lossy(file).replace("\\r", "").replace("\\n", "");
+    let text = swarm_model::text::decode_lossy(file).replace("\\r", "").replace("\\n", "");
     let labelled = text.split("-----BEGIN ").skip(1).map(|block| block.split_once("-----").unwrap_or((block, "")));
     let decode = |(label, rest): (&str, &str)| {
         let (body, _) = rest.split_once("-----END ").ok_or(Unusable::Damaged)?;

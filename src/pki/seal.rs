@@ -5,7 +5,7 @@
 //! cannot be passed off as another.
 
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
-use swarm_core::Sensitive;
+use swarm_model::Sensitive;
 
 use super::{TrustError, random_bytes};
 

@@ -1,8 +1,8 @@
 //! The CA as the store holds it, with its key sealed.
 
 use super::{ClusterCa, SealingKey, TrustError};
-use swarm_core::Sensitive;
-use swarm_core::model::Cluster;
+use swarm_model::Sensitive;
+use swarm_model::model::Cluster;
 
 /// What the CA's key is sealed for.
 const CA_KEY_CONTEXT: &str = "key of the cluster's certificate authority";

@@ -11,8 +11,8 @@ use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms, verify_tls13_sig
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer, ServerName, UnixTime};
 use rustls::server::{NoServerSessionStorage, ParsedCertificate, WebPkiClientVerifier};
 use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, ServerConfig, SignatureScheme};
-use swarm_core::trust::{CaDigest, check_validity};
-use swarm_core::{ClusterId, WallTime};
+use swarm_model::trust::{CaDigest, check_validity};
+use swarm_model::{ClusterId, WallTime};
 
 use super::{NodeIdentity, PeerError, PeerIdentity, TrustError};
 

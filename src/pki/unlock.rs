@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
-use swarm_core::Sensitive;
+use swarm_model::Sensitive;
 
 use super::{SealingKey, TrustError, random_bytes};
 

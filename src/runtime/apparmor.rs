@@ -10,7 +10,7 @@ use std::process::{Command, Stdio};
 
 use nix::fcntl::{OFlag, OpenHow, ResolveFlag, openat2};
 use nix::sys::statfs::{PROC_SUPER_MAGIC, fstatfs};
-use swarm_core::model::APPARMOR_UNCONFINED;
+use swarm_model::model::APPARMOR_UNCONFINED;
 
 /// The profile of unprivileged containers.
 pub const DEFAULT_PROFILE: &str = "swarm-default";

@@ -2,7 +2,7 @@
 
 use crate::convert::{enumeration, message};
 use crate::pb::raft as pb;
-use swarm_core::audit_log::{Class, Outcome, Record, User, UserKind};
+use swarm_model::audit_log::{Class, Outcome, Record, User, UserKind};
 
 enumeration!(Class => pb::AuditClass { Cluster, Host, Access, Rejected });
 enumeration!(Outcome => pb::AuditOutcome { Success, Failure, Denied, Unknown });

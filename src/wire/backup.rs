@@ -6,8 +6,8 @@ use crate::snapshot::{read_snapshot, write_snapshot};
 use prost::Message;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use swarm_core::store::Store;
-use swarm_core::{NodeId, Sensitive, WallTime};
+use swarm_model::store::Store;
+use swarm_model::{NodeId, Sensitive, WallTime};
 
 /// A cluster's state at one log index.
 #[derive(Clone)]

@@ -2,8 +2,8 @@
 
 use crate::convert::message;
 use crate::pb::{dispatch, objects as pb};
-use swarm_core::certificate::{HostTls, Passwords};
-use swarm_core::model::*;
+use swarm_model::certificate::{HostTls, Passwords};
+use swarm_model::model::*;
 
 message!(AcmeSettings => pb::AcmeSettings { directory, email, ca, eab_key_id, eab_key; ; dns });
 message!(DnsSettings => pb::DnsSettings { provider, secret, image, resolver });

@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use swarm_core::model::{Party, PortSpan};
-use swarm_core::{
+use swarm_model::model::{Party, PortSpan};
+use swarm_model::{
     AccessId, CertificateId, ClusterId, ConfigId, NetworkId, NodeId, SecretId, Sensitive, ServiceId, StackId, TaskId,
     VolumeId, WallTime,
 };
@@ -122,7 +122,7 @@ macro_rules! ids {
 }
 ids!(AccessId, CertificateId, ClusterId, NodeId, ServiceId, TaskId, NetworkId, SecretId, ConfigId, StackId, VolumeId);
 
-ids!(swarm_core::DiskId, swarm_core::ImageNameId, swarm_core::RepositoryId, swarm_core::TargetId);
+ids!(swarm_model::DiskId, swarm_model::ImageNameId, swarm_model::RepositoryId, swarm_model::TargetId);
 
 macro_rules! text {
     ($($kind:ty => $what:literal),*) => {$(

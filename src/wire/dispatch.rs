@@ -6,10 +6,10 @@ use crate::pb::dispatch as pb;
 use crate::pb::objects::ContentVersion as ContentVersionPb;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use swarm_core::autoscale::{Loads, Sampling, ServiceLoad, TaskLoad};
-use swarm_core::dispatch::Assignments;
-use swarm_core::model::{Config, ConfigSpec, ContentId, ContentVersion, Labels, Meta, Secret, SecretSpec};
-use swarm_core::{ConfigId, SecretId, Sensitive, ServiceId, Stamp};
+use swarm_model::autoscale::{Loads, Sampling, ServiceLoad, TaskLoad};
+use swarm_model::dispatch::Assignments;
+use swarm_model::model::{Config, ConfigSpec, ContentId, ContentVersion, Labels, Meta, Secret, SecretSpec};
+use swarm_model::{ConfigId, SecretId, Sensitive, ServiceId, Stamp};
 
 message!(TaskLoad => pb::TaskLoad { task, over, nano_cpus, memory_bytes });
 message!(ServiceLoad => pb::ServiceLoad { service, over, connections, active });

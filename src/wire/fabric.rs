@@ -3,9 +3,9 @@
 use crate::convert::{Wire, WireError, message, or_default, unless_default};
 use crate::pb::dispatch as pb;
 use std::collections::BTreeMap;
-use swarm_core::fabric::{FabricDelta, FabricEndpoint, FabricNetwork, FabricPeer, FabricService};
-use swarm_core::location::Location;
-use swarm_core::{NetworkId, NodeId, ServiceId, TaskId};
+use swarm_model::fabric::{FabricDelta, FabricEndpoint, FabricNetwork, FabricPeer, FabricService};
+use swarm_model::location::Location;
+use swarm_model::{NetworkId, NodeId, ServiceId, TaskId};
 
 message!(Location => pb::Location { is_outbound_only, local, public, zone });
 

@@ -2,7 +2,7 @@
 
 use crate::convert::{enumeration, message};
 use crate::pb::objects as pb;
-use swarm_core::model::{AdmissionHook, ImagePolicy, ImageRule, ImageRuleMode, SigningKey};
+use swarm_model::model::{AdmissionHook, ImagePolicy, ImageRule, ImageRuleMode, SigningKey};
 
 enumeration!(ImageRuleMode => pb::ImageRuleMode { Enforce, Warn, Allow, Reject });
 message!(SigningKey => pb::SigningKey { der });

@@ -2,7 +2,7 @@
 
 use crate::convert::message;
 use crate::pb::images as pb;
-use swarm_core::distribution::{Grant, Need, NodeImage, Query, Source};
+use swarm_model::distribution::{Grant, Need, NodeImage, Query, Source};
 
 message!(NodeImage => pb::NodeImage { id, architectures, names, copied_tags, layers, public, stacks });
 message!(Need => pb::Need { image, stack, restricted });

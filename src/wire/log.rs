@@ -3,8 +3,8 @@
 use crate::convert::{Wire, WireError};
 use crate::pb::raft as pb;
 use prost::Message;
-use swarm_core::audit_log::Log;
-use swarm_core::store::{Object, Store, Txn};
+use swarm_model::audit_log::Log;
+use swarm_model::store::{Object, Store, Txn};
 
 /// A transaction as a log entry.
 pub fn encode_entry(txn: &Txn) -> Vec<u8> {

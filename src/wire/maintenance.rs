@@ -3,8 +3,8 @@
 use crate::convert::{Wire, WireError, enumeration, message};
 use crate::pb::objects::maintenance_action::Action;
 use crate::pb::{dispatch, objects as pb};
-use swarm_core::maintenance::{Instruction, Report};
-use swarm_core::model::*;
+use swarm_model::maintenance::{Instruction, Report};
+use swarm_model::model::*;
 
 enumeration!(MaintenanceState => pb::MaintenanceState { Running, Paused, Completed, Failed, Cancelled });
 enumeration!(StepPhase => pb::StepPhase { Checking, Draining, Stopping, Running, Verifying });

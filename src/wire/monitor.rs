@@ -2,7 +2,7 @@
 
 use crate::convert::{enumeration, message};
 use crate::pb::objects as pb;
-use swarm_core::model::*;
+use swarm_model::model::*;
 
 enumeration!(ProblemKind => pb::ProblemKind {
     Quorum, Manager, Maintenance, Node, Volume, Image, Backup, Service, Route, Stack, Certificate, Store, Notification

@@ -2,8 +2,8 @@
 
 use crate::convert::{ListItem, Wire, WireError, enumeration, message, required};
 use crate::pb::objects as pb;
-use swarm_core::Stamp;
-use swarm_core::model::*;
+use swarm_model::Stamp;
+use swarm_model::model::*;
 
 message!(Stamp => pb::Stamp { index, wall });
 message!(Meta => pb::Meta { version; created, updated });

@@ -2,8 +2,8 @@
 
 use crate::convert::{ListItem, Wire, WireError, enumeration, message, required};
 use crate::pb::objects as pb;
-use swarm_core::fabric::{NodeProxy, Routing};
-use swarm_core::model::*;
+use swarm_model::fabric::{NodeProxy, Routing};
+use swarm_model::model::*;
 
 enumeration!(RouteProtocol => pb::RouteProtocol { Http, H2c });
 message!(RouteSecret => pb::RouteSecret { id, name });

@@ -6,8 +6,8 @@ use crate::pb::raft as pb;
 use prost::Message;
 use prost::encoding::{WireType, encode_key, encode_varint, message};
 use std::io::{self, BufRead, Read, Write};
-use swarm_core::audit_log::{Log, Record};
-use swarm_core::store::{Object, Store};
+use swarm_model::audit_log::{Log, Record};
+use swarm_model::store::{Object, Store};
 
 /// Field numbers of `swarm.raft.Snapshot`.
 const INDEX: u32 = 1;

@@ -2,9 +2,9 @@
 
 use crate::convert::{ListItem, Wire, WireError, message, required};
 use crate::pb::raft as pb;
-use swarm_core::model::ContentVersion;
-use swarm_core::spec::RULES;
-use swarm_core::store::{Change, Object, ObjectRef, Precondition, Txn};
+use swarm_model::model::ContentVersion;
+use swarm_model::spec::RULES;
+use swarm_model::store::{Change, Object, ObjectRef, Precondition, Txn};
 
 impl Wire for Object {
     type Pb = pb::Object;
@@ -311,7 +311,7 @@ impl Wire for Change {
             },
             Kind::Audit(c) => Change::Audit(Wire::from_wire(c.records)?),
             // This binary would not understand what follows.
-            Kind::FeatureLevel(level) if level > swarm_core::feature::LEVEL => {
+            Kind::FeatureLevel(level) if level > swarm_model::feature::LEVEL => {
                 return Err(WireError::Unknown { what: "Change.feature_level", value: i64::from(level) });
             }
             Kind::FeatureLevel(level) => Change::FeatureLevel { level },

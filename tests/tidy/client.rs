@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use tidy::root;
 
-const DAEMON_ONLY: [&str; 5] = ["api", "axum", "node", "quinn", "redb"];
+const DAEMON_ONLY: [&str; 6] = ["api", "axum", "node", "quinn", "redb", "swarm-core"];
 
 fn read(path: &str) -> String {
     std::fs::read_to_string(root().join(path)).unwrap_or_else(|error| panic!("{path}: {error}"))
@@ -46,7 +46,7 @@ fn the_client_takes_the_api_types_without_axum() {
 /// Compiling for Windows would be exact, but needs a cross toolchain and minutes. `make test-windows` does that.
 #[test]
 fn only_the_platform_module_of_the_client_uses_one_system_s_interfaces() {
-    const CRATES: [&str; 9] = ["api-types", "backup", "cli", "client", "compose", "core", "pki", "systemctl", "wire"];
+    const CRATES: [&str; 9] = ["api-types", "backup", "cli", "client", "compose", "model", "pki", "systemctl", "wire"];
     const NAMES: [&str; 10] = [
         "nix",
         "libc",

@@ -16,7 +16,8 @@ const FILE_LINES_MAX: usize = 1000;
 const FILE_LINES_TARGET: usize = 500;
 
 /// The crates of the workspace, by the name of their folder in `src/`.
-const CRATES: [&str; 20] = [
+const CRATES: [&str; 21] = [
+    "model",
     "controller",
     "helper",
     "api-types",
@@ -62,10 +63,30 @@ struct Imports {
 }
 
 /// The import table of the design.
-const IMPORTS: [Imports; 20] = [
+const IMPORTS: [Imports; 21] = [
+    Imports {
+        name: "model",
+        ours: &[],
+        never: &[],
+        only: Some(&[
+            "serde",
+            "serde_json",
+            "thiserror",
+            "ipnet",
+            "imbl",
+            "rand",
+            "sha2",
+            "base64",
+            "encoding_rs",
+            "idna",
+            "croner",
+            "jiff",
+            "regex",
+        ]),
+    },
     Imports {
         name: "core",
-        ours: &[],
+        ours: &["model"],
         never: &["tokio", "bollard", "bollard-stubs", "nix", "libc"],
         // Pure decisions: data, errors, the two protocol cores, persistent maps and codecs.
         only: Some(&[
@@ -87,12 +108,8 @@ const IMPORTS: [Imports; 20] = [
             "sha2",
             "base64",
             "hex",
-            "encoding_rs",
-            "idna",
             "time",
-            "croner",
             "jiff",
-            "regex",
         ]),
     },
     Imports {
@@ -105,26 +122,26 @@ const IMPORTS: [Imports; 20] = [
     Imports { name: "fsutil", ours: &[], never: &[], only: Some(&[]) },
     Imports {
         name: "compose",
-        ours: &["core"],
+        ours: &["model"],
         never: &[],
         only: Some(&["base64", "strsim", "thiserror", "saphyr-parser"]),
     },
     Imports {
         name: "wire",
-        ours: &["core"],
+        ours: &["model"],
         never: &["tokio", "bollard", "bollard-stubs"],
         only: Some(&["prost", "thiserror", "ipnet"]),
     },
     Imports {
         name: "overlay",
-        ours: &["core", "fsutil", "helper"],
+        ours: &["model", "fsutil", "helper"],
         never: &["bollard", "bollard-stubs", "axum", "quinn", "redb"],
         only: None,
     },
     Imports { name: "proxy", ours: &[], never: &["axum", "quinn", "redb"], only: None },
     Imports {
         name: "runtime",
-        ours: &["core", "fsutil", "helper"],
+        ours: &["model", "fsutil", "helper"],
         never: &["bollard", "bollard-stubs", "axum", "quinn", "redb"],
         only: None,
     },
@@ -146,18 +163,18 @@ const IMPORTS: [Imports; 20] = [
         never: &["axum", "clap", "raft", "redb", "quinn", "libcontainer"],
         only: None,
     },
-    Imports { name: "api-types", ours: &["core", "compose"], never: &["tokio", "hyper", "nix", "libc"], only: None },
-    Imports { name: "pki", ours: &["core", "fsutil"], never: &["tokio", "nix", "libc"], only: None },
+    Imports { name: "api-types", ours: &["model", "compose"], never: &["tokio", "hyper", "nix", "libc"], only: None },
+    Imports { name: "pki", ours: &["model", "fsutil"], never: &["tokio", "nix", "libc"], only: None },
     Imports {
         name: "backup",
-        ours: &["core", "wire", "pki"],
+        ours: &["model", "wire", "pki"],
         never: &[],
         only: Some(&["argon2", "ring", "thiserror"]),
     },
     Imports { name: "systemctl", ours: &[], never: &[], only: Some(&["tokio"]) },
     Imports {
         name: "cli",
-        ours: &["core", "compose", "api-types", "backup", "pki", "systemctl"],
+        ours: &["model", "compose", "api-types", "backup", "pki", "systemctl"],
         never: &["axum", "raft", "redb", "quinn", "prost", "rtnetlink", "libcontainer"],
         only: None,
     },
@@ -184,7 +201,7 @@ fn a_crate_depends_only_on_what_the_import_table_allows() {
             rule.name
         );
         for dep in &m.normal {
-            // The package in `src/core` is `swarm-core`.
+            // The packages in `src/core` and `src/model` have this prefix.
             let dep = dep.strip_prefix("swarm-").unwrap_or(dep);
             let allowed = if ours.contains(dep) {
                 rule.ours.contains(&dep)
@@ -218,11 +235,11 @@ fn every_crate_of_src_is_in_the_import_table() {
 /// The lowest modules of core, in order. Each may use those before it, and every other module may use them all.
 const CORE_BASE: [&str; 8] = ["sensitive", "text", "time", "ids", "platform", "codes", "warning", "model"];
 
-/// Every other module of core, and what it may use beside [`CORE_BASE`].
+/// Every other module of core and of the model, and what it may use beside [`CORE_BASE`].
 const CORE_IMPORTS: &[(&str, &[&str])] = &[
     ("access", &["backup", "feature", "group", "guard", "image", "logging", "store"]),
     ("allocator", &["dependency", "store"]),
-    ("audit", &["maintenance", "plan", "scheduler", "store", "volume"]),
+    ("audit", &["constraint", "maintenance", "plan", "store", "volume"]),
     ("audit_log", &["feature", "spec", "store"]),
     ("autoscale", &["store"]),
     ("backoff", &[]),
@@ -250,6 +267,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
     ("calendar", &[]),
     ("canary", &["controller", "store", "units"]),
     ("certificate", &["controller", "spec", "store"]),
+    ("connections", &[]),
     ("consensus", &[]),
     ("constraint", &[]),
     (
@@ -257,6 +275,8 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
         &[
             "allocator",
             "backup",
+            "calendar",
+            "constraint",
             "copies",
             "database",
             "dependency",
@@ -283,7 +303,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
     ),
     ("controller", &["store"]),
     ("copies", &["backup", "feature", "location", "spec", "store", "volume"]),
-    ("database", &["store"]),
+    ("database", &["spec", "store"]),
     ("database_files", &[]),
     ("dependency", &["plan", "store"]),
     ("dispatch", &["fabric", "feature", "lease", "store"]),
@@ -294,7 +314,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
     ("feature", &["spec", "store"]),
     ("group", &["copies", "feature", "spec", "store", "template", "volume"]),
     ("guard", &["calendar", "database", "spec", "store"]),
-    ("hazard", &["copies", "database", "guard", "plan", "scheduler", "spec", "store", "template", "volume"]),
+    ("hazard", &["constraint", "copies", "database", "guard", "plan", "spec", "store", "template", "volume"]),
     (
         "health",
         &[
@@ -313,6 +333,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
             "managers",
             "plan",
             "route_auth",
+            "runbook",
             "schedule",
             "spec",
             "standby",
@@ -334,7 +355,6 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
             "maintenance",
             "monitor",
             "notify",
-            "scheduler",
             "spec",
             "store",
             "volume_move",
@@ -349,8 +369,8 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
             "consensus",
             "controller",
             "dependency",
-            "group",
             "feature",
+            "group",
             "managers",
             "plan",
             "scheduler",
@@ -363,7 +383,8 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
     ("lease", &[]),
     ("location", &["spec"]),
     ("logging", &["template", "units"]),
-    ("maintenance", &["consensus", "controller", "plan", "readiness", "scheduler", "store", "volume"]),
+    ("loss", &[]),
+    ("maintenance", &["consensus", "constraint", "controller", "plan", "readiness", "scheduler", "store", "volume"]),
     ("managers", &["consensus", "dispatch", "group", "location", "maintenance", "spec", "store", "units"]),
     ("membership", &["path"]),
     (
@@ -378,6 +399,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
             "health",
             "notify",
             "plan",
+            "runbook",
             "standby",
             "store",
             "trust",
@@ -392,6 +414,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
         "plan",
         &[
             "canary",
+            "constraint",
             "control",
             "copies",
             "dependency",
@@ -423,6 +446,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
             "leader",
             "lease",
             "location",
+            "loss",
             "spec",
             "standby",
             "store",
@@ -434,13 +458,13 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
     (
         "restore",
         &[
+            "constraint",
             "control",
             "copies",
             "feature",
             "managers",
             "plan",
             "schedule",
-            "scheduler",
             "spec",
             "store",
             "trust",
@@ -449,6 +473,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
     ),
     ("route", &["fabric", "route_auth", "store"]),
     ("route_auth", &["store"]),
+    ("runbook", &[]),
     ("schedule", &["calendar", "store"]),
     ("scheduler", &["constraint", "copies", "feature", "group", "pod", "spec", "store", "volume"]),
     ("seccomp", &[]),
@@ -495,7 +520,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
             "volume",
         ],
     ),
-    ("worker", &["lease", "spec"]),
+    ("worker", &["connections", "lease", "spec"]),
 ];
 
 fn core_modules() -> BTreeSet<&'static str> {
@@ -511,7 +536,8 @@ fn every_module_of_core_is_in_the_import_table() {
 
 /// The module of a file in one of core's directories, and the path below that directory.
 fn core_module(source: &Source) -> Option<(&str, &str)> {
-    let (folder, rest) = source.path.strip_prefix("src/core/")?.split_once('/')?;
+    let (folder, rest) =
+        source.path.strip_prefix("src/core/").or(source.path.strip_prefix("src/model/"))?.split_once('/')?;
     let module = rest.split('/').next()?.trim_end_matches(".rs");
     (source.is_rust() && folder != "benches" && module != "mod").then_some((module, rest))
 }
@@ -616,7 +642,8 @@ fn no_source_file_is_longer_than_the_limit() {
 #[test]
 fn unsafe_code_is_forbidden_where_nothing_needs_it() {
     let mut found = Vec::new();
-    for name in ["core", "compose", "fsutil", "wire", "sim", "api", "api-types", "backup", "pki", "systemctl"] {
+    for name in ["model", "core", "compose", "fsutil", "wire", "sim", "api", "api-types", "backup", "pki", "systemctl"]
+    {
         let path = root().join("src").join(name).join("lib.rs");
         let text = std::fs::read_to_string(&path).unwrap_or_else(|e| panic!("{}: {e}", path.display()));
         if !text.lines().any(|l| l.trim() == "#![forbid(unsafe_code)]") {

@@ -3,8 +3,8 @@
 use super::fields::Fields;
 use super::object::Object;
 use crate::error::ApiError;
-use swarm_core::Sensitive;
-use swarm_core::model::AcmeSettings;
+use swarm_model::Sensitive;
+use swarm_model::model::AcmeSettings;
 
 /// An absent field keeps its value, and an empty one is reset.
 pub(super) fn merge_acme(mut object: Object, acme: &mut AcmeSettings) -> Result<(), ApiError> {
@@ -50,7 +50,7 @@ pub(super) fn write_acme(acme: &AcmeSettings) -> Option<Fields> {
 mod tests {
     use crate::json::{Object, merge_cluster_spec, write_cluster_spec};
     use serde_json::{Value, json};
-    use swarm_core::model::{AcmeSettings, ClusterSpec};
+    use swarm_model::model::{AcmeSettings, ClusterSpec};
 
     #[test]
     fn the_settings_survive_clients_that_omit_them_and_the_key_is_never_shown() {

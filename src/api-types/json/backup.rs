@@ -3,15 +3,11 @@
 use super::container::nanos;
 use super::fields::Fields;
 use super::object::Object;
-use super::time::rfc3339_ms;
 use crate::error::ApiError;
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use swarm_core::backup::snapshot::Snapshot;
-use swarm_core::backup::{Subject, status};
-use swarm_core::model::{BackupMode, BackupPolicy, BackupTarget, Duty, Repository, Retention, TargetAccess};
-use swarm_core::store::View;
-use swarm_core::{Sensitive, WallTime};
+use swarm_model::Sensitive;
+use swarm_model::model::{BackupMode, BackupPolicy, BackupTarget, Retention, TargetAccess};
 
 type Read<T> = Result<T, ApiError>;
 
@@ -26,7 +22,7 @@ fn read_keep(object: &mut Object) -> Read<Option<Retention>> {
     keep.finish().map(|()| Some(Retention::of(counts)))
 }
 
-fn write_keep(keep: Retention) -> Fields {
+pub fn write_keep(keep: Retention) -> Fields {
     KEEP.into_iter().zip(keep.counts()).fold(Fields::new(), |fields, (name, (_, count))| fields.filled(name, count))
 }
 
@@ -49,7 +45,7 @@ pub(super) fn read_policy(mut object: Object) -> Read<BackupPolicy> {
     object.finish().map(|()| policy)
 }
 
-fn mode_name(policy: &BackupPolicy) -> &'static str {
+pub fn backup_mode_name(policy: &BackupPolicy) -> &'static str {
     BackupMode::NAMES.iter().find(|(_, mode)| *mode == policy.mode).map_or("", |(name, _)| name)
 }
 
@@ -60,7 +56,7 @@ pub(super) fn write_policy(policy: &BackupPolicy) -> Value {
         .set("Schedule", policy.schedule.as_str())
         .filled("Timezone", policy.timezone.as_str())
         .set("Keep", write_keep(policy.keep))
-        .set("Mode", mode_name(policy))
+        .set("Mode", backup_mode_name(policy))
         .filled("Command", policy.command.clone())
         .filled("Before", policy.before.clone())
         .filled("After", policy.after.clone())
@@ -120,50 +116,4 @@ pub fn write_backup_target(target: &BackupTarget) -> Value {
         .set("Paused", target.paused)
         .set("Default", target.default_policy.is_some())
         .into()
-}
-
-/// API `Backup`: one repository and how it is doing.
-pub fn write_backup(view: &View, subject: &Subject<'_>, now: WallTime) -> Value {
-    let unrecorded = Repository::new(&subject.target.name, &subject.volume);
-    let record = subject.record(view).unwrap_or(&unrecorded);
-    let attempts = |duty: Duty| {
-        let attempts = record.attempts(duty);
-        json!({
-            "LastSuccess": attempts.succeeded.map(rfc3339_ms),
-            "LastAttempt": attempts.last.map(rfc3339_ms),
-            "Next": subject.due(view, duty, now).map(rfc3339_ms),
-            "Error": attempts.error,
-            "Requested": attempts.requested,
-            "Served": attempts.served,
-        })
-    };
-    let failed_restore = || Some(status::failed_restore(view.volume_by_name(&subject.volume)?, now)?.message);
-    json!({
-        "Target": subject.target.name,
-        "Volume": subject.volume,
-        "Service": subject.owner.map(|(service, _)| service.spec.name.as_str()),
-        "Mode": subject.owner.map(|(_, policy)| mode_name(policy)),
-        "Paused": subject.target.paused,
-        "Snapshot": record.snapshot,
-        "Frozen": nanos(record.frozen),
-        "Backup": attempts(Duty::Backup),
-        "Verification": subject.calendar(Duty::Verification).map(|_| attempts(Duty::Verification)),
-        "Retention": attempts(Duty::Retention),
-        "Check": attempts(Duty::Check),
-        "Problem": subject.problem(view, now).or_else(failed_restore).unwrap_or_default(),
-    })
-}
-
-pub fn write_snapshot(snapshot: &Snapshot) -> Value {
-    json!({
-        "ID": snapshot.id,
-        "Time": rfc3339_ms(snapshot.time),
-        "Size": snapshot.size_bytes,
-        "Cluster": snapshot.writer().map(|writer| writer.to_string()),
-        "Content": match snapshot.target() {
-            Some(_) => "cluster",
-            None if snapshot.is_dump() => "dump",
-            None => "files",
-        },
-    })
 }

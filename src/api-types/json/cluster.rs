@@ -14,8 +14,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 use std::sync::Arc;
-use swarm_core::model::{Cluster, ClusterSpec, NodeDescription, TASK_HISTORY_LIMIT_MAX};
-use swarm_core::trust::{CaDigest, authorities, lasting_authority};
+use swarm_model::model::{Cluster, ClusterSpec, NodeDescription, TASK_HISTORY_LIMIT_MAX};
+use swarm_model::trust::{CaDigest, authorities, lasting_authority};
 
 /// Docker's defaults. Other values are stored and shown, without effect.
 const ELECTION_TICK: u64 = 10;
@@ -191,7 +191,7 @@ fn write_tls(cluster: &Cluster) -> Fields {
 }
 
 /// That of a node: all authorities it trusts, first that of its own certificate.
-pub(super) fn write_node_tls(cluster: &Cluster, description: &NodeDescription) -> Fields {
+pub fn write_node_tls(cluster: &Cluster, description: &NodeDescription) -> Fields {
     let known = authorities(cluster);
     let find = |digest: &[u8; 32]| known.iter().find(|der| CaDigest::of(der).as_bytes() == digest);
     let trusted: String = description.authorities.iter().filter_map(find).map(|der| pem(der)).collect();
@@ -249,7 +249,7 @@ mod tests {
         });
         let spec = merge(&json!({ "SnapshotInterval": 0, "ElectionTick": 0 }), merge(&raft, ClusterSpec::default()));
         assert_eq!(write_raft(&spec), raft);
-        assert_eq!(swarm_core::spec::ignored_in_cluster(&spec).len(), 3);
+        assert_eq!(swarm_model::spec::ignored_in_cluster(&spec).len(), 3);
         assert_eq!(merge(&write_raft(&ClusterSpec::default()), spec), ClusterSpec::default());
     }
 }

@@ -8,16 +8,16 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 use std::time::Duration;
-use swarm_core::model::*;
-use swarm_core::spec::unheeded_log_options;
-use swarm_core::store::View;
-use swarm_core::warning::{Warning, WarningCode};
-use swarm_core::{ConfigId, SecretId, feature};
+use swarm_model::model::*;
+use swarm_model::spec::unheeded_log_options;
+use swarm_model::store::View;
+use swarm_model::warning::{Warning, WarningCode};
+use swarm_model::{ConfigId, SecretId, feature};
 
 type Read<T> = Result<T, ApiError>;
 
 /// Nanoseconds, as the API counts durations.
-pub(super) fn nanos(duration: Duration) -> i64 {
+pub fn nanos(duration: Duration) -> i64 {
     i64::try_from(duration.as_nanos()).unwrap_or(i64::MAX)
 }
 

@@ -8,9 +8,9 @@ use crate::error::ApiError;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
-use swarm_core::Sensitive;
-use swarm_core::control::ContentWish;
-use swarm_core::model::{Config, Labels, Meta, Secret};
+use swarm_model::Sensitive;
+use swarm_model::control::ContentWish;
+use swarm_model::model::{Config, Labels, Meta, Secret};
 
 /// What API `SecretSpec` and `ConfigSpec` have in common. `None`: not sent.
 pub struct Content {

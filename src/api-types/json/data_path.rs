@@ -3,8 +3,8 @@
 use super::container::nanos;
 use super::fields::Fields;
 use serde_json::Value;
-use swarm_core::fabric::{Drops, FabricStatus, PeerStatus};
-use swarm_core::{NetworkId, NodeId};
+use swarm_model::fabric::{Drops, FabricStatus, PeerStatus};
+use swarm_model::{NetworkId, NodeId};
 
 /// Their names, and whether it is AES-GCM.
 const CIPHERS: [(&str, bool); 2] = [("chacha20-poly1305", false), ("aes-256-gcm", true)];

@@ -5,8 +5,8 @@ use super::object::Object;
 use crate::error::ApiError;
 use crate::records::ContainerNetwork;
 use std::net::IpAddr;
-use swarm_core::model::{Family, InterfaceConfig, NetworkWish, mac_address, parse_mac};
-use swarm_core::warning::{Warning, WarningCode};
+use swarm_model::model::{Family, InterfaceConfig, NetworkWish, mac_address, parse_mac};
+use swarm_model::warning::{Warning, WarningCode};
 
 type Read<T> = Result<T, ApiError>;
 

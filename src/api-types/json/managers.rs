@@ -4,7 +4,7 @@ use super::container::nanos;
 use super::fields::Fields;
 use super::object::Object;
 use crate::error::ApiError;
-use swarm_core::model::ManagerPolicy;
+use swarm_model::model::ManagerPolicy;
 
 /// An absent field keeps its value.
 pub fn merge_managers(mut object: Object, policy: &mut ManagerPolicy) -> Result<(), ApiError> {
@@ -30,9 +30,7 @@ pub fn write_managers(policy: &ManagerPolicy) -> Option<Fields> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::json::merge_node_spec;
     use serde_json::{Value, json};
-    use swarm_core::model::NodeSpec;
 
     #[test]
     fn an_update_that_does_not_name_a_setting_keeps_it() {
@@ -43,11 +41,5 @@ mod tests {
         merge_managers(object(json!({ "LostAfter": 4_000_000_000u64 })), &mut policy).unwrap();
         let written = Value::from(write_managers(&policy).unwrap());
         assert_eq!(written, json!({ "Count": 3, "LostAfter": 4_000_000_000u64, "StableAfter": 120_000_000_000u64 }));
-
-        let old = NodeSpec { manager_eligible: true, ..NodeSpec::default() };
-        for (extension, eligible) in [(Value::Null, true), (json!({ "ManagerEligible": false }), false)] {
-            let body = object(json!({ "Role": "worker", "Availability": "active", "Swarm": extension }));
-            assert_eq!(merge_node_spec(body, &old).unwrap().manager_eligible, eligible);
-        }
     }
 }

@@ -8,14 +8,14 @@ use crate::error::ApiError;
 use ipnet::IpNet;
 use serde_json::json;
 use std::net::IpAddr;
-use swarm_core::NetworkId;
-use swarm_core::model::*;
-use swarm_core::store::View;
+use swarm_model::NetworkId;
+use swarm_model::model::*;
+use swarm_model::store::View;
 
 type Read<T> = Result<T, ApiError>;
 
 /// An address with the length of its subnet's prefix; with that of a single address when the network is gone.
-pub(super) fn with_prefix(view: &View, id: NetworkId, addr: IpAddr) -> String {
+pub fn with_prefix(view: &View, id: NetworkId, addr: IpAddr) -> String {
     let subnet = view.network(id).and_then(|network| network.subnet_of(addr));
     format!("{addr}/{}", subnet.map_or(addr.into(), |subnet| subnet.net).prefix_len())
 }
@@ -162,7 +162,7 @@ pub fn write_network(network: &Network, data_path: Option<Fields>) -> Fields {
 }
 
 /// The network inside a task's attachment.
-pub(super) fn write_network_of_task(network: &Network) -> Fields {
+pub fn write_network_of_task(network: &Network) -> Fields {
     let spec = &network.spec;
     let described = Fields::new()
         .set("Name", spec.name.as_str())

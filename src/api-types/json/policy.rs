@@ -4,7 +4,7 @@ use super::object::Object;
 use crate::error::ApiError;
 use serde_json::{Value, json};
 use std::str::FromStr;
-use swarm_core::model::{Policy, PolicyRule};
+use swarm_model::model::{Policy, PolicyRule};
 
 /// `Policy` of `owner`: `{"Allow": [{"From": ["web"], "To": [], "Ports": ["80/tcp"]}]}`.
 pub(super) fn read_policy(owner: &mut Object) -> Result<Option<Policy>, ApiError> {

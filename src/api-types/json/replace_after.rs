@@ -5,7 +5,7 @@ use super::object::Object;
 use crate::error::ApiError;
 use serde_json::Value;
 use std::time::Duration;
-use swarm_core::model::ReplaceAfter;
+use swarm_model::model::ReplaceAfter;
 
 const FIELD: &str = "ReplaceAfter";
 const NEVER: i64 = -1;

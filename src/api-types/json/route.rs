@@ -4,8 +4,8 @@ use crate::error::ApiError;
 use crate::json::container::nanos;
 use crate::json::fields::{Fields, strings};
 use crate::json::object::Object;
-use swarm_core::model::*;
-use swarm_core::store::View;
+use swarm_model::model::*;
+use swarm_model::store::View;
 
 /// A port of 0 is left for the caller to fill in. Secrets are looked up by name in `view`.
 pub fn read_route(mut object: Object, view: &View) -> Result<Route, ApiError> {

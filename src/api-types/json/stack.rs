@@ -6,8 +6,8 @@ use base64::engine::general_purpose::STANDARD;
 use compose::{Lookup, Stack, StackService, UnknownName};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
-use swarm_core::model::{Labels, NetworkDriver, NetworkSpec};
-use swarm_core::{ConfigId, NetworkId, SecretId};
+use swarm_model::model::{Labels, NetworkDriver, NetworkSpec};
+use swarm_model::{ConfigId, NetworkId, SecretId};
 
 /// Networks, secrets, configs and services.
 pub fn stack_request(stack: &Stack) -> Result<Value, UnknownName> {

@@ -23,9 +23,9 @@ use mounts::{read_bind, read_tmpfs, volume};
 use ports::read_ports;
 use serde_json::Value;
 use std::net::IpAddr;
-use swarm_core::model::*;
-use swarm_core::standalone::networks::{HOST, NONE};
-use swarm_core::warning::{Warning, WarningCode};
+use swarm_model::model::*;
+use swarm_model::standalone::networks::{HOST, NONE};
+use swarm_model::warning::{Warning, WarningCode};
 
 type Read<T> = Result<T, ApiError>;
 

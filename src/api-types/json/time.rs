@@ -1,8 +1,8 @@
 //! Times in the API's forms.
 
 use crate::error::ApiError;
-use swarm_core::WallTime;
-use swarm_core::units::sum_duration_terms;
+use swarm_model::WallTime;
+use swarm_model::units::sum_duration_terms;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 

@@ -3,7 +3,7 @@
 use super::{Answer, Archive, Upload};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
-use swarm_core::image::collect::Stored;
+use swarm_core::image::Stored;
 use swarm_core::image::protocol::{Garbage, Holdings, ImageReport};
 use swarm_core::model::PlatformImage;
 use swarm_core::volume_move::NeededImage;

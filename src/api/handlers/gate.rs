@@ -46,7 +46,7 @@ pub async fn check_checkout(mut call: Call, stack: &str) -> Outcome {
 
 fn refuse_unless_accepted(call: &Call, accepted: &BTreeSet<Code>, hazards: Vec<Hazard>) -> Result<(), ApiError> {
     let refused = hazards.iter().filter(|hazard| !accepted.contains(&hazard.code()));
-    let refused: Vec<_> = refused.map(|hazard| RefusedHazard::new(hazard, may_accept(call, hazard.code()))).collect();
+    let refused: Vec<_> = refused.map(|hazard| refusal_of(hazard, may_accept(call, hazard.code()))).collect();
     if !refused.is_empty() {
         return Err(ApiError::hazards(refused));
     }
@@ -84,4 +84,14 @@ async fn absent_volumes(call: &Call, view: &View, mut names: BTreeSet<String>) -
         names.retain(|name| !inventory.copies.contains_key(name));
     }
     names
+}
+
+fn refusal_of(hazard: &Hazard, can_accept: bool) -> RefusedHazard {
+    RefusedHazard {
+        code: hazard.code().name().to_owned(),
+        object: hazard.object().to_owned(),
+        message: hazard.to_string(),
+        remedy: hazard.harm.remedy(),
+        can_accept,
+    }
 }

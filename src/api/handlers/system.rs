@@ -88,7 +88,7 @@ pub async fn info(call: Call) -> Outcome {
     // A cluster update has no field for warnings.
     if let Some(cluster) = call.ports.cluster.known().and_then(|view| view.cluster().cloned()) {
         let mut ignored = swarm_core::spec::ignored_in_cluster(&cluster.spec);
-        ignored.extend(swarm_core::managers::warning(&cluster.spec));
+        ignored.extend(swarm_core::model::autolock_warning(&cluster.spec));
         host.warnings.extend(ignored.iter().map(|warning| format!("WARNING: {warning}")));
     }
     let images = call.ports.local.image_count().await?;

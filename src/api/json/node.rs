@@ -1,11 +1,8 @@
 //! Nodes, both ways.
 
-use super::cluster::write_node_tls;
-use super::fields::{Fields, strings};
-use super::object::Object;
-use super::time::rfc3339_ms;
-use crate::error::ApiError;
-use crate::records::SwarmStatus;
+use super::{Fields, Object, rfc3339_ms, strings, write_amount, write_node_tls};
+use api_types::ApiError;
+use api_types::records::SwarmStatus;
 use serde_json::{Value, json};
 use swarm_core::dispatch::conditions;
 use swarm_core::model::*;
@@ -141,11 +138,6 @@ fn write_description(description: &NodeDescription, view: &View) -> Fields {
         .opt("TLSInfo", view.cluster().map(|cluster| write_node_tls(cluster, description)))
 }
 
-/// API `GenericResources`, an amount of a kind.
-pub fn write_amount(kind: &str, value: i64) -> Value {
-    json!({ "DiscreteResourceSpec": { "Kind": kind, "Value": value } })
-}
-
 /// The same, each unit of a kind by its name.
 pub fn write_units(kind: &str, units: &ResourceNames) -> Vec<Value> {
     let one = |name: &String| json!({ "NamedResourceSpec": { "Kind": kind, "Value": name } });
@@ -163,4 +155,19 @@ fn write_manager(node: &Node, status: &SwarmStatus) -> Fields {
         .filled("Leader", status.leader == Some(node.id))
         .set("Reachability", reachability)
         .set("Addr", peer.map(|peer| peer.addr.to_string()).unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_update_that_does_not_name_the_eligibility_keeps_it() {
+        let object = |value: Value| Object::root(value).unwrap();
+        let old = NodeSpec { manager_eligible: true, ..NodeSpec::default() };
+        for (extension, eligible) in [(Value::Null, true), (json!({ "ManagerEligible": false }), false)] {
+            let body = object(json!({ "Role": "worker", "Availability": "active", "Swarm": extension }));
+            assert_eq!(merge_node_spec(body, &old).unwrap().manager_eligible, eligible);
+        }
+    }
 }

@@ -1,9 +1,9 @@
 //! The compact rows of `GET /watch`. They hold no specs and no contents; times are Unix milliseconds.
 
 use super::node::availability_name;
-use super::service::{write_schedule, write_schedule_status, write_update_status};
-use super::{Fields, role_name, state_name, strings, write_policy, write_port};
-use crate::records::SwarmStatus;
+use super::service::{write_schedule_status, write_update_status};
+use super::{Fields, role_name, state_name, strings, write_policy, write_port, write_schedule};
+use api_types::records::SwarmStatus;
 use std::collections::BTreeSet;
 use swarm_core::WallTime;
 use swarm_core::dispatch::conditions;

@@ -1,10 +1,9 @@
 //! Tasks as JSON.
 
-use super::fields::{Fields, add_strings};
-use super::network::{with_prefix, write_network_of_task};
-use super::node::{write_amount, write_units};
-use super::service::{PROTOCOLS, PUBLISH_MODES, word_of, write_task_spec};
-use super::time::rfc3339_ms;
+use super::node::write_units;
+use super::{
+    Fields, add_strings, port_fields, rfc3339_ms, with_prefix, write_amount, write_network_of_task, write_task_spec,
+};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,27 +11,6 @@ use swarm_core::model::*;
 use swarm_core::plan::waiting_reason;
 use swarm_core::store::View;
 use swarm_core::{NetworkId, NodeId, ServiceId, WallTime};
-
-/// API `EndpointPortConfig`, with our `HostIP`.
-pub fn write_port(port: &PortConfig) -> Value {
-    port_fields(port).into()
-}
-
-pub(super) fn port_fields(port: &PortConfig) -> Fields {
-    Fields::new()
-        .filled("Name", port.name.as_str())
-        .set("Protocol", word_of(&PROTOCOLS, &port.protocol))
-        .set("TargetPort", port.target_port)
-        .filled("PublishedPort", port.published_port)
-        .set("PublishMode", word_of(&PUBLISH_MODES, &port.mode))
-        .opt("HostIP", port.host_ip.map(|ip| ip.to_string()))
-        .filled("ProxyProtocol", port.proxy_protocol)
-}
-
-/// API `ObjectVersion`.
-pub(super) fn write_version(meta: Meta) -> Fields {
-    Fields::new().set("Index", meta.version)
-}
 
 /// What is the same in many tasks of a list, written once.
 #[derive(Debug, Default)]

@@ -10,7 +10,7 @@ use std::io::{ErrorKind, Read as _, Seek as _, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
-use swarm_core::warning::WarningCode;
+use swarm_model::warning::WarningCode;
 
 /// How long a daemon may take until it answers: it opens its store and finds its containers first.
 const START_TIME_MAX: Duration = Duration::from_secs(60);

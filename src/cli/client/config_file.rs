@@ -27,7 +27,7 @@ pub fn read() -> Result<Option<(PathBuf, Value)>> {
 
 /// An empty file is an empty configuration. The keys about credentials match in any letter case, as in Docker.
 fn parse(bytes: &[u8]) -> serde_json::Result<Value> {
-    let text = swarm_core::text::decode_lossy(bytes);
+    let text = swarm_model::text::decode_lossy(bytes);
     let text = text.trim();
     let mut config: Value = serde_json::from_str(if text.is_empty() { "{}" } else { text })?;
     respell(&mut config, &["auths", "credsStore", "credHelpers"]);

@@ -1,9 +1,7 @@
 //! Which daemon is asked, and how it is reached: the flags and variables are docker's.
 
-use crate::client::config_file;
-use crate::client::contexts;
 use crate::client::pool::Pool;
-use crate::client::ssh;
+use crate::client::{config_file, contexts, ssh};
 use crate::error::{CliError, Result};
 use crate::platform;
 use crate::tls::{self, ClientTls, Pair};
@@ -11,7 +9,7 @@ use clap::Args;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use swarm_core::Sensitive;
+use swarm_model::Sensitive;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;

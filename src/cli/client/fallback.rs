@@ -11,7 +11,7 @@ use crate::output::warnings::warn;
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
-use swarm_core::warning::WarningCode;
+use swarm_model::warning::WarningCode;
 
 /// Before the next host is tried beside a silent one. On a terminal, ssh may be waiting for a passphrase.
 const HEAD_START: Duration = Duration::from_secs(3);

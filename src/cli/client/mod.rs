@@ -30,8 +30,8 @@ use hyper::{Method, Request, Response, StatusCode};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode, utf8_percent_encode};
 use serde_json::Value;
 use std::convert::Infallible;
-use swarm_core::error::chain;
-use swarm_core::warning::WarningCode;
+use swarm_model::error::chain;
+use swarm_model::warning::WarningCode;
 
 pub use streams::Streams;
 

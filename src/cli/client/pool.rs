@@ -13,7 +13,7 @@ use hyper::{HeaderMap, Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
-use swarm_core::error::chain;
+use swarm_model::error::chain;
 
 /// How long an idle connection is reused. The daemon closes it after 100 s, and load balancers often after 60 s.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(50);

@@ -4,7 +4,7 @@ use crate::client::credentials::{self, DEFAULT_REGISTRY};
 use crate::output::warnings::warn;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE;
-use swarm_core::warning::WarningCode;
+use swarm_model::warning::WarningCode;
 
 /// The header `X-Registry-Auth` for an image; none when no credentials are kept for its registry. When docker's file, or a
 /// helper that it names, cannot be read, that is told, and there are none: public images need none.

@@ -12,7 +12,7 @@ use clap::Args;
 use futures_util::StreamExt as _;
 use hyper::Method;
 use serde_json::{Value, json};
-use swarm_core::warning::WarningCode;
+use swarm_model::warning::WarningCode;
 use time::OffsetDateTime;
 
 /// The API's limit for one page.

@@ -3,8 +3,7 @@
 use super::settings::{self, ClusterSettings};
 use super::{backup, ca, rebalance, status, unlock};
 use crate::Context;
-use crate::client::Client;
-use crate::client::autostart;
+use crate::client::{Client, autostart};
 use crate::error::{CliError, Result};
 use crate::json::{flag, set, set_some, text};
 use crate::output::table::write_out;
@@ -13,7 +12,7 @@ use clap::{Args, Subcommand, ValueEnum};
 use serde_json::{Value, json};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use swarm_core::warning::WarningCode;
+use swarm_model::warning::WarningCode;
 
 /// Port of managers (docker's).
 const PORT: u16 = 2377;
@@ -349,7 +348,7 @@ async fn print_join_with(client: &Client, role: Role, token: &str) -> Result<()>
     };
     write_out(&format!("To add {what}, run the following command:\n\n    swarm join --token {token} {address}\n\n"));
     let public =
-        node["Spec"]["Labels"][swarm_core::location::PUBLIC_LABEL].as_str().and_then(|it| it.split(',').next());
+        node["Spec"]["Labels"][swarm_model::location::PUBLIC_LABEL].as_str().and_then(|it| it.split(',').next());
     if let Some((ip, own)) = public.and_then(|ip| ip.parse().ok()).zip(address.parse::<SocketAddr>().ok()) {
         write_out(&format!(
             "From outside this manager's network, use {} instead.\n\n",

@@ -7,7 +7,7 @@ use crate::error::{CliError, Result};
 use crate::output::table::write_out;
 use crate::output::warnings::warn;
 use clap::Args;
-use swarm_core::warning::WarningCode;
+use swarm_model::warning::WarningCode;
 
 /// A lost quorum makes a command try them all.
 const HOSTS_MAX: usize = 16;

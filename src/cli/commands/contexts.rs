@@ -12,7 +12,7 @@ use serde_json::json;
 use std::collections::BTreeMap;
 use std::io::IsTerminal as _;
 use std::path::{Path, PathBuf};
-use swarm_core::warning::WarningCode;
+use swarm_model::warning::WarningCode;
 
 const CONTEXTS: Table = Table {
     headers: &[

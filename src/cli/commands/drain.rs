@@ -103,7 +103,7 @@ async fn watch(client: &Client, id: &str, name: &str, timeout: Duration, board: 
             let (task, why) = lines.iter().next().map_or(("", ""), |(task, why)| (task, why));
             let message = format!(
                 "no progress in draining {name} for {}: {task}: {why}",
-                swarm_core::units::format_duration(timeout)
+                swarm_model::units::format_duration(timeout)
             );
             return Err(CliError::hinted(
                 message,

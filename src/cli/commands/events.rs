@@ -12,7 +12,7 @@ use clap::Args;
 use futures_util::StreamExt as _;
 use hyper::Method;
 use serde_json::Value;
-use swarm_core::template::Fault;
+use swarm_model::template::Fault;
 use time::OffsetDateTime;
 
 #[derive(Debug, Args)]

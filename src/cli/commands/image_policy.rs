@@ -11,8 +11,8 @@ use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
-use swarm_core::image_policy::{KEY_FILE_BYTES_MAX, parse_keys};
-use swarm_core::model::SigningKey;
+use swarm_model::image_policy::{KEY_FILE_BYTES_MAX, parse_keys};
+use swarm_model::model::SigningKey;
 
 const RULES: Table = Table {
     headers: &[("Pattern", "PATTERN"), ("Mode", "MODE"), ("Keys", "KEYS")],

@@ -1,16 +1,15 @@
 //! `swarm info`: what this host and its cluster are.
 
-use crate::Context;
-use crate::VERSION;
 use crate::error::{CliError, EXIT_TEMPLATE, Result};
 use crate::json::{flag, int, list, object, text, texts};
 use crate::output::go_names::Object;
 use crate::output::table::write_out;
 use crate::output::template::Template;
 use crate::units::{binary_size, human_duration};
+use crate::{Context, VERSION};
 use clap::Args;
 use serde_json::{Value, json};
-use swarm_core::template::Fault;
+use swarm_model::template::Fault;
 
 #[derive(Debug, Args)]
 pub struct InfoArgs {

@@ -6,9 +6,8 @@ use crate::units::parse_duration_ns;
 use clap::Args;
 use serde_json::Value;
 use std::time::Duration;
-use swarm_core::managers::warning;
-use swarm_core::model::{ClusterSpec, ManagerPolicy};
-use swarm_core::units::format_duration;
+use swarm_model::model::{ClusterSpec, ManagerPolicy, autolock_warning};
+use swarm_model::units::format_duration;
 
 /// Where a node's JSON says that it may be elected.
 pub const ELIGIBLE: &str = "/Spec/Swarm/ManagerEligible";
@@ -53,5 +52,5 @@ pub fn summary(spec: &Value) -> Option<String> {
 pub fn warn_of_autolock(spec: &Value, autolock: bool) {
     let autolock = autolock || flag(spec, "/EncryptionConfig/AutoLockManagers");
     let managers = ManagerPolicy { count: count(spec).unwrap_or(0), ..ManagerPolicy::default() };
-    show(&warning(&ClusterSpec { autolock, managers, ..ClusterSpec::default() }));
+    show(&autolock_warning(&ClusterSpec { autolock, managers, ..ClusterSpec::default() }));
 }

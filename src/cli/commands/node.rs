@@ -1,15 +1,13 @@
 //! `swarm node`.
 
 use crate::Context;
-use crate::client::filter;
-use crate::client::{Client, segment};
+use crate::client::{Client, filter, segment};
 use crate::commands::cluster::{Availability, Role};
 use crate::commands::common::{InspectArgs, ListArgs, capitalized, each, label_lines, natural, own_node, pairs, tell};
-use crate::commands::drain;
 use crate::commands::maintenance::{self, MaintainArgs, lock};
 use crate::commands::managers::ELIGIBLE;
 use crate::commands::tasks::{self, TaskListArgs};
-use crate::commands::top;
+use crate::commands::{drain, top};
 use crate::error::{CliError, Result};
 use crate::json::{self, flag, int, object, object_mut, set, text};
 use crate::output::go_names::Object;
@@ -18,7 +16,7 @@ use crate::units::{binary_size, go_time};
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
-use swarm_core::location::PUBLIC_LABEL;
+use swarm_model::location::PUBLIC_LABEL;
 
 const NODES: Table = Table {
     headers: &[
@@ -389,8 +387,8 @@ pub(super) async fn set_public_address(client: &Client, address: &str) -> Result
     modify(client, &own, add).await.map(drop)
 }
 
-pub(super) fn public_address(text: &str) -> std::result::Result<String, swarm_core::spec::Refusal> {
-    swarm_core::location::check_public(text).map(|()| text.to_owned())
+pub(super) fn public_address(text: &str) -> std::result::Result<String, swarm_model::spec::Refusal> {
+    swarm_model::location::check_public(text).map(|()| text.to_owned())
 }
 
 async fn update(client: &Client, args: UpdateArgs) -> Result<()> {
@@ -455,7 +453,7 @@ async fn readmit(client: &Client, names: &[String]) -> Result<()> {
     for name in names {
         let changed = modify(client, name, |node| {
             let is_away = text(node, "/Status/State") != "ready";
-            set(node, &format!("/Spec/Labels/{}", swarm_core::trust::LABEL_READMIT), until.as_str());
+            set(node, &format!("/Spec/Labels/{}", swarm_model::trust::LABEL_READMIT), until.as_str());
             Ok(is_away)
         });
         write_out(&match changed.await? {

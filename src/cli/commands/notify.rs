@@ -3,8 +3,7 @@
 use super::backup::hint_upgrade;
 use super::common::each;
 use crate::Context;
-use crate::client::decode;
-use crate::client::segment;
+use crate::client::{decode, segment};
 use crate::error::{CliError, Result};
 use crate::json::{flag, int, set_some, text, texts};
 use crate::output::escape;
@@ -15,7 +14,7 @@ use clap::builder::PossibleValuesParser;
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
-use swarm_core::model::ChannelKind;
+use swarm_model::model::ChannelKind;
 
 const SETTINGS: &str = "/notification-settings";
 

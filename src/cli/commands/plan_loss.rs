@@ -7,7 +7,7 @@ use crate::output::escape;
 use crate::output::table::{Output, Table, write_out};
 use clap::Args;
 use serde_json::{Value, json};
-use swarm_core::rehearsal::loss::Forecast;
+use swarm_model::loss::Forecast;
 
 const EFFECTS: Table = Table {
     headers: &[

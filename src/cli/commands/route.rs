@@ -15,7 +15,7 @@ use clap::Subcommand;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
-use swarm_core::warning::WarningCode;
+use swarm_model::warning::WarningCode;
 use time::OffsetDateTime;
 
 /// Nodes that are named in one message.

@@ -11,7 +11,7 @@ use clap::{Args, ValueEnum};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::time::Duration;
-use swarm_core::warning::WarningCode;
+use swarm_model::warning::WarningCode;
 use time::OffsetDateTime;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

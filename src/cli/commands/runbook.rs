@@ -23,7 +23,7 @@ pub(super) fn section(problem: &str) -> Result<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use swarm_core::health::runbook::CODES;
+    use swarm_model::runbook::CODES;
 
     #[test]
     fn each_code_has_one_section() {

@@ -10,9 +10,8 @@ use crate::units::{binary_size, parse_time};
 use clap::{Args, Subcommand, ValueEnum};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
-use swarm_core::model::RemedyCommand;
-use swarm_core::notify::format::caution;
-use swarm_core::units::rough_duration;
+use swarm_model::model::{RemedyCommand, caution};
+use swarm_model::units::rough_duration;
 use time::OffsetDateTime;
 
 /// The cluster answered, and something needs attention. 1 means that it could not be asked.

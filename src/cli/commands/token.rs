@@ -154,7 +154,7 @@ fn prepare(folder: &Path) -> Result<()> {
 
 /// The key is made here and stays here.
 async fn write_certificate(client: &Client, token: &str, folder: &Path) -> Result<()> {
-    let failed = |error: pki::TrustError| CliError::usage(swarm_core::error::chain(&error));
+    let failed = |error: pki::TrustError| CliError::usage(swarm_model::error::chain(&error));
     let key = NodeKey::generate().map_err(failed)?;
     let request = json!({ "Request": STANDARD.encode(key.client_request().map_err(failed)?) });
     let issued = client.post(&format!("/tokens/{}/certificate", segment(token)), &[], Some(&request)).await?;

@@ -12,7 +12,7 @@ use clap::{Args, ValueEnum};
 use serde_json::{Value, json};
 use std::io::IsTerminal as _;
 use std::time::Duration;
-use swarm_core::warning::WarningCode;
+use swarm_model::warning::WarningCode;
 
 const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
 /// Nodes without data that get a warning of their own.

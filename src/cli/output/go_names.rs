@@ -2,7 +2,7 @@
 
 use crate::units::{go_duration, go_time};
 use std::sync::LazyLock;
-use swarm_core::template::{Type, Types};
+use swarm_model::template::{Type, Types};
 
 /// The table. A fault in it is ours: the test below keeps it from happening.
 pub static TYPES: LazyLock<Types> = LazyLock::new(|| {

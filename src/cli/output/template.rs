@@ -3,7 +3,7 @@
 use crate::error::{CliError, Result};
 use crate::output::go_names::{Object, TYPES};
 use serde_json::Value;
-use swarm_core::template::{Fault, Limits, Lookup, Mode, Uses};
+use swarm_model::template::{Fault, Limits, Lookup, Mode, Uses};
 
 /// Of a command's output: far more than a person reads.
 const LIMITS: Limits = Limits { output_bytes: 256 << 20, work_bytes: 1 << 30 };
@@ -11,7 +11,7 @@ const HINT: &str = "use a Go template such as '{{.ID}}: {{.Name}}' or 'table {{.
 
 /// A parsed template.
 #[derive(Clone, Debug)]
-pub struct Template(swarm_core::template::Template);
+pub struct Template(swarm_model::template::Template);
 
 fn wrong(fault: &Fault) -> CliError {
     CliError::usage(format!("template parsing error: {}", fault.as_in_go("")))
@@ -23,7 +23,7 @@ impl Template {
     /// # Errors
     /// When the text is no template.
     pub fn for_rows(text: &str) -> Result<Self> {
-        let parsed = swarm_core::template::Template::parse(text, Uses::Rows);
+        let parsed = swarm_model::template::Template::parse(text, Uses::Rows);
         parsed.map(Self).map_err(|fault| CliError::hinted(wrong(&fault).to_string(), HINT))
     }
 
@@ -32,7 +32,7 @@ impl Template {
     /// # Errors
     /// When the text is no template.
     pub fn for_objects(text: &str) -> std::result::Result<Self, Fault> {
-        swarm_core::template::Template::parse(text, Uses::Fields).map(Self)
+        swarm_model::template::Template::parse(text, Uses::Fields).map(Self)
     }
 
     /// The text for one row of a list, which is `of` this type for Go, with the labels of what it shows.

@@ -3,7 +3,7 @@
 use super::escape;
 use api_types::warnings::Warnings;
 use serde_json::Value;
-use swarm_core::warning::{Warning, WarningCode};
+use swarm_model::warning::{Warning, WarningCode};
 
 pub fn line(warning: &Warning) -> String {
     format!("warning: {}", escape::line(&warning.to_string()))

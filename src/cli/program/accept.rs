@@ -3,7 +3,7 @@
 use crate::client::hazards::Accepted;
 use clap::builder::PossibleValuesParser;
 use clap::{Arg, ArgAction, ArgMatches, Command};
-use swarm_core::hazard::Code;
+use swarm_model::hazard::Code;
 
 const FLAG: &str = "accept";
 

@@ -1,4 +1,4 @@
-use swarm_core::model::Advice;
+use swarm_model::model::Advice;
 
 #[test]
 fn every_command_that_a_remedy_can_name_parses() {

@@ -1,7 +1,7 @@
 //! `x-backup`.
 
 use super::*;
-use swarm_core::model::{BackupMode, BackupPolicy, Retention};
+use swarm_model::model::{BackupMode, BackupPolicy, Retention};
 
 fn file(backup: &str) -> String {
     format!(

@@ -1,7 +1,7 @@
 //! The `build` key in all its forms.
 
 use super::*;
-use swarm_core::Sensitive;
+use swarm_model::Sensitive;
 
 fn build_of(text: &str) -> ServiceBuild {
     loaded(&[text]).stack.services.remove(0).build.expect("a build")

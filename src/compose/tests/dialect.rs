@@ -2,7 +2,7 @@
 
 use super::*;
 use std::time::Duration;
-use swarm_core::model::{ContainerSpec, DependencyCondition, MountSource, PullPolicy, RestartCondition};
+use swarm_model::model::{ContainerSpec, DependencyCondition, MountSource, PullPolicy, RestartCondition};
 
 const ENV_FILES: &[(&str, &str)] = &[
     ("/project/app.env", "PW=abc\nURL=db://${PW}@$HOST\nWORKERS=2 # each\nQUOTED='a $PW'\nHOME\n"),
@@ -265,7 +265,7 @@ fn expansions_of_the_compose_dialect_are_charged_to_the_budget() {
 
 #[test]
 fn a_rollback_has_the_order_of_the_update_unless_the_file_sets_one() {
-    use swarm_core::model::UpdateOrder::{StartFirst, StopFirst};
+    use swarm_model::model::UpdateOrder::{StartFirst, StopFirst};
     for (rollback, expected) in [("{parallelism: 2}", StartFirst), ("{order: stop-first}", StopFirst)] {
         let file = service(&format!("deploy: {{update_config: {{order: start-first}}, rollback_config: {rollback}}}"));
         assert_eq!(COMPOSE.web(&[&file]).spec.rollback_config().order, expected);

@@ -1,7 +1,7 @@
 //! Short and other ways to write what a longer key says.
 
 use super::*;
-use swarm_core::model::{Platform, ServiceMode, ServiceSpec};
+use swarm_model::model::{Platform, ServiceMode, ServiceSpec};
 
 fn web(lines: &str) -> ServiceSpec {
     loaded(&[&service(lines)]).stack.services.remove(0).spec

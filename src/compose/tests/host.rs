@@ -1,7 +1,7 @@
 //! What a service's container has of its host, how it is confined, and its hooks.
 
 use super::*;
-use swarm_core::model::*;
+use swarm_model::model::*;
 
 fn task(lines: &str) -> TaskSpec {
     let loaded = loaded(&[&service(lines)]);

@@ -1,8 +1,7 @@
 //! Mounts of paths on the client, `x-mounts`, and Windows paths.
 
 use super::*;
-use swarm_core::model::MountChoice;
-use swarm_core::model::MountSource;
+use swarm_model::model::{MountChoice, MountSource};
 
 const WINDOWS: Project = Project {
     directory: r"C:\Users\me\app",

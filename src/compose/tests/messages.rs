@@ -322,7 +322,7 @@ fn a_network_of_a_stack_with_a_long_name_is_named() {
     assert!(said[0].to_string().contains(&format!("networks.{name}_default: invalid name")), "{said:?}");
 }
 
-fn web_spec(lines: &str) -> swarm_core::model::ServiceSpec {
+fn web_spec(lines: &str) -> swarm_model::model::ServiceSpec {
     loaded(&[&service(lines)]).stack.services.remove(0).spec
 }
 

@@ -1,7 +1,7 @@
 //! Networks of services and what is said of them in files.
 
 use super::*;
-use swarm_core::model::MountSource;
+use swarm_model::model::MountSource;
 
 const BACK: &str = "networks: {back: {ipam: {config: [{subnet: 10.9.0.0/24, aux_addresses: {printer: 10.9.0.7}}]}}}\n";
 

@@ -1,7 +1,7 @@
 //! `x-routes`.
 
 use super::*;
-use swarm_core::model::{Route, RouteProtocol, RouteTls};
+use swarm_model::model::{Route, RouteProtocol, RouteTls};
 
 fn routes(texts: &[&str]) -> Vec<Route> {
     let loaded = loaded(texts);

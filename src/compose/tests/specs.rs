@@ -2,8 +2,8 @@
 
 use super::*;
 use std::time::Duration;
-use swarm_core::model::*;
-use swarm_core::{ConfigId, NetworkId, SecretId};
+use swarm_model::model::*;
+use swarm_model::{ConfigId, NetworkId, SecretId};
 
 const SHOP: &str = include_str!("testdata/shop.yml");
 
@@ -110,7 +110,7 @@ fn a_volume_or_a_service_opts_out_of_placement() {
     };
     let placed = |deploy: &str, cache: &str| -> Vec<String> {
         let stack = loaded(&[&file(deploy, cache)]).stack;
-        swarm_core::spec::placed_sources(&stack.services[0].spec.task.container).map(str::to_owned).collect()
+        swarm_model::spec::placed_sources(&stack.services[0].spec.task.container).map(str::to_owned).collect()
     };
     assert_eq!(placed("", "").len(), 2);
     assert_eq!(placed("", "x-placement: any"), ["shop_data"]);

@@ -1,4 +1,3 @@
-//! The lifecycles of a node's tasks and standalone containers.
+//! The lifecycle of a node's tasks.
 
-pub mod standalone;
 pub mod worker;

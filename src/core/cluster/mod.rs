@@ -1,5 +1,4 @@
-//! What makes hosts one cluster: Raft, gossip and node certificates.
+//! What makes hosts one cluster: Raft and gossip.
 
 pub mod consensus;
 pub mod membership;
-pub mod trust;

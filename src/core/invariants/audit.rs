@@ -7,7 +7,7 @@ mod updates;
 
 use crate::model::*;
 use crate::store::View;
-use crate::{NetworkId, NodeId, ServiceId, TaskId, plan, scheduler, volume};
+use crate::{NetworkId, NodeId, ServiceId, TaskId, plan, volume};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::IpAddr;
@@ -363,7 +363,8 @@ fn placed_where_allowed(view: &View, found: &mut Vec<String>) {
             found.push(format!("task {} has no node or no service", task.id));
             continue;
         };
-        let fits = scheduler::fits(&task.spec.placement, node) || scheduler::fits(&service.spec.task.placement, node);
+        let fits = crate::constraint::fits(&task.spec.placement, node)
+            || crate::constraint::fits(&service.spec.task.placement, node);
         let lost =
             node.spec.availability == Availability::Drain || node.status.state == NodeState::Down && task.slot != 0;
         let waits_its_turn = || {

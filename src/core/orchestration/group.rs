@@ -5,7 +5,7 @@ pub mod replicas;
 
 use crate::NodeId;
 use crate::model::*;
-use crate::spec::{host_paths, is_singleton, placed_sources, stays_together, volume_ids};
+use crate::spec::{host_paths, is_bound, is_singleton, stays_together, volume_ids};
 use crate::store::View;
 use std::path::Path;
 use std::sync::Arc;
@@ -43,17 +43,10 @@ pub fn writers<'a>(view: &'a View, service: &'a Service) -> impl Iterator<Item =
         .filter_map(|other| Some((other, shared_path(&other.spec, &service.spec)?)))
 }
 
-/// Whether it has one replica, and keeps data on that replica's node.
-pub fn is_bound(service: &Service) -> bool {
-    let container = &service.spec.task.container;
-    let has_volume = placed_sources(container).next().is_some() || !service.image_volumes.is_empty();
-    is_singleton(&service.spec) && (has_volume || host_paths(container).any(|(mount, _)| !mount.read_only))
-}
-
 /// The data volumes that all of its several replicas write to. Those are one directory only on one node.
 pub fn replica_volumes(service: &Service) -> impl Iterator<Item = &str> {
     let container = &service.spec.task.container;
-    replicas::shared_sources(&service.spec).filter(move |name| !service.removing && !container.has_files_in(name))
+    crate::spec::shared_sources(&service.spec).filter(move |name| !service.removing && !container.has_files_in(name))
 }
 
 /// Whether `user` must run where `owner` keeps its data.

@@ -11,13 +11,10 @@
 
 use crate::constraint::Constraint;
 use crate::group::replicas;
-use crate::model::{
-    Availability, Mount, MountSource, Node, NodeState, Placement, Service, ServiceSpec, Task, TaskState, Volume,
-};
+use crate::model::{Availability, Mount, MountSource, Node, NodeState, Placement, Service, Task, TaskState, Volume};
 use crate::spec::{self, LocalVolume};
 use crate::store::{ObjectRef, View};
-use crate::warning::{Warning, WarningCode};
-use crate::{NodeId, VolumeId, group, pod, template};
+use crate::{NodeId, VolumeId, group, pod};
 use std::sync::Arc;
 
 pub use crate::spec::is_singleton;
@@ -31,30 +28,6 @@ pub struct Claim {
     pub per_slot: bool,
     /// The task's service owns the volume; otherwise it shares one that another service owns.
     pub is_owner: bool,
-}
-
-/// The names, as in the spec, of the volumes that a service with this spec owns.
-pub fn owned_sources(spec: &ServiceSpec) -> impl Iterator<Item = &str> {
-    let names_slot = |name: &str| template::task::is_template(name) && name.contains(".Task.Slot");
-    let owns = move |name: &&str| !spec.mode.is_global() && (is_singleton(spec) || names_slot(name));
-    spec::placed_sources(&spec.task.container).filter(owns)
-}
-
-/// A warning if the spec lets a new task start on a volume while the old one still uses it.
-pub fn start_first_warning(spec: &ServiceSpec) -> Option<Warning> {
-    if let Some((place, (_, engine))) =
-        spec::start_first(spec).zip(crate::database::directories(&spec.task.container).next())
-    {
-        return Some(WarningCode::SettingIgnored.with(format!(
-            "{place}.Order: ignored; {engine} is updated stop-first, because two servers corrupt its data"
-        )));
-    }
-    let (place, name) =
-        (spec::start_first(spec)?, owned_sources(spec).find(|name| !spec.task.container.has_files_in(name))?);
-    Some(WarningCode::SharedDirectory.with(format!(
-        "{place}.Order is start-first, so two tasks will use volume {name} at the same time; that can corrupt a \
-         database: use stop-first"
-    )))
 }
 
 /// The volumes that bind the task, by its service's current settings.

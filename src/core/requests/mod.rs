@@ -4,6 +4,5 @@ pub mod access;
 pub mod control;
 pub mod hazard;
 pub mod health;
-pub mod image_policy;
 pub mod rehearsal;
 pub mod restore;

@@ -9,7 +9,7 @@ use runtime::Containers;
 use runtime::spec::Network;
 use std::time::Duration;
 use swarm_core::TaskId;
-use swarm_core::worker::DRAIN;
+use swarm_core::connections::DRAIN;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 const _: () = assert!(overlay::DRAINED_PORT == proxy::protocol::DRAINED_PORT);
@@ -20,7 +20,7 @@ const POLL_PAUSE_FACTOR: u32 = 10;
 /// A longer wait for requests shortens the grace period, since the leader allows a stop only a minute more than that.
 const FREE_WAIT: Duration = Duration::from_secs(45);
 
-/// Waits for as long as [`swarm_core::worker::connections`] says. That does not count against the grace period.
+/// Waits for as long as [`swarm_core::connections`] says. That does not count against the grace period.
 pub(super) async fn connections(containers: &Containers, task: TaskId) {
     // A sidecar may be what serves the connections of its pod.
     let Ok(Network::Path(netns)) = containers.spec(&container_id(task)).map(|spec| spec.network) else { return };

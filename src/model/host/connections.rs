@@ -8,9 +8,10 @@
 //! - A request or response that is still in progress then gets [`LIMIT`]. One that began later does not count, or a busy
 //!   connection pool would always use up the limit.
 
-use super::DRAIN;
 use std::time::Duration;
 
+/// The wait when a removal cannot be confirmed. A push to all nodes takes some 10 ms.
+pub const DRAIN: Duration = Duration::from_millis(700);
 /// The longest wait.
 pub const LIMIT: Duration = Duration::from_secs(3);
 /// For a connection that was balanced to the task, or an address that was resolved, just before the removal.

@@ -147,7 +147,7 @@ mod tests {
         }
         let list = "m1.example, 192.0.2.1";
         check_public(list).unwrap();
-        let mut node = Node::clone(crate::controller::testing::cluster([]).view().nodes().next().unwrap());
+        let mut node = Node::clone(crate::store::testing::cluster([]).view().nodes().next().unwrap());
         node.spec.labels.insert(PUBLIC_LABEL.into(), list.into());
         let node = with_public_address(&node, [10, 0, 0, 1].into(), [192, 0, 2, 2].into()).unwrap();
         assert_eq!((public_names(&node), public_addresses(&node).len()), (vec!["m1.example".to_owned()], 2));

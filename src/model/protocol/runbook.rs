@@ -1,6 +1,6 @@
 //! The codes of all problems. A test of the CLI compares them with the sections of `docs/runbook.md`.
 
-use super::{Kind, Problem};
+use crate::model::{Problem, ProblemKind as Kind};
 
 /// In the runbook's order.
 pub const CODES: &[(Kind, &[&str])] = &[
@@ -77,7 +77,7 @@ pub const CODES: &[(Kind, &[&str])] = &[
 ];
 
 /// Makes every test that finds a problem fail if that has no section, or names a command only in its text.
-pub(crate) fn debug_check(problem: &Problem) {
+pub fn debug_check(problem: &Problem) {
     let has_code = |(kind, codes): &(Kind, &[&str])| *kind == problem.kind && codes.contains(&problem.code.as_str());
     debug_assert!(CODES.iter().any(has_code), "not in the runbook: {problem:?}");
     // A node of an earlier release sends its own text.

@@ -3,8 +3,10 @@
 //! This is the only place that knows the images, paths and programs of database engines. An image that is built on top
 //! of an official one has another name, so the usual data directory alone is enough.
 
-use crate::model::{ContainerSpec, Mount, MountSource, clean_path};
+use crate::model::{ContainerSpec, Mount, MountSource, ServiceSpec, clean_path};
+use crate::spec;
 use crate::store::images::Parts;
+use crate::warning::{Warning, WarningCode};
 use std::fmt;
 use std::path::{Path, PathBuf};
 
@@ -241,6 +243,21 @@ pub fn directories(container: &ContainerSpec) -> impl Iterator<Item = (&Mount, E
 pub fn engine_on(container: &ContainerSpec, port: u16) -> Option<Engine> {
     let by_directory = || directories(container).map(|(_, engine)| engine).find(|engine| engine.traits().port == port);
     Engine::of_image(&container.image).or_else(by_directory)
+}
+
+/// A warning if the spec lets a new task start on a volume while the old one still uses it.
+pub fn start_first_warning(spec: &ServiceSpec) -> Option<Warning> {
+    if let Some((place, (_, engine))) = spec::start_first(spec).zip(directories(&spec.task.container).next()) {
+        return Some(WarningCode::SettingIgnored.with(format!(
+            "{place}.Order: ignored; {engine} is updated stop-first, because two servers corrupt its data"
+        )));
+    }
+    let (place, name) =
+        (spec::start_first(spec)?, spec::owned_sources(spec).find(|name| !spec.task.container.has_files_in(name))?);
+    Some(WarningCode::SharedDirectory.with(format!(
+        "{place}.Order is start-first, so two tasks will use volume {name} at the same time; that can corrupt a \
+         database: use stop-first"
+    )))
 }
 
 #[cfg(test)]

@@ -44,6 +44,6 @@ pub fn task_over_after(task: &Task) -> Option<Duration> {
 }
 
 /// What the task has its lease for, in messages.
-pub(crate) fn kind(task: &Task) -> &'static str {
+pub fn kind(task: &Task) -> &'static str {
     if task.spec.at_most_one.is_some() { "at-most-one" } else { "standby" }
 }

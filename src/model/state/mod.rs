@@ -1,7 +1,7 @@
 //! The replicated state: its objects, their validation, and the store.
 
 pub mod audit_log;
-pub(crate) mod calendar;
+pub mod calendar;
 pub mod constraint;
 pub mod database;
 pub mod feature;

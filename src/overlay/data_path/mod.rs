@@ -31,7 +31,7 @@ use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
-use swarm_core::Sensitive;
+use swarm_model::Sensitive;
 
 /// How long a node's data path runs without a daemon. It bounds how stale its peers, routes and names can become.
 pub const TIMEOUT: Duration = Duration::from_secs(600);
@@ -196,7 +196,7 @@ impl DataPath {
         self.send(Request::Daemon);
     }
 
-    /// A socket for [`swarm_core::path::TunnelMessage`]s, in place of the last. It outlasts restarts of the data path.
+    /// A socket for [`swarm_model::path::TunnelMessage`]s, in place of the last. It outlasts restarts of the data path.
     pub fn control_socket(&mut self) -> io::Result<UnixDatagram> {
         let (ours, theirs) = UnixDatagram::pair()?;
         [&ours, &theirs].into_iter().try_for_each(|end| end.set_nonblocking(true).and(enlarge(end)))?;

@@ -13,10 +13,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::IpAddr;
 use std::time::Duration;
-use swarm_core::dns::{Asker, Names};
-use swarm_core::fabric::{FabricPeer, Offloads};
-use swarm_core::model::Subnet;
-use swarm_core::{NetworkId, NodeId, Sensitive, ServiceId};
+use swarm_model::dns::{Asker, Names};
+use swarm_model::fabric::{FabricPeer, Offloads};
+use swarm_model::model::Subnet;
+use swarm_model::{NetworkId, NodeId, Sensitive, ServiceId};
 
 /// Must rise when the descriptors of a [`Resource`] change their meaning. None are inherited across versions.
 pub(super) const HANDOVER_VERSION: u32 = 1;
@@ -72,7 +72,7 @@ pub(crate) enum Request {
     Remove(Resource),
     /// By slot; `None` removes.
     Peers(Vec<(u32, Option<(NodeId, FabricPeer)>)>),
-    /// Comes with a socket for [`swarm_core::path::TunnelMessage`]s, which is not handed over to the next daemon.
+    /// Comes with a socket for [`swarm_model::path::TunnelMessage`]s, which is not handed over to the next daemon.
     Daemon,
     LinkMtu(u16),
     Bypass,
@@ -104,7 +104,7 @@ pub(crate) enum Request {
     Ping,
     /// The response is an `Option<Counters>`, which is `None` if a shard is too busy.
     Counters,
-    /// Answered with [`swarm_core::fabric::NameServers`].
+    /// Answered with [`swarm_model::fabric::NameServers`].
     NameServers,
     /// The response is a `Vec<IpAddr>`.
     Resolve {

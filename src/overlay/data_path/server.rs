@@ -12,8 +12,8 @@ use std::net::IpAddr;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::time::Duration;
-use swarm_core::ServiceId;
-use swarm_core::dns::{Answer, Asker, Names, Question, Zones};
+use swarm_model::ServiceId;
+use swarm_model::dns::{Answer, Asker, Names, Question, Zones};
 use tokio::sync::watch;
 
 pub(super) struct Server {

@@ -6,7 +6,7 @@ use crate::netns::Netns;
 use crate::nft;
 use crate::uplink::LINK_POOL;
 use std::fmt::Write;
-use swarm_core::model::Family;
+use swarm_model::model::Family;
 
 /// For the lock that all iptables-legacy commands share.
 const LOCK_TIMEOUT_S: &str = "5";

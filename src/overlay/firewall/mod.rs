@@ -18,7 +18,7 @@ use crate::nft;
 use placement::{DOCKER_USER, Goal};
 use ruleset::{Chain, Table};
 use std::time::Duration;
-use swarm_core::model::Family;
+use swarm_model::model::Family;
 
 /// Between two checks while firewalld is awaited.
 pub(crate) const ZONE_POLL: Duration = Duration::from_millis(100);

@@ -9,7 +9,7 @@ use crate::rules::host::STAMP;
 use socket2::{Domain, Socket, Type};
 use std::io;
 use std::os::fd::AsRawFd;
-use swarm_core::model::Family;
+use swarm_model::model::Family;
 
 const GET_RULES: u16 = 10 << 8 | 7;
 const GET_ELEMENTS: u16 = 10 << 8 | 13;

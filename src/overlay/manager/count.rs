@@ -15,9 +15,9 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 use std::io;
 use std::time::Duration;
-use swarm_core::fabric::{Denial, Denials, FabricStatus, NameServers, NetworkStatus, Offloads};
-use swarm_core::model::{Family, Protocol};
-use swarm_core::{NetworkId, ServiceId};
+use swarm_model::fabric::{Denial, Denials, FabricStatus, NameServers, NetworkStatus, Offloads};
+use swarm_model::model::{Family, Protocol};
+use swarm_model::{NetworkId, ServiceId};
 
 /// From include/uapi/linux/netfilter/nf_tables.h.
 const GET_OBJECT: u16 = (libc::NFNL_SUBSYS_NFTABLES as u16) << 8 | 19;

@@ -5,7 +5,7 @@ use crate::data_path::{Request, Resource};
 use crate::error::Result;
 use crate::network::Network;
 use std::collections::BTreeSet;
-use swarm_core::{ServiceId, dns};
+use swarm_model::{ServiceId, dns};
 
 impl Network {
     /// All that the data path needs to know of it.

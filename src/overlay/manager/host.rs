@@ -11,7 +11,7 @@ use crate::rules::{Elements, Table, no_table};
 use crate::{conntrack, forwarding, nft};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use swarm_core::model::{Family, Protocol};
+use swarm_model::model::{Family, Protocol};
 
 impl Manager {
     pub(super) fn sync_host(&mut self, plan: &Plan, errors: &mut Vec<FabricError>, minor: &mut Vec<FabricError>) {

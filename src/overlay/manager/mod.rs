@@ -44,9 +44,9 @@ use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
-use swarm_core::fabric::{Catalog, Doubts, FabricPeer, FabricState};
-use swarm_core::model::Family;
-use swarm_core::{NodeId, ServiceId};
+use swarm_model::fabric::{Catalog, Doubts, FabricPeer, FabricState};
+use swarm_model::model::Family;
+use swarm_model::{NodeId, ServiceId};
 
 /// One attachment: its record, and its name server.
 struct Attachment {

@@ -9,7 +9,7 @@ use crate::shard::{MTU_MAX, MTU_MIN, OVERHEAD_V4, OVERHEAD_V6};
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::task::Poll;
-use swarm_core::{NodeId, Sensitive};
+use swarm_model::{NodeId, Sensitive};
 
 impl Manager {
     pub fn set_key(&mut self, private: Sensitive<[u8; 32]>) {

@@ -22,7 +22,7 @@ impl Manager {
         let state = self.catalog.state();
         for (id, attachment) in self.attachments.iter_mut().filter(|(_, attachment)| !attachment.has_delivery) {
             let service = id
-                .parse::<swarm_core::TaskId>()
+                .parse::<swarm_model::TaskId>()
                 .ok()
                 .and_then(|task| state.services.get(&state.endpoints.get(&task)?.service));
             let path = self.names.task_netns(id);

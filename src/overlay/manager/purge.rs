@@ -15,8 +15,8 @@ use crate::{forwarding, nft, rules};
 use std::fs;
 use std::path::Path;
 use std::sync::Arc;
-use swarm_core::fabric::Catalog;
-use swarm_core::model::Family;
+use swarm_model::fabric::Catalog;
+use swarm_model::model::Family;
 
 impl Manager {
     /// Removes everything of this instance; the last error is returned after all was tried.

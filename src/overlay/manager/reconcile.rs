@@ -24,7 +24,7 @@ use crate::{conntrack, container, nft};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use swarm_core::model::Family;
+use swarm_model::model::Family;
 use tokio::time::Instant;
 
 /// Whether the kernel can copy broadcast and multicast packets. Only success is remembered: a module may be installed later.

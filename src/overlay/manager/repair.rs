@@ -7,7 +7,7 @@ use crate::firewall::probe::{self, Version};
 use crate::record::Record;
 use crate::{forwarding, preflight, rules, uplink};
 use std::time::Duration;
-use swarm_core::model::Family;
+use swarm_model::model::Family;
 
 /// `sysctl --system` may turn forwarding off in one file and on again in the next. That must not pass for a host that
 /// does not route, whose interfaces would then be kept apart.

@@ -1,8 +1,8 @@
 //! What the resolver needs to know about the container that it serves.
 
 use crate::record::Record;
-use swarm_core::dns::{Asker, Link};
-use swarm_core::model::parse_link;
+use swarm_model::dns::{Asker, Link};
+use swarm_model::model::parse_link;
 
 impl Record {
     /// The container as a client of its resolver.

@@ -2,7 +2,7 @@
 
 use super::forward::Upstreams;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use swarm_core::fabric::NameServers;
+use swarm_model::fabric::NameServers;
 
 /// Failed queries in a row after which the servers are tested, if they have worked and if they never have.
 const FAILURES: u32 = 3;

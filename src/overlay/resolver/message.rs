@@ -1,10 +1,10 @@
-//! Between DNS messages (RFC 1035) and the answers of `swarm_core::dns`.
+//! Between DNS messages (RFC 1035) and the answers of `swarm_model::dns`.
 
 use hickory_proto::op::{Edns, Message, MessageType, OpCode, ResponseCode};
 use hickory_proto::rr::rdata::{A, AAAA, PTR};
 use hickory_proto::rr::{DNSClass, Name, RData, Record, RecordType};
 use std::net::IpAddr;
-use swarm_core::dns::{Answer, Asker, Question, Zones};
+use swarm_model::dns::{Answer, Asker, Question, Zones};
 
 /// Bytes of an answer over UDP unless the client says more (RFC 1035, section 4.2.1).
 const UDP_BYTES_DEFAULT: usize = 512;
@@ -194,9 +194,9 @@ pub(super) fn passed_on(answer: Vec<u8>) -> Vec<u8> {
 mod tests {
     use super::*;
     use hickory_proto::op::Query;
-    use swarm_core::fabric::{FabricEndpoint, FabricNetwork, FabricService, FabricState};
-    use swarm_core::model::{EndpointMode, TaskAttachment};
-    use swarm_core::{NetworkId, NodeId, ServiceId, TaskId};
+    use swarm_model::fabric::{FabricEndpoint, FabricNetwork, FabricService, FabricState};
+    use swarm_model::model::{EndpointMode, TaskAttachment};
+    use swarm_model::{NetworkId, NodeId, ServiceId, TaskId};
 
     fn asker() -> Asker {
         Asker { networks: vec![NetworkId(1)], ..Asker::default() }

@@ -6,7 +6,7 @@ use crate::error::{FabricError, Result};
 use crate::fabric::spawn;
 use std::sync::Arc;
 use std::time::Duration;
-use swarm_core::fabric::NameServers;
+use swarm_model::fabric::NameServers;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 

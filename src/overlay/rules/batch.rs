@@ -7,7 +7,7 @@ use super::{number, words};
 use ipnet::IpNet;
 use std::fmt::{self, Display, Formatter};
 use std::net::{IpAddr, SocketAddr};
-use swarm_core::model::{Family, Protocol};
+use swarm_model::model::{Family, Protocol};
 
 /// A part of an element's key or data.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

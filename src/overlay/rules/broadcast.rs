@@ -10,7 +10,7 @@ use crate::names::NETWORK_TABLE;
 use crate::share::Share;
 use ipnet::IpNet;
 use std::net::{IpAddr, Ipv6Addr};
-use swarm_core::model::Family;
+use swarm_model::model::Family;
 
 /// Marks a packet and its copies. Differs from `REPLY_MARK` and from the numbers of tasks.
 const COPY_MARK: u32 = 2;

@@ -7,7 +7,7 @@ use super::number;
 use crate::nfnetlink::{attribute, message};
 use libc::c_int;
 use std::net::IpAddr;
-use swarm_core::model::{Family, Protocol};
+use swarm_model::model::{Family, Protocol};
 
 /// Declares attribute types under the kernel's names, less the prefix `NFTA_`.
 macro_rules! attribute_types {

@@ -10,7 +10,7 @@ use crate::uplink::End;
 use ipnet::{IpNet, Ipv4Net};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
-use swarm_core::model::Family;
+use swarm_model::model::Family;
 
 /// The set whose only element is [`HostContent::stamp`].
 pub(crate) const STAMP: &str = "stamp";

@@ -26,7 +26,7 @@ use crate::names::{BYPASS, NETWORK_TABLE, TUN};
 use crate::uplink::End;
 use batch::{Command, Side, Statement};
 use std::net::IpAddr;
-use swarm_core::model::{Family, Protocol};
+use swarm_model::model::{Family, Protocol};
 
 /// The words of nft(8) for a family: of its tables and headers, and the type of its addresses.
 pub(crate) fn words(family: Family) -> (&'static str, &'static str) {

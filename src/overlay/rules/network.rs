@@ -19,7 +19,7 @@ use crate::share::{Front, Share};
 use crate::slots::DOORS;
 use crate::uplink::End;
 use std::net::IpAddr;
-use swarm_core::model::Family;
+use swarm_model::model::Family;
 
 /// Mark, and routing table, of replies that go back through the tunnel.
 pub(crate) const REPLY_MARK: u32 = 1;

@@ -10,7 +10,7 @@ use crate::share::Guard;
 use std::hash::BuildHasher;
 use std::net::IpAddr;
 use std::time::Duration;
-use swarm_core::model::{Family, Party, PolicyRule, PortSpan};
+use swarm_model::model::{Family, Party, PolicyRule, PortSpan};
 
 /// The counter of all that was refused.
 pub(crate) const DENIED: &str = "denied";

@@ -3,7 +3,7 @@
 use super::batch::{Batch, Command, Data, Element, Field, Rule};
 use std::collections::BTreeMap;
 use std::hash::RandomState;
-use swarm_core::model::Family;
+use swarm_model::model::Family;
 
 /// What an element has beside its key.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -10,8 +10,8 @@ use crate::netns::Netns;
 use crate::nft;
 use crate::share::{Backends, Front, Guard, Share};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use swarm_core::NetworkId;
-use swarm_core::model::{Party, PolicyRule, PortSpan, Subnet};
+use swarm_model::NetworkId;
+use swarm_model::model::{Party, PolicyRule, PortSpan, Subnet};
 
 const UPLINK: End = End(Ipv4Addr::new(169, 254, 192, 2));
 

@@ -1,7 +1,7 @@
 //! The frames that one batch of datagrams becomes: one is open for each flow, and packets of a flow keep their order. Pure.
 
 use super::offload::{Arrived, Coalescer};
-use swarm_core::fabric::Offloads;
+use swarm_model::fabric::Offloads;
 
 /// Frames that are open at once: a batch has as many messages, which are mostly of one flow each.
 const FRAMES_MAX: usize = 16;

@@ -5,8 +5,8 @@ use super::peers::Peers;
 use super::socket::Outbox;
 use std::os::unix::net::UnixDatagram;
 use std::time::{Duration, Instant};
-use swarm_core::NodeId;
-use swarm_core::path::TunnelMessage;
+use swarm_model::NodeId;
+use swarm_model::path::TunnelMessage;
 
 /// Datagrams of the daemon before containers get their turn.
 const DATAGRAMS_PER_TURN: usize = 256;

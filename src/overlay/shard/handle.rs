@@ -18,9 +18,9 @@ use std::sync::Arc;
 use std::sync::mpsc::sync_channel;
 use std::thread::JoinHandle;
 use std::time::Duration;
-use swarm_core::fabric::{FabricPeer, Offloads};
-use swarm_core::model::Subnet;
-use swarm_core::{NodeId, Sensitive};
+use swarm_model::fabric::{FabricPeer, Offloads};
+use swarm_model::model::Subnet;
+use swarm_model::{NodeId, Sensitive};
 use tokio::sync::watch;
 
 /// Each has a session with every peer and two descriptors for every network.

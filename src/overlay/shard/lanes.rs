@@ -11,8 +11,8 @@ use super::{Command, Mailbox};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::os::unix::net::UnixDatagram;
-use swarm_core::fabric::FabricPeer;
-use swarm_core::path::Route;
+use swarm_model::fabric::FabricPeer;
+use swarm_model::path::Route;
 
 /// What a shard is among the others.
 pub(super) enum Role {

@@ -35,9 +35,9 @@ use std::io;
 use std::net::{IpAddr, UdpSocket};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender};
-use swarm_core::fabric::{Drops, FabricPeer, Offloads, PeerStatus};
-use swarm_core::model::Subnet;
-use swarm_core::{NodeId, Sensitive};
+use swarm_model::fabric::{Drops, FabricPeer, Offloads, PeerStatus};
+use swarm_model::model::Subnet;
+use swarm_model::{NodeId, Sensitive};
 
 /// Bytes WireGuard and our header take from each packet, with the underlay's IP and UDP headers.
 pub(crate) const OVERHEAD_V4: u16 = 80;

@@ -15,7 +15,7 @@ use std::io;
 use std::net::UdpSocket;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use swarm_core::fabric::{Drops, Offloads, PeerStatus};
+use swarm_model::fabric::{Drops, Offloads, PeerStatus};
 use tokio::sync::watch;
 
 /// Between two looks at WireGuard's timers, which count in seconds (WireGuard paper, section 6).

@@ -12,8 +12,8 @@ use nix::sys::eventfd::EfdFlags;
 use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixDatagram;
-use swarm_core::fabric::{FabricPeer, PeerStatus};
-use swarm_core::model::Subnet;
+use swarm_model::fabric::{FabricPeer, PeerStatus};
+use swarm_model::model::Subnet;
 use x25519_dalek::{PublicKey, StaticSecret};
 
 /// Less than boringtun's own 5 s between two initiations.
@@ -76,7 +76,7 @@ impl Stage {
         let mut paths = Paths::new(ours, Identity::new(key, 0), role, Offloads::ALL, wake).expect("a shard");
         let wireguard_key = PublicKey::from(&peer_key).to_bytes();
         let peer = FabricPeer { name: "peer".into(), endpoint, wireguard_key, aes_gcm: false, location: None };
-        paths.command(Command::Peer { slot: 0, node: swarm_core::NodeId(0), peer });
+        paths.command(Command::Peer { slot: 0, node: swarm_model::NodeId(0), peer });
         let (device, other_end) = UnixDatagram::pair().expect("sockets");
         device.set_nonblocking(true).and(other_end.set_nonblocking(true)).expect("set");
         let tun = Tun { file: OwnedFd::from(other_end).into(), detached: None, offloads: Offloads::ALL };
@@ -187,7 +187,7 @@ fn a_session_outlives_the_news_of_another_port_only_if_it_was_made_from_there() 
     let known = stage.paths.router.peers.by_slot[&0].known.clone();
     for (socket, stays) in [(&moved, true), (&wire(), false)] {
         let peer = FabricPeer { endpoint: socket.local_addr().expect("address"), ..known.clone() };
-        stage.paths.command(Command::Peer { slot: 0, node: swarm_core::NodeId(0), peer });
+        stage.paths.command(Command::Peer { slot: 0, node: swarm_model::NodeId(0), peer });
         assert_eq!(stage.paths.counters().peers[&0].last_handshake.is_some(), stays);
     }
 }

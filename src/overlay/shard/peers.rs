@@ -9,8 +9,8 @@ use boringtun::noise::{Packet, TunnResult};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, UdpSocket};
 use std::time::Instant;
-use swarm_core::NodeId;
-use swarm_core::fabric::FabricPeer;
+use swarm_model::NodeId;
+use swarm_model::fabric::FabricPeer;
 
 /// Paths that are probed at once: less than 1 MB a tick at worst, and 1,000 usual ones in half a minute.
 const SEARCHES_MAX: usize = 16;

@@ -8,8 +8,8 @@ use super::packet::{HEADER_BYTES, Header};
 use super::socket::Outbox;
 use std::net::SocketAddr;
 use std::ops::Range;
-use swarm_core::NodeId;
-use swarm_core::path::Route;
+use swarm_model::NodeId;
+use swarm_model::path::Route;
 
 const ID_BYTES: usize = 16;
 /// Bytes that a relay takes from each packet: our header, an ID and another seal.

@@ -18,8 +18,8 @@ use std::io::{self, Read, Write};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Instant;
-use swarm_core::fabric::{Drops, Offloads};
-use swarm_core::model::Subnet;
+use swarm_model::fabric::{Drops, Offloads};
+use swarm_model::model::Subnet;
 
 /// Packets sent for one network before the others and the socket get their turn: about a millisecond, as a turn of the
 /// socket takes at most. A quarter of it costs eight streams 3 to 5 %.

@@ -32,7 +32,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use swarm_core::standalone::cgroup::parent_path;
+use swarm_model::standalone::cgroup::parent_path;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 

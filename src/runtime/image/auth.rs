@@ -4,7 +4,7 @@ use super::error::{ImageError, Result};
 use base64::Engine as _;
 use serde::Deserialize;
 use sha2::Digest as _;
-use swarm_core::Sensitive;
+use swarm_model::Sensitive;
 
 /// How to log in. `Debug` hides the secrets.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -6,7 +6,7 @@ use super::platform::Platform;
 use serde::{Deserialize, Deserializer, Serialize};
 use std::collections::BTreeMap;
 use std::time::Duration;
-use swarm_core::model::HealthConfig;
+use swarm_model::model::HealthConfig;
 
 /// Bytes of a configuration we read; real ones have a few KiB.
 pub(crate) const CONFIG_BYTES_MAX: u64 = 8 << 20;

@@ -156,7 +156,7 @@ impl ImageError {
 
     /// This error and its causes on one line.
     pub fn one_line(&self) -> String {
-        swarm_core::error::full_chain(self)
+        swarm_model::error::full_chain(self)
     }
 }
 

@@ -10,7 +10,7 @@ use super::reference::Reference;
 use super::store::{Image, Inner, NewImage, Pins};
 use std::collections::HashSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use swarm_core::distribution::Need;
+use swarm_model::distribution::Need;
 
 /// A manifest, with the way to it from a digest.
 #[derive(Debug)]

@@ -8,8 +8,8 @@ use super::reference::Reference;
 use super::store::{Image, ImageStore};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, HashSet};
-use swarm_core::distribution::{Need, NodeImage, is_image_id};
-use swarm_core::model::PullPolicy;
+use swarm_model::distribution::{Need, NodeImage, is_image_id};
+use swarm_model::model::PullPolicy;
 use tokio::sync::watch;
 
 /// Indexes and manifests kept for one image, the newest.

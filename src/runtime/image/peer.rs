@@ -13,7 +13,7 @@ use super::origin::DOCUMENTS_MAX;
 use super::platform::Platform;
 use super::store::ImageStore;
 use std::io::{self, Read};
-use swarm_core::distribution::Grant;
+use swarm_model::distribution::Grant;
 
 /// Uncompressed bytes of a block.
 const BLOCK_BYTES: u64 = 512 << 10;

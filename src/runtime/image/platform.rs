@@ -3,7 +3,7 @@
 use super::error::{ImageError, Result};
 use serde::{Deserialize, Serialize};
 use std::fmt;
-use swarm_core::platform::{ImagePlatform, InvalidPlatform};
+use swarm_model::platform::{ImagePlatform, InvalidPlatform};
 
 /// Names as in Go's GOOS and GOARCH, which the OCI image-spec uses. An empty variant is any.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]

@@ -7,7 +7,7 @@ use super::digest::Digest;
 use super::error::Result;
 use super::store::ImageStore;
 use std::collections::BTreeMap;
-use swarm_core::image_policy::Signature;
+use swarm_model::image_policy::Signature;
 
 /// They are part of the catalog, which is written as a whole.
 const DIGESTS_MAX: usize = 4;

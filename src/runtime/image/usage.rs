@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::Duration;
-use swarm_core::image::collect::{Disk, Policy, Stored};
+use swarm_model::image::{Disk, Policy, Stored};
 
 const FILE: &str = "usage.json";
 /// A hold outlasts the last list that had it by this long. A new copy is held before the store records it, and a list

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use swarm_core::seccomp::{Condition, Operator};
+use swarm_model::seccomp::{Condition, Operator};
 
 use super::arch::Abi;
 use super::{ENOSYS, Enosys, Policy, Verdict};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use swarm_core::seccomp::{Action, Condition, Flag, Operator, Profile, Rule, Selector, kernel_version};
+use swarm_model::seccomp::{Action, Condition, Flag, Operator, Profile, Rule, Selector, kernel_version};
 
 use super::arch::{self, Abi};
 use super::{ALLOW, Enosys, Policy, Verdict};

@@ -1,7 +1,7 @@
 //! Users' profiles, compiled and run by the interpreter of `tests`.
 
 use serde_json::{Value, json};
-use swarm_core::seccomp::CONDITIONS_MAX;
+use swarm_model::seccomp::CONDITIONS_MAX;
 
 use super::arch::Abi;
 use super::custom::Host;

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::OnceLock;
 
-use swarm_core::seccomp::{Condition, Profile, ProfileError};
+use swarm_model::seccomp::{Condition, Profile, ProfileError};
 
 use crate::caps::CapSet;
 

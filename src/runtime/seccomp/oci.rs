@@ -3,7 +3,7 @@
 use super::{Policy, arch, custom, profile};
 use crate::caps::CapSet;
 use serde_json::{Value, json};
-use swarm_core::seccomp::{Condition, Profile, ProfileError};
+use swarm_model::seccomp::{Condition, Profile, ProfileError};
 
 /// `json` is a profile in Docker's format, or empty for the default one.
 pub(crate) fn describe(json: &str, caps: CapSet) -> Result<Value, ProfileError> {

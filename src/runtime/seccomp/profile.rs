@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use swarm_core::seccomp::{Condition, Operator};
+use swarm_model::seccomp::{Condition, Operator};
 
 use super::{ALLOW, ENOSYS, EPERM, Enosys, Policy, Verdict};
 use crate::caps::CapSet;

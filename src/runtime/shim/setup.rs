@@ -6,7 +6,7 @@ use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
 use std::os::unix::net::UnixListener;
 use std::path::Path;
 
-use swarm_core::standalone::cgroup::parent_path;
+use swarm_model::standalone::cgroup::parent_path;
 
 use super::create::{self, Job, Stdio};
 use super::executor::{DEFAULT_PATH, Plan, RUNTIME_FAILED};

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs::{File, Metadata};
 use std::path::{Path, PathBuf};
 
-use swarm_core::model::clean_path;
+use swarm_model::model::clean_path;
 
 use super::oci::SpecError;
 use crate::rootfs;

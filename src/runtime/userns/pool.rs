@@ -99,7 +99,7 @@ impl IdRange {
 /// The IDs of local users and groups, their subordinate IDs, and those that any running process has mapped. Blocks.
 pub fn reserved_on_host() -> Result<Vec<Range<u64>>, Error> {
     let read = |path: &str| match std::fs::read(path) {
-        Ok(bytes) => Ok(swarm_core::text::decode_lossy(&bytes).into_owned()),
+        Ok(bytes) => Ok(swarm_model::text::decode_lossy(&bytes).into_owned()),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(String::new()),
         Err(error) => Err(failed(format!("read {path}"))(error)),
     };

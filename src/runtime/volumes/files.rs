@@ -23,7 +23,7 @@ use std::os::fd::AsRawFd;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, fchown, lchown};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
-use swarm_core::model::{FILES_DEPTH_MAX, FILES_ENTRIES_MAX};
+use swarm_model::model::{FILES_DEPTH_MAX, FILES_ENTRIES_MAX};
 
 const TEMPORARY: &str = ".swarm-new";
 /// One version of a project's files.

@@ -1,7 +1,7 @@
 use super::manifest::{CACHE, MANIFEST};
 use super::*;
 use std::os::unix::fs::symlink;
-use swarm_core::model::CopyContent;
+use swarm_model::model::CopyContent;
 
 struct Fixture {
     dir: tempfile::TempDir,

@@ -34,7 +34,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use swarm_core::model::{CopyMismatch, CopyOrigin};
+use swarm_model::model::{CopyMismatch, CopyOrigin};
 use tokio::sync::Mutex;
 
 use crate::shim::log::{now_ns, rfc3339_nanos};
@@ -341,7 +341,7 @@ async fn blocking<T: Send + 'static>(
 
 /// Docker's names.
 fn check(name: &str) -> Result<()> {
-    swarm_core::spec::volume_name(name).map_err(|_| VolumeError::Name(name.to_owned()))
+    swarm_model::spec::volume_name(name).map_err(|_| VolumeError::Name(name.to_owned()))
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use sha2::{Digest, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::Path;
-use swarm_core::model::CopyOrigin;
+use swarm_model::model::CopyOrigin;
 
 /// Digits of a name that are its owner's; the rest are the path's. 64 in all, as Docker's names.
 const OWNER_DIGITS: usize = 32;

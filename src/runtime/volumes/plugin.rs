@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use swarm_core::model::is_plugin_driver;
+use swarm_model::model::is_plugin_driver;
 
 /// Among a volume's options: its plugin. So it counts as mounted from elsewhere, also for releases without plugins.
 const DRIVER_OPTION: &str = "swarm.driver";
@@ -86,7 +86,7 @@ impl Plugins {
     async fn active(&self) -> Vec<String> {
         let entries = self.directories.iter().flat_map(|dir| names_in(dir).unwrap_or_default());
         let mut names: Vec<String> = entries.map(|name| name.trim_end_matches(".sock").to_owned()).collect();
-        names.retain(|name| swarm_core::spec::is_plug_name(name) && is_plugin_driver(name));
+        names.retain(|name| swarm_model::spec::is_plug_name(name) && is_plugin_driver(name));
         names.sort();
         names.dedup();
         let answers = join_all(names.iter().map(|name| self.call(name, "Plugin.Activate", json!({})))).await;

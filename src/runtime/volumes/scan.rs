@@ -3,8 +3,8 @@
 use super::{Result, VolumeError, Volumes, failed};
 use std::error::Error as _;
 use std::sync::PoisonError;
-use swarm_core::DiskId;
-use swarm_core::model::{COPIES_MAX, Copies, CopyContent, VolumeScan};
+use swarm_model::DiskId;
+use swarm_model::model::{COPIES_MAX, Copies, CopyContent, VolumeScan};
 
 /// Has the [`DiskId`]. Its directory is not a valid volume name, so it cannot clash with one.
 const DISK_FILE: &str = ".disk/id";

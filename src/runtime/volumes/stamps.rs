@@ -12,8 +12,8 @@ use std::io;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
-use swarm_core::model::{CopyContent, CopyOrigin, CopyStamp, CurrentCopy, HeldCopy, LABEL_PROJECT_PATH};
-use swarm_core::volume_move::Seal;
+use swarm_model::model::{CopyContent, CopyOrigin, CopyStamp, CurrentCopy, HeldCopy, LABEL_PROJECT_PATH};
+use swarm_model::volume_move::Seal;
 use tokio::sync::watch;
 
 pub(super) const STAMP: &str = "stamp.json";
@@ -285,8 +285,8 @@ pub(super) fn write(dir: &Path, stamp: &CopyStamp) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use swarm_core::NodeId;
-    use swarm_core::model::{CopyMismatch, Handover};
+    use swarm_model::NodeId;
+    use swarm_model::model::{CopyMismatch, Handover};
 
     /// A host with the volume `db`, which a task has written to, and the record of that.
     async fn used() -> (tempfile::TempDir, Volumes, CurrentCopy) {

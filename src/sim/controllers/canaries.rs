@@ -8,9 +8,9 @@ use crate::mutate::Mutation;
 use crate::world::World;
 use std::sync::Arc;
 use std::time::Duration;
-use swarm_core::canary::{Analyst, Outcomes, PROMOTED, ROLLED_BACK, Reading, Sample};
+use swarm_core::canary::{Analyst, Outcomes, PROMOTED, Reading, Sample};
 use swarm_core::controller::CallError;
-use swarm_core::model::{CanaryAnalysis, Service, ServiceSpec};
+use swarm_core::model::{CanaryAnalysis, ROLLED_BACK_BY_ANALYSIS, Service, ServiceSpec};
 use swarm_core::store::{Event, Object, View};
 use swarm_core::{Mono, NodeId};
 
@@ -98,7 +98,7 @@ impl Checks {
             let (release, name) = (Release::of(old), &old.spec.name);
             if status.canary_note.starts_with(PROMOTED) && release != Release::Good {
                 self.fail(JUDGED_RIGHTLY, format!("{name}, {release:?}: {}", status.canary_note));
-            } else if status.message.starts_with(ROLLED_BACK) && release != Release::Bad {
+            } else if status.message.starts_with(ROLLED_BACK_BY_ANALYSIS) && release != Release::Bad {
                 self.fail(JUDGED_RIGHTLY, format!("{name}, {release:?}: {}", status.message));
             }
         }

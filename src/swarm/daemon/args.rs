@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU16;
 use std::path::PathBuf;
 use std::sync::Arc;
-use swarm_core::image::collect::Policy;
+use swarm_core::image::Policy;
 use swarm_core::model::{LogDriver, Resources};
 use swarm_core::spec::{log_driver, log_values};
 

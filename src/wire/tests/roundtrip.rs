@@ -3,11 +3,11 @@
 use proptest::prelude::*;
 use std::sync::Arc;
 use std::time::Duration;
-use swarm_core::autoscale::{Loads, Sampling, ServiceLoad, TaskLoad};
-use swarm_core::model::*;
-use swarm_core::spec::RULES;
-use swarm_core::store::{Change, Object, ObjectRef, Precondition, Store, Txn};
-use swarm_core::*;
+use swarm_model::autoscale::{Loads, Sampling, ServiceLoad, TaskLoad};
+use swarm_model::model::*;
+use swarm_model::spec::RULES;
+use swarm_model::store::{Change, Object, ObjectRef, Precondition, Store, Txn};
+use swarm_model::*;
 use wire::{Wire, decode_entry, decode_snapshot, encode_entry, encode_snapshot};
 
 fn container(text: &str, number: u64) -> ContainerSpec {
@@ -149,7 +149,7 @@ fn service(text: &str, number: u64) -> Service {
             CanaryAnalysis { max_latency: Some(Duration::from_secs(1)), ..Default::default() }.into(),
         ),
     };
-    let pem = |id| RouteSecret { id: swarm_core::SecretId(id), name: text.into() };
+    let pem = |id| RouteSecret { id: swarm_model::SecretId(id), name: text.into() };
     let tls = [
         RouteTls::Acme,
         RouteTls::Internal,
@@ -291,7 +291,7 @@ fn service(text: &str, number: u64) -> Service {
         token_images: vec![text.into()],
         paused: Some(WallTime(9)),
         host_node: Some(NodeId(4)),
-        host_disk: Some(swarm_core::DiskId(5)),
+        host_disk: Some(swarm_model::DiskId(5)),
         spec_written: stamp(6),
         endpoint: Endpoint {
             spec: spec.endpoint.clone(),
@@ -366,7 +366,7 @@ fn stack(text: &str, service: &Service) -> Stack {
     };
     let revisions = vec![revision, StackRevision::default()];
     let pasted =
-        Some(PastedFile { text: swarm_core::Sensitive::new(text.into()), variables: vec![text.into()], revision: 2 });
+        Some(PastedFile { text: swarm_model::Sensitive::new(text.into()), variables: vec![text.into()], revision: 2 });
     let source = Some(ProjectSource {
         origin: Some(GitOrigin { root_commit: "0a1b".into(), remote: text.into(), directory: "app".into() }),
         files: vec![ComposeFile { path: text.into(), is_named: true, is_local: false }],
@@ -430,7 +430,7 @@ fn alerted(text: &str, number: u64) -> Cluster {
                 routes: vec![Route::new("shop.example", 80)],
             }],
         })],
-        ..Cluster::new(swarm_core::ClusterId(1), ClusterSpec::default(), ClusterCa::default())
+        ..Cluster::new(swarm_model::ClusterId(1), ClusterSpec::default(), ClusterCa::default())
     }
 }
 
@@ -555,9 +555,9 @@ fn changes(text: &str, number: u64) -> Vec<Change> {
                 is_automatic: true,
             }),
             current: Some(current),
-            disk: Some(swarm_core::DiskId(2)),
+            disk: Some(swarm_model::DiskId(2)),
             given_up: vec![GivenUpCopy {
-                disk: swarm_core::DiskId(3),
+                disk: swarm_model::DiskId(3),
                 lineage: number,
                 reason: GiveUpReason::Unwritten,
             }],
@@ -573,7 +573,7 @@ fn changes(text: &str, number: u64) -> Vec<Change> {
                 copies: copies.clone(),
                 owners: [(text.into(), "shop".into())].into(),
                 removed_services: vec![text.into()],
-                id: Some(swarm_core::DiskId(2)),
+                id: Some(swarm_model::DiskId(2)),
                 unreadable: vec![text.into()],
             }
             .into(),
@@ -591,14 +591,14 @@ fn changes(text: &str, number: u64) -> Vec<Change> {
             .into(),
         ),
         Change::Create(Repository { check: attempts, index: number, ..Repository::new(text, text) }.into()),
-        Change::Delete(ObjectRef::BackupTarget(swarm_core::TargetId::of(text))),
-        Change::Delete(ObjectRef::Repository(swarm_core::RepositoryId::of(text, ""))),
+        Change::Delete(ObjectRef::BackupTarget(swarm_model::TargetId::of(text))),
+        Change::Delete(ObjectRef::Repository(swarm_model::RepositoryId::of(text, ""))),
         Change::NodeVolumes { node: NodeId(1), changed: copies, gone: vec![text.into()] },
-        Change::NodeDisk { node: NodeId(1), id: Some(swarm_core::DiskId(2)), unreadable: vec![text.into()] },
+        Change::NodeDisk { node: NodeId(1), id: Some(swarm_model::DiskId(2)), unreadable: vec![text.into()] },
         Change::HostDirectoryReleased { service: ServiceId(1), node: NodeId(2) },
         Change::CopyDisowned { node: NodeId(1), name: text.into(), lineage: number },
         Change::Create(Object::Image(Arc::new(Image {
-            id: swarm_core::ImageNameId::of(text),
+            id: swarm_model::ImageNameId::of(text),
             meta: Meta::default(),
             name: text.into(),
             stacks: vec![text.into()],
@@ -620,8 +620,8 @@ fn changes(text: &str, number: u64) -> Vec<Change> {
                 }],
             }],
         }))),
-        Change::Delete(ObjectRef::Image(swarm_core::ImageNameId::of(text))),
-        Change::Delete(ObjectRef::Volume(swarm_core::VolumeId::of(text))),
+        Change::Delete(ObjectRef::Image(swarm_model::ImageNameId::of(text))),
+        Change::Delete(ObjectRef::Volume(swarm_model::VolumeId::of(text))),
         Change::Create(Object::Maintenance(Arc::new(Maintenance {
             meta: Meta::default(),
             run: maintenance_run(MaintenanceAction::Command, text),
@@ -666,7 +666,7 @@ fn changes(text: &str, number: u64) -> Vec<Change> {
             unused_since: Some(WallTime(0)),
             ..RouteCertificate::new(text)
         })),
-        Change::Delete(ObjectRef::Certificate(swarm_core::CertificateId::of(text))),
+        Change::Delete(ObjectRef::Certificate(swarm_model::CertificateId::of(text))),
         Change::FeatureLevel { level: 2 },
         Change::TaskSuperseded { task: TaskId(4) },
         Change::TaskRevived { task: TaskId(4) },

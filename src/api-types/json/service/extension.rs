@@ -16,8 +16,8 @@ use crate::json::replace_after::{read_replace_after, write_replace_after};
 use crate::json::route::{read_route, write_route};
 use serde_json::{Value, json};
 use std::time::Duration;
-use swarm_core::model::*;
-use swarm_core::store::View;
+use swarm_model::model::*;
+use swarm_model::store::View;
 
 type Read<T> = Result<T, ApiError>;
 
@@ -51,7 +51,7 @@ pub(super) fn read_extension(mut object: Object, view: &View, spec: &mut Service
     spec.backups = object.objects("Backups")?.into_iter().map(backup::read_policy).collect::<Read<_>>()?;
     // Below level 5 no target is the default, and a file with an `except` list must stay deployable.
     spec.no_backup =
-        Some(object.strings("NoBackup")?).filter(|_| swarm_core::feature::level(view) >= 5).unwrap_or_default();
+        Some(object.strings("NoBackup")?).filter(|_| swarm_model::feature::level(view) >= 5).unwrap_or_default();
     if let Some(canary) = object.object("Canary")? {
         read_canary(canary, spec.update.get_or_insert_default())?;
     }
@@ -348,7 +348,7 @@ pub fn keep_extension(old: &ServiceSpec, new: &mut ServiceSpec) {
     // Such a client could not otherwise remove a mount.
     let container = &new.task.container;
     new.backups
-        .retain(|it| it.is_for_image_volumes() || swarm_core::spec::is_opted_out(container, &it.volume).is_some());
+        .retain(|it| it.is_for_image_volumes() || swarm_model::spec::is_opted_out(container, &it.volume).is_some());
     new.depends_on.clone_from(&old.depends_on);
     new.autoscale.clone_from(&old.autoscale);
     new.schedule.clone_from(&old.schedule);

@@ -5,7 +5,7 @@ use super::word_of;
 use crate::error::ApiError;
 use crate::json::fields::Fields;
 use crate::json::object::Object;
-use swarm_core::model::*;
+use swarm_model::model::*;
 
 type Read<T> = Result<T, ApiError>;
 

@@ -8,11 +8,10 @@ mod write;
 
 pub use extension::{keep_extension, read_project_mount};
 pub use read::{ServiceReading, read_service_spec};
-pub(super) use schedule::{write_schedule, write_schedule_status};
-pub(super) use write::write_update_status;
-pub use write::{update_state, write_service, write_service_spec, write_spec_contents, write_task_spec};
+pub use schedule::write_schedule;
+pub use write::{spec_fields, write_endpoint_spec, write_service_spec, write_task_spec};
 
-use swarm_core::model::{FailureAction, Protocol, PublishMode, RestartCondition, UpdateOrder};
+use swarm_model::model::{FailureAction, Protocol, PublishMode, RestartCondition, UpdateOrder};
 
 pub(super) const PROTOCOLS: [(&str, Protocol); 3] =
     [("tcp", Protocol::Tcp), ("udp", Protocol::Udp), ("sctp", Protocol::Sctp)];

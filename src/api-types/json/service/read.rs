@@ -9,9 +9,9 @@ use crate::error::ApiError;
 use crate::json::container::{read_container, warn_of_log};
 use crate::json::object::Object;
 use std::collections::BTreeMap;
-use swarm_core::model::*;
-use swarm_core::store::View;
-use swarm_core::warning::Warning;
+use swarm_model::model::*;
+use swarm_model::store::View;
+use swarm_model::warning::Warning;
 
 type Read<T> = Result<T, ApiError>;
 
@@ -63,8 +63,8 @@ pub fn read_service_spec(mut object: Object, view: &View) -> Read<ServiceReading
         read_extension(extension, view, &mut spec)?;
     }
     object.finish()?;
-    warnings.extend(swarm_core::volume::start_first_warning(&spec));
-    warnings.extend(swarm_core::spec::ignored_in_service(&spec));
+    warnings.extend(swarm_model::database::start_first_warning(&spec));
+    warnings.extend(swarm_model::spec::ignored_in_service(&spec));
     for (at, to) in spec.task.networks.iter().enumerate() {
         let interface = InterfaceConfig::of_options(&to.driver_options);
         warnings.extend(

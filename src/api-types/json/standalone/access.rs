@@ -4,10 +4,10 @@ use super::Read;
 use crate::error::ApiError;
 use crate::json::container::warn_of_log;
 use crate::json::object::Object;
-use swarm_core::model::*;
-use swarm_core::spec::{host_access, log_driver, log_values, security_profiles};
-use swarm_core::standalone::{cgroup, devices};
-use swarm_core::warning::{Warning, WarningCode};
+use swarm_model::model::*;
+use swarm_model::spec::{host_access, log_driver, log_values, security_profiles};
+use swarm_model::standalone::{cgroup, devices};
+use swarm_model::warning::{Warning, WarningCode};
 
 /// Characters of a security option that a refusal repeats: it may be a whole profile.
 const OPTION_CHARACTERS_MAX: usize = 60;
@@ -149,7 +149,7 @@ pub(super) fn read_log(host: &mut Object) -> Read<Option<LogDriver>> {
 
 /// Checks a container's log driver together with what it inherits from `default`.
 pub fn check_log(own: &LogDriver, default: &LogDriver, warnings: &mut Vec<Warning>) -> Read<()> {
-    let driver = swarm_core::logging::effective(Some(own), default);
+    let driver = swarm_model::logging::effective(Some(own), default);
     log_driver("HostConfig.LogConfig.Type", "HostConfig.LogConfig.Config", &driver)?;
     log_values("HostConfig.LogConfig.Config", &driver)?;
     let name = if driver.name.is_empty() { "json-file".to_owned() } else { driver.name };
@@ -167,6 +167,6 @@ pub(super) fn check_userns(spec: &StandaloneSpec) -> Read<()> {
         (spec.container.host.ipc == IpcMode::Shareable, "a shareable IPC namespace"),
         (spec.writable_cgroups == Some(true), "writable cgroups"),
     ];
-    let check = |(is_set, what)| swarm_core::spec::userns_excludes("HostConfig", &spec.container, is_set, what);
+    let check = |(is_set, what)| swarm_model::spec::userns_excludes("HostConfig", &spec.container, is_set, what);
     Ok(conflicts.into_iter().try_for_each(check)?)
 }

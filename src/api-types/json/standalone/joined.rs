@@ -3,8 +3,8 @@
 use super::Read;
 use crate::error::ApiError;
 use crate::json::object::Object;
-use swarm_core::model::{StandaloneSpec, parse_link};
-use swarm_core::warning::{Warning, WarningCode};
+use swarm_model::model::{StandaloneSpec, parse_link};
+use swarm_model::warning::{Warning, WarningCode};
 
 /// The container of `container:NAME`, which is taken away then; empty for another mode.
 pub(super) fn read_other(host: &mut Object, field: &str) -> Read<String> {

@@ -3,7 +3,7 @@
 use super::Read;
 use crate::error::ApiError;
 use crate::json::object::Object;
-use swarm_core::model::*;
+use swarm_model::model::*;
 
 /// Least memory a container may be limited to, in bytes (as Docker).
 const MEMORY_BYTES_MIN: i64 = 6 << 20;

@@ -3,8 +3,8 @@
 use super::Read;
 use crate::error::ApiError;
 use std::collections::BTreeMap;
-use swarm_core::model::*;
-use swarm_core::spec::is_tmpfs_option;
+use swarm_model::model::*;
+use swarm_model::spec::is_tmpfs_option;
 
 pub(super) fn volume(name: String, target: String, no_copy: bool) -> Mount {
     let (driver, driver_options, labels, subpath) = (String::new(), BTreeMap::new(), Labels::new(), String::new());

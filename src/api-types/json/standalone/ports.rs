@@ -5,7 +5,7 @@ use crate::error::ApiError;
 use crate::json::object::Object;
 use serde_json::Value;
 use std::net::IpAddr;
-use swarm_core::model::*;
+use swarm_model::model::*;
 
 /// API `PortMap`: `{"80/tcp": [{"HostIp": "", "HostPort": "8080"}]}`; a host's port may be a range, of which one is taken.
 pub(super) fn read_ports(host: &mut Object, spec: &mut StandaloneSpec) -> Read<()> {

@@ -76,7 +76,13 @@ pub async fn status(call: Call) -> Outcome {
 /// `GET /backups/missing`.
 pub async fn missing(call: Call) -> Outcome {
     let found = coverage::unprotected(&call.view().await?, |_| true);
-    ok(json!(found.into_iter().map(Unprotected::from).collect::<Vec<_>>()))
+    let shown = found.into_iter().map(|data| Unprotected {
+        stack: data.stack,
+        service: data.service,
+        name: data.name,
+        is_host_directory: data.is_host_directory,
+    });
+    ok(json!(shown.collect::<Vec<_>>()))
 }
 
 /// The cluster's come first.

@@ -18,8 +18,7 @@ use swarm_core::control::volume as control;
 use swarm_core::copies::CopyState;
 use swarm_core::model::{CopyContent, CopyStamp, MovePhase, NodeState, Volume};
 use swarm_core::store::View;
-use swarm_core::volume_move::plan;
-use swarm_core::volume_move::{Inventory, VolumeCopy};
+use swarm_core::volume_move::{Inventory, VolumeCopy, plan};
 use swarm_core::warning::{Warning, WarningCode};
 use swarm_core::{NodeId, VolumeId, feature, volume};
 

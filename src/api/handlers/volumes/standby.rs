@@ -6,12 +6,13 @@ use crate::handlers::services::decide_and_submit;
 use crate::peer::client::to_json;
 use crate::server::error::ApiError;
 use crate::server::request::{Call, Outcome, ok};
-use api_types::standbys::StandbyGroup;
+use api_types::standbys::{StandbyCopy, StandbyGroup};
 use api_types::warnings::Warnings;
 use axum::http::StatusCode;
 use futures_util::future::{join_all, try_join_all};
+use swarm_core::WallTime;
 use swarm_core::control::volume::find;
-use swarm_core::standby::{Group, group_of, groups, promotion, space};
+use swarm_core::standby::{Group, group_of, groups, promotion, space, status};
 use swarm_core::store::{Txn, View};
 use swarm_core::warning::{Warning, WarningCode};
 
@@ -24,7 +25,7 @@ pub async fn list(call: Call) -> Outcome {
             all.push(group_of(&view, record));
         }
     }
-    ok(to_json(&all.iter().map(|group| StandbyGroup::of(&view, group, now)).collect::<Vec<_>>())?)
+    ok(to_json(&all.iter().map(|group| describe(&view, group, now)).collect::<Vec<_>>())?)
 }
 
 /// Starts the promotion. With `check=1` it changes nothing, and with `node=ID` the standby must still be on that node.
@@ -36,7 +37,7 @@ pub async fn promote(call: Call, name: &str) -> Outcome {
         let start = if call.query.flag("hostIsOff") { promotion::with_host_off } else { promotion::manual };
         let txn = start(view, &group, now).map_err(|refusal| conflict(refusal.to_string()))?;
         let warnings = Warnings::all(WarningCode::NotRunAgain, promotion::warnings(view, &group, now));
-        let shown = StandbyGroup { warnings, ..StandbyGroup::of(view, &group, now) };
+        let shown = StandbyGroup { warnings, ..describe(view, &group, now) };
         let expected = call.query.text("node");
         match shown.copy.as_ref().filter(|copy| !expected.is_empty() && copy.node_id != expected) {
             Some(copy) => Err(conflict(format!("volume {name} was not promoted: its standby is now on {}", copy.node))),
@@ -77,4 +78,30 @@ async fn shortage(call: &Call, view: &View, group: &Group) -> Result<Option<Stri
         (group.targets(view).into_iter().take(CANDIDATES_MAX), group.names.first().map(String::as_str));
     let found = try_join_all(targets.map(|node| inventory(call, node, name, false))).await?;
     Ok(space::shortage(size_bytes, source_free, found.iter().map(|it| it.free_bytes).max()))
+}
+
+fn describe(view: &View, group: &Group, now: WallTime) -> StandbyGroup {
+    let copy = group.copy(view).map(|copy| StandbyCopy {
+        node_id: copy.node.to_string(),
+        node: view.node_name(copy.node),
+        time: copy.time.0,
+        age_ms: now.since(copy.time).as_millis() as u64,
+        frozen_ms: copy.cost.frozen.as_millis() as u64,
+        sent_bytes: copy.cost.sent_bytes,
+        size_bytes: copy.cost.size_bytes,
+    });
+    let failed = group.records(view).filter_map(|record| record.standby.as_ref()).find(|it| it.failures > 0);
+    StandbyGroup {
+        volumes: group.names.clone(),
+        node: view.node_name(group.node),
+        copy,
+        is_automatic: group.policy.auto_promote_within.is_some(),
+        is_moving: group.records(view).any(|record| record.moving.is_some()),
+        may_have_writers: group.names.iter().any(|name| swarm_core::volume::live_writers(view, name).next().is_some()),
+        lease_wait_ms: promotion::lease_wait(view, group).map_or(0, |wait| wait.as_millis() as u64),
+        misfit: group.misfit(view).unwrap_or_default(),
+        error: failed.map(|standby| standby.error.clone()).unwrap_or_default(),
+        problem: status::problem(view, group, now).map(|problem| problem.message).unwrap_or_default(),
+        warnings: Warnings::default(),
+    }
 }

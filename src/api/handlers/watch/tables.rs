@@ -12,8 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use swarm_core::access::{Scope, visible};
 use swarm_core::health::{Measurements, assess};
-use swarm_core::model::{Service, stack_of};
-use swarm_core::notify::format::caution;
+use swarm_core::model::{Service, caution, stack_of};
 use swarm_core::store::{Delta, View};
 use swarm_core::{ServiceId, WallTime, certificate, route};
 

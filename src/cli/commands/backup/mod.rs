@@ -11,8 +11,7 @@ mod watch;
 pub use passphrase::{PASSPHRASE_VARIABLE, PassphraseArgs};
 
 use crate::Context;
-use crate::client::autostart;
-use crate::client::{Client, Query};
+use crate::client::{Client, Query, autostart};
 use crate::error::{CliError, Result};
 use crate::json::{int, text, texts};
 use crate::output::escape;
@@ -25,7 +24,7 @@ use serde_json::Value;
 use std::fs::File;
 use std::io::{Read as _, Write as _};
 use std::path::{Path, PathBuf};
-use swarm_core::{Sensitive, WallTime};
+use swarm_model::{Sensitive, WallTime};
 
 const NOT_INCLUDED: &str = "Volumes and images are not included: back them up separately.\n";
 /// Enough of a file to recognise a backup by.

@@ -8,8 +8,8 @@ use crate::output::warnings::warn;
 use clap::Args;
 use std::io::{IsTerminal as _, Read as _};
 use std::path::{Path, PathBuf};
-use swarm_core::Sensitive;
-use swarm_core::warning::WarningCode;
+use swarm_model::Sensitive;
+use swarm_model::warning::WarningCode;
 
 pub const PASSPHRASE_VARIABLE: &str = "SWARM_BACKUP_PASSPHRASE";
 const BYTES_MIN: usize = 12;

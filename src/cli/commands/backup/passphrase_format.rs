@@ -1,7 +1,7 @@
 //! Which bytes of a passphrase file encrypt a backup.
 //!
 //! This is part of the stored format: another result for the same file would make its backups unreadable. So it does not
-//! follow [`swarm_core::text`]. It still takes zero bytes for UTF-16 or UTF-32, which also affects some random keys.
+//! follow [`swarm_model::text`]. It still takes zero bytes for UTF-16 or UTF-32, which also affects some random keys.
 
 use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
 

@@ -16,8 +16,8 @@ use api_types::backups::{RestoreRequest, RestoredVolume};
 use clap::Args;
 use serde_json::{Value, json};
 use std::path::Path;
-use swarm_core::Sensitive;
-use swarm_core::model::RestoreScope;
+use swarm_model::Sensitive;
+use swarm_model::model::RestoreScope;
 use time::OffsetDateTime;
 
 #[derive(Debug, Args)]

@@ -5,19 +5,17 @@ use super::recover::moment;
 use super::scheduled::seconds;
 use super::target::FormatArgs;
 use super::watch::Watch;
-use crate::client::decode;
-use crate::client::{Client, segment};
+use crate::client::{Client, decode, segment};
 use crate::commands::common::tell;
 use crate::error::{CliError, Result};
 use crate::output::table::{Table, write_out};
-use crate::output::warnings;
-use crate::output::{escape, prompt};
+use crate::output::{escape, prompt, warnings};
 use crate::units::{ago, human_size};
 use api_types::backups::{Restore, RestoreRequest, RestoreState, RestoredStack, RestoredVolume, StackSnapshot};
 use clap::Args;
 use serde_json::json;
 use std::io::IsTerminal as _;
-use swarm_core::model::{RestoreScope, RestoreStep};
+use swarm_model::model::{RestoreScope, RestoreStep};
 use time::OffsetDateTime;
 
 const RESTORES: Table = Table {

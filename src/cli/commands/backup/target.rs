@@ -11,8 +11,8 @@ use api_types::backups::PassphraseChange;
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 use std::path::PathBuf;
-use swarm_core::Sensitive;
-use swarm_core::model::Retention;
+use swarm_model::Sensitive;
+use swarm_model::model::Retention;
 
 const TARGETS: Table = Table {
     headers: &[

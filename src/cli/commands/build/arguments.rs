@@ -3,8 +3,8 @@
 use super::builder::Tool;
 use crate::error::{CliError, Result};
 use compose::{Build, Dockerfile, SecretSource};
-use swarm_core::Sensitive;
-use swarm_core::warning::{Warning, WarningCode};
+use swarm_model::Sensitive;
+use swarm_model::warning::{Warning, WarningCode};
 
 /// What is the same for every platform of a build.
 #[derive(Debug, Default)]

@@ -12,9 +12,9 @@ use std::fs::File;
 use std::io::Seek as _;
 use std::path::Path;
 use std::process::Stdio;
-use swarm_core::constraint::architecture;
-use swarm_core::platform::ImagePlatform;
-use swarm_core::warning::WarningCode;
+use swarm_model::constraint::architecture;
+use swarm_model::platform::ImagePlatform;
+use swarm_model::warning::WarningCode;
 use tokio::process::Command;
 
 /// Names the builder when `--builder` does not.

@@ -14,9 +14,9 @@ use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{Seek as _, Write as _};
 use std::path::{Path, PathBuf};
-use swarm_core::constraint::architecture;
-use swarm_core::platform::ImagePlatform;
-use swarm_core::warning::WarningCode;
+use swarm_model::constraint::architecture;
+use swarm_model::platform::ImagePlatform;
+use swarm_model::warning::WarningCode;
 
 /// One image to build.
 #[derive(Debug)]

@@ -20,9 +20,9 @@ use compose::{Build, BuildSecret, Dockerfile, SecretSource, is_remote_context};
 use images::Job;
 use std::fs::File;
 use std::path::PathBuf;
-use swarm_core::Sensitive;
-use swarm_core::model::Placement;
-use swarm_core::platform::ImagePlatform;
+use swarm_model::Sensitive;
+use swarm_model::model::Placement;
+use swarm_model::platform::ImagePlatform;
 
 /// In place of a path: standard input.
 const STDIN: &str = "-";

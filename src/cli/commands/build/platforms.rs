@@ -4,11 +4,10 @@ use crate::client::Client;
 use crate::error::{CliError, Result};
 use crate::json::{object, text};
 use serde_json::Value;
-use swarm_core::NodeId;
-use swarm_core::constraint::architecture;
-use swarm_core::model::{Labels, Meta, Node, NodeDescription, NodeRole, NodeSpec, NodeStatus, Placement, Platform};
-use swarm_core::platform::ImagePlatform;
-use swarm_core::scheduler::fits;
+use swarm_model::NodeId;
+use swarm_model::constraint::{architecture, fits};
+use swarm_model::model::{Labels, Meta, Node, NodeDescription, NodeRole, NodeSpec, NodeStatus, Placement, Platform};
+use swarm_model::platform::ImagePlatform;
 
 /// The nodes that have reported a platform. Those that are down or drained count too: otherwise an outage would
 /// change the image and restart its services.

@@ -40,7 +40,7 @@ pub fn take_bases<'a>(
         Dockerfile::Inline(text) => text.clone(),
         Dockerfile::Path(path) if !siblings.is_empty() && !is_remote_context(&build.context) => {
             let bytes = std::fs::read(path).map_err(|error| format!("Dockerfile {path}: {error}"))?;
-            swarm_core::text::decode_lossy(&bytes).into_owned()
+            swarm_model::text::decode_lossy(&bytes).into_owned()
         }
         Dockerfile::Path(_) | Dockerfile::Default => String::new(),
     };

@@ -1,8 +1,7 @@
 //! `swarm exec`, `service exec` and `task exec`: a further process in a container, on whatever node it is.
 
-use crate::client::filter;
 use crate::client::stdio::{self, Ended, How};
-use crate::client::{Client, segment};
+use crate::client::{Client, filter, segment};
 use crate::commands::service::{self, parse};
 use crate::commands::tasks::Names;
 use crate::error::{CliError, Result};
@@ -14,7 +13,7 @@ use clap::Args;
 use serde_json::{Value, json};
 use std::io::IsTerminal as _;
 use std::path::PathBuf;
-use swarm_core::warning::WarningCode;
+use swarm_model::warning::WarningCode;
 
 #[derive(Debug, Args)]
 pub struct ExecOptions {

@@ -189,7 +189,7 @@ pub fn full_name(name: &str) -> String {
 /// A platform as the API takes it where there may be several: as JSON.
 pub fn platform(text: Option<&str>) -> Result<Option<String>> {
     let Some(text) = text.filter(|text| !text.is_empty()) else { return Ok(None) };
-    let platform = swarm_core::platform::ImagePlatform::parse(text);
+    let platform = swarm_model::platform::ImagePlatform::parse(text);
     let platform = platform.map_err(|error| CliError::usage(format!("invalid platform: {error}")))?;
     let mut object = json!({ "architecture": platform.architecture, "os": platform.os });
     if !platform.variant.is_empty() {

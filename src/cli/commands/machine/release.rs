@@ -63,7 +63,7 @@ impl Release {
         let release = Self::new(architecture, read(path)?);
         let hint = "the tarball and the SHA256SUMS of its release must be in one directory";
         let listed = read(&sums).map_err(|error| CliError::hinted(error.to_string(), hint))?;
-        let problem = match checksum_of(&swarm_core::text::decode_lossy(&listed), &name) {
+        let problem = match checksum_of(&swarm_model::text::decode_lossy(&listed), &name) {
             Some(expected) if expected.eq_ignore_ascii_case(&release.sha256) => return Ok(release),
             Some(_) => format!("{} does not match its checksum in {}", path.display(), sums.display()),
             None => format!("{} does not list {name}", sums.display()),

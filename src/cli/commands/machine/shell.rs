@@ -163,7 +163,7 @@ fn spawn(words: &[String]) -> Result<Child> {
 }
 
 fn timed_out(what: &str, limit: Duration) -> CliError {
-    CliError::usage(format!("{what} did not finish within {}", swarm_core::units::format_duration(limit)))
+    CliError::usage(format!("{what} did not finish within {}", swarm_model::units::format_duration(limit)))
 }
 
 async fn first_line(master: &mut Child) -> Option<String> {
@@ -177,7 +177,7 @@ async fn read_all(stream: Option<impl AsyncRead + Unpin>) -> String {
         // The exit code tells whether the output is complete.
         let _ = stream.take(OUTPUT_BYTES_MAX).read_to_end(&mut bytes).await;
     }
-    swarm_core::text::decode_lossy(&bytes).into_owned()
+    swarm_model::text::decode_lossy(&bytes).into_owned()
 }
 
 /// The line that [`INTERPRETER`] runs.

@@ -9,7 +9,7 @@ use crate::output::table::write_out;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::time::Duration;
-use swarm_core::control::maintenance::TIMEOUT_DEFAULT;
+use swarm_model::maintenance::TIMEOUT_DEFAULT;
 use tokio::time::{Instant, sleep, timeout};
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);

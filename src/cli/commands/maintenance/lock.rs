@@ -11,8 +11,7 @@ use crate::error::{CliError, EXIT_USAGE, Result};
 use crate::json::text;
 use crate::output::escape;
 use crate::output::table::write_out;
-use crate::output::warnings::relay;
-use crate::output::warnings::warn;
+use crate::output::warnings::{relay, warn};
 use crate::platform::{self, Signal, Signals};
 use crate::units::parse_duration_ns;
 use clap::Args;
@@ -21,7 +20,7 @@ use std::ffi::OsString;
 use std::io::{self, IsTerminal as _};
 use std::process::ExitStatus;
 use std::time::Duration;
-use swarm_core::warning::WarningCode;
+use swarm_model::warning::WarningCode;
 
 /// Between attempts to take a lock that is held.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);

@@ -34,7 +34,7 @@ fn parse_analysis(text: &str) -> std::result::Result<Value, String> {
             "interval" => ("Interval", parse_duration_ns(&value)?.into()),
             "max-latency" => ("MaxLatency", parse_duration_ns(&value)?.into()),
             "max-error-rate" => {
-                let rate = swarm_core::model::CanaryAnalysis::parse_rate(&value);
+                let rate = swarm_model::model::CanaryAnalysis::parse_rate(&value);
                 ("MaxErrorRate", rate.ok_or("max-error-rate must be below 100%, such as 5% or 0.05")?.into())
             }
             _ => {

@@ -1,16 +1,12 @@
 //! Waiting until a service is as wanted, with progress on standard error (see `report.rs`).
 
-use super::canary;
-use super::last_lines;
 use super::list::{mode, replicas};
 use super::options::WaitOptions;
 use super::poll::{self, Polled};
 use super::report::{Report, Snapshot};
-use super::schedule;
 use super::stall::{Stall, TimeoutOption};
-use super::unapplied;
-use crate::client::filter;
-use crate::client::{Client, segment};
+use super::{canary, last_lines, schedule, unapplied};
+use crate::client::{Client, filter, segment};
 use crate::commands::common::tell;
 use crate::commands::{node, tasks};
 use crate::error::{CliError, Result};
@@ -23,7 +19,7 @@ use serde_json::Value;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
-use swarm_core::warning::{Warning, WarningCode};
+use swarm_model::warning::{Warning, WarningCode};
 use time::OffsetDateTime;
 
 /// Time between two looks at the service (docker's).
@@ -249,7 +245,7 @@ impl<'a> Watch<'a> {
         match &self.failed {
             Some(message) if !self.asked => Err(CliError::hinted(
                 format!("service rolled back: {message}"),
-                match message.contains(swarm_core::canary::ROLLED_BACK) {
+                match message.contains(swarm_model::model::ROLLED_BACK_BY_ANALYSIS) {
                     true => "\"swarm route logs --errors\" and \"swarm service logs\" show the canaries' requests",
                     false => "\"swarm service ps --no-trunc\" shows why the new tasks failed",
                 },

@@ -8,7 +8,7 @@ use crate::json::{set, set_some};
 use crate::units::parse_duration_ns;
 use clap::Args;
 use serde_json::{Value, json};
-use swarm_core::model::Balance;
+use swarm_model::model::Balance;
 
 /// How far a service must be, and Compose's word for it.
 const CONDITIONS: [(&str, &str); 3] =

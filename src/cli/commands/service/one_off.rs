@@ -11,15 +11,14 @@ use crate::error::{CliError, Result};
 use crate::json::{set, text, texts};
 use crate::output::table::write_out;
 use crate::output::terminal;
-use crate::output::warnings::relay;
-use crate::output::warnings::warn;
+use crate::output::warnings::{relay, warn};
 use crate::platform::{Signal, Signals};
 use clap::Args;
 use serde_json::{Value, json};
 use std::cell::Cell;
 use std::io::IsTerminal as _;
 use std::time::{Duration, Instant};
-use swarm_core::warning::WarningCode;
+use swarm_model::warning::WarningCode;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Docker's exit code for a command that could not be run.

@@ -6,7 +6,7 @@ use crate::output::warnings::warn;
 use crate::units::parse_bytes;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
-use swarm_core::warning::WarningCode;
+use swarm_model::warning::WarningCode;
 
 /// Widest range of ports in one flag; each becomes an entry of the service.
 const RANGE_MAX: u16 = 1000;

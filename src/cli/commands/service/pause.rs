@@ -15,7 +15,7 @@ use clap::Args;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
-use swarm_core::warning::WarningCode;
+use swarm_model::warning::WarningCode;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Nodes that confirm within this time are not mentioned.

@@ -3,14 +3,13 @@
 //! As docker's client does, through the daemon. Where the registry cannot be asked, the service is written with the name
 //! alone and the user is told: a cluster without a way to a registry runs what its hosts have.
 
-use crate::client::registry_auth;
-use crate::client::{Client, image_segment};
+use crate::client::{Client, image_segment, registry_auth};
 use crate::error::{CliError, Result};
 use crate::json::{list, text};
 use crate::output::warnings;
 use api_types::json::Pinned;
 use serde_json::Value;
-use swarm_core::warning::WarningCode;
+use swarm_model::warning::WarningCode;
 
 /// Asks for an image; none when there is no answer, which is told.
 pub async fn ask(client: &Client, image: &str) -> Option<Pinned> {

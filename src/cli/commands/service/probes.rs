@@ -5,7 +5,7 @@ use crate::json::{int, object, object_mut, set, set_some, text, texts};
 use crate::units::{go_duration, parse_count, parse_duration_ns};
 use clap::Args;
 use serde_json::{Value, json};
-use swarm_core::model::ProbeAction;
+use swarm_model::model::ProbeAction;
 
 /// Word that removes a probe.
 const NONE: &str = "none";

@@ -2,7 +2,7 @@
 
 use crate::units::{go_duration, parse_bytes, parse_duration_ns};
 use serde_json::{Map, Value};
-use swarm_core::model::{MAINTENANCE_DEFAULT, Sticky, maintenance_text};
+use swarm_model::model::{MAINTENANCE_DEFAULT, Sticky, maintenance_text};
 
 #[derive(Clone, Copy)]
 enum Kind {

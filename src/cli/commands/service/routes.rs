@@ -6,7 +6,7 @@ use crate::error::{CliError, Result};
 use crate::json::{int, list, list_mut, object_mut, text};
 use clap::Args;
 use serde_json::{Map, Value};
-use swarm_core::model::Route;
+use swarm_model::model::Route;
 
 const ROUTES: &str = "/Swarm/Routes";
 /// A route's keys in the flag and in the API. The last three make up its TLS setting.

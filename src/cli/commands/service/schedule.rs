@@ -5,7 +5,7 @@ use crate::json::{int, list, object, object_mut, set, set_some, text};
 use crate::units::{ago, go_duration, go_local_time, human_duration, parse_duration_ns, parse_time};
 use clap::Args;
 use serde_json::Value;
-use swarm_core::model::Overlap;
+use swarm_model::model::Overlap;
 use time::OffsetDateTime;
 
 const AT: &str = "/Swarm/Schedule";

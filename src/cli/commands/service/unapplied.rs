@@ -6,7 +6,7 @@ use crate::json::{list, text, texts};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::path::Path;
-use swarm_core::model::clean_path;
+use swarm_model::model::clean_path;
 
 /// The paths in the containers of these tasks.
 pub fn paths(service: &Value, tasks: &[Value]) -> BTreeSet<String> {

@@ -10,13 +10,12 @@ use crate::commands::image::cluster;
 use crate::commands::service::options::CONTAINER;
 use crate::error::{CliError, Result};
 use crate::json::{list_mut, set, text};
-use crate::output::warnings::show;
-use crate::output::warnings::warn;
+use crate::output::warnings::{show, warn};
 use compose::{Stack, StackService};
 use serde_json::Value;
 use std::collections::BTreeMap;
-use swarm_core::model::{Node, stack_of};
-use swarm_core::warning::WarningCode;
+use swarm_model::model::{Node, stack_of};
+use swarm_model::warning::WarningCode;
 
 /// Image names that no registry is asked for, each with the reference that replaces it.
 pub type Pins = BTreeMap<String, String>;

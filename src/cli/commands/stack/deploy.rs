@@ -8,8 +8,7 @@ use super::images::ImageArgs;
 use super::project::git;
 use super::{BRIEF, author, existing, path};
 use crate::Context;
-use crate::client::registry_auth;
-use crate::client::{Client, decode};
+use crate::client::{Client, decode, registry_auth};
 use crate::commands::build::BuildOptions;
 use crate::commands::build::images::Upload;
 use crate::commands::build::process::interruptible;
@@ -21,8 +20,7 @@ use crate::commands::service::stall::TimeoutOption;
 use crate::error::{CliError, Result};
 use crate::json::{int, list, list_mut, object_mut, set, set_some, text};
 use crate::output::table::write_out;
-use crate::output::warnings::warn;
-use crate::output::warnings::{show, show_all};
+use crate::output::warnings::{show, show_all, warn};
 use api_types::images::Fetched;
 use api_types::warnings::Warnings;
 use clap::Args;
@@ -30,8 +28,7 @@ use compose::{Canonical, Loaded, Places, Stack, StackService};
 use futures_util::future::try_join_all;
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
-use swarm_core::warning::Warning;
-use swarm_core::warning::WarningCode;
+use swarm_model::warning::{Warning, WarningCode};
 
 #[derive(Debug, Args)]
 pub struct DeployArgs {
@@ -86,7 +83,7 @@ pub(super) struct Extras {
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub hostnames: BTreeMap<String, BTreeMap<u64, String>>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub source: Option<swarm_core::hazard::SourceReport>,
+    pub source: Option<swarm_model::hazard::SourceReport>,
 }
 
 #[derive(Debug, Args)]

@@ -2,8 +2,7 @@
 //! from the files is told.
 
 use super::of_stack;
-use crate::client::Client;
-use crate::client::filter;
+use crate::client::{Client, filter};
 use crate::error::Result;
 use crate::json::{list, object, object_mut, set, text};
 use crate::output::diff::differences;
@@ -11,8 +10,8 @@ use crate::output::warnings::warn;
 use compose::Stack;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-use swarm_core::model::{LABEL_NAMESPACE, LABEL_PROJECT_PATH, MountSource, NetworkSpec};
-use swarm_core::warning::WarningCode;
+use swarm_model::model::{LABEL_NAMESPACE, LABEL_PROJECT_PATH, MountSource, NetworkSpec};
+use swarm_model::warning::WarningCode;
 
 /// Options the cluster gives a network itself begin so.
 const GIVEN_OPTIONS: &str = "com.docker.network.";
@@ -149,13 +148,13 @@ mod tests {
         let mut of_project = wanted();
         of_project.labels.insert("com.docker.compose.project".to_owned(), "shop".to_owned());
         assert_eq!(of_network(&found(), &of_project), [""; 0]);
-        let ipam = vec![swarm_core::model::IpamSubnet::of("10.77.0.0/24".parse().expect("a subnet"))];
+        let ipam = vec![swarm_model::model::IpamSubnet::of("10.77.0.0/24".parse().expect("a subnet"))];
         assert_eq!(of_network(&found(), &NetworkSpec { ipam, ..wanted() }), [""; 0]);
     }
 
     #[test]
     fn what_differs_of_a_network_is_named() {
-        let ipam = vec![swarm_core::model::IpamSubnet::of("10.78.0.0/24".parse().expect("a subnet"))];
+        let ipam = vec![swarm_model::model::IpamSubnet::of("10.78.0.0/24".parse().expect("a subnet"))];
         let driver_options = BTreeMap::from([("encrypted".to_owned(), String::new())]);
         let other =
             NetworkSpec { labels: labels("b"), internal: false, attachable: true, ipam, driver_options, ..wanted() };

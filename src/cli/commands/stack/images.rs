@@ -2,8 +2,7 @@
 
 use super::build::Pins;
 use super::of_stack;
-use crate::client::Client;
-use crate::client::filter;
+use crate::client::{Client, filter};
 use crate::commands::service::options::CONTAINER;
 use crate::commands::service::pin;
 use crate::error::Result;
@@ -12,7 +11,7 @@ use api_types::json::Pinned;
 use clap::{Args, ValueEnum};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
-use swarm_core::model::{LABEL_IMAGE, is_overridden_image, is_same_image_name};
+use swarm_model::model::{LABEL_IMAGE, is_overridden_image, is_same_image_name};
 
 /// For which images registries are asked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]

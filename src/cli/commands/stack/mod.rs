@@ -24,7 +24,7 @@ use compose::{Canonical, Loaded};
 use project::current::StackName;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use swarm_core::model::LABEL_NAMESPACE;
+use swarm_model::model::LABEL_NAMESPACE;
 
 /// Asks for a stack without the objects of its revisions. Managers of 0.1.0 ignore it.
 const BRIEF: Query<'static> = &[("brief", Some("1"))];

@@ -4,7 +4,7 @@ use std::io::Read as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
-use swarm_core::model::SECRET_BYTES_MAX;
+use swarm_model::model::SECRET_BYTES_MAX;
 
 /// Long enough to type a passphrase or touch a key.
 pub const TIMEOUT: Duration = Duration::from_secs(120);

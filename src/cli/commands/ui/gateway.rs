@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use std::io::Write as _;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use swarm_core::trust::TokenSecret;
+use swarm_model::trust::TokenSecret;
 use tokio_util::sync::CancellationToken;
 
 const COOKIE: &str = "swarm-session";

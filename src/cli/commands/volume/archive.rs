@@ -8,7 +8,7 @@ use crate::output::table::write_out;
 use crate::output::warnings::warn;
 use clap::Args;
 use std::path::PathBuf;
-use swarm_core::warning::WarningCode;
+use swarm_model::warning::WarningCode;
 
 #[derive(Debug, Args)]
 pub struct ExportArgs {

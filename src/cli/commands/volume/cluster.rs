@@ -1,18 +1,16 @@
 //! `swarm volume ls --cluster`, `swarm volume adopt` and `swarm volume release`.
 
-use crate::client::filter;
-use crate::client::{Client, segment};
+use crate::client::{Client, filter, segment};
 use crate::commands::common::{ListArgs, natural};
 use crate::error::{CliError, Result};
 use crate::json::{int, list, object, text, texts};
 use crate::output::prompt::confirm;
 use crate::output::table::{Table, write_out};
-use crate::output::warnings::relay;
-use crate::output::warnings::warn;
+use crate::output::warnings::{relay, warn};
 use crate::units::human_size;
 use clap::Args;
 use serde_json::{Value, json};
-use swarm_core::warning::WarningCode;
+use swarm_model::warning::WarningCode;
 
 const COPIES: Table = Table {
     headers: &[("Name", "VOLUME NAME"), ("Node", "NODE"), ("Size", "SIZE"), ("Users", "USERS"), ("Status", "STATUS")],

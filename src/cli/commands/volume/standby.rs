@@ -13,7 +13,7 @@ use api_types::standbys::{StandbyCopy, StandbyGroup};
 use clap::Args;
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
-use swarm_core::units::{format_duration, rough_duration};
+use swarm_model::units::{format_duration, rough_duration};
 
 const STANDBYS: Table = Table {
     headers: &[

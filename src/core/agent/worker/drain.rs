@@ -2,13 +2,12 @@
 //! (`dispatch::removals`). The second wait, for its open connections, is in [`connections`](super::connections).
 
 use super::{Command, Effects, Managed, Phase, Worker};
+use crate::connections::DRAIN;
 use crate::model::TaskState;
 use crate::{Mono, TaskId, WallTime};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// The wait when a removal cannot be confirmed. A push to all nodes takes some 10 ms.
-pub const DRAIN: Duration = Duration::from_millis(700);
 /// The wait for a confirmation. A leader change and a daemon restart fit in.
 pub const CONFIRM_TIMEOUT: Duration = Duration::from_secs(5);
 /// While nodes are only slow, the wait goes on until this long after the leader last said so, up to [`SLOW_TIMEOUT`].

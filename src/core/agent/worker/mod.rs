@@ -7,7 +7,6 @@
 //! running container is signalled its task is taken out of load balancing (`drain.rs`).
 
 mod autonomy;
-pub mod connections;
 mod drain;
 mod lease;
 mod pause;
@@ -16,7 +15,7 @@ mod pull;
 mod verdict;
 mod volumes;
 
-pub use drain::{CONFIRM_TIMEOUT, DRAIN};
+pub use drain::CONFIRM_TIMEOUT;
 
 use crate::model::{ContainerStatus, Health, PauseState, PortConfig, PullResult, Task, TaskState, TaskStatus};
 use crate::{Mono, TaskId, WallTime};

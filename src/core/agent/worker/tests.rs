@@ -1,4 +1,5 @@
 use super::*;
+use crate::connections::DRAIN;
 use crate::model::*;
 use crate::{NodeId, ServiceId};
 

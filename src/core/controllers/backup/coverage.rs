@@ -1,11 +1,11 @@
 //! Finds the data that services write and no backup covers.
 
 use super::{default_target, is_scattered, subjects, unit_of};
-use crate::model::{Advice, Problem, ProblemKind, Remedy, Service, ServiceSpec, Task, advise, stack_of};
+use crate::model::{Advice, Problem, ProblemKind, Remedy, Service, ServiceSpec, advise, stack_of};
+use crate::spec::{mounted, volumes_in_slot};
 use crate::store::View;
-use crate::{RepositoryId, TaskId, WallTime, copies, spec};
+use crate::{RepositoryId, WallTime, copies, spec};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 /// A mistyped count of replicas must not cost a pass for each.
 const SLOTS_MAX: u64 = 1000;
@@ -35,20 +35,6 @@ pub fn volumes_of(view: &View, service: &Service) -> BTreeMap<String, String> {
     let slots = if has_mounts { service.wanted_replicas().unwrap_or(1).clamp(1, SLOTS_MAX) } else { 0 };
     let wanted = view.tasks_of_service(service.id).filter(|task| task.is_wanted()).flat_map(|task| mounted(task));
     (1..=slots).flat_map(|slot| volumes_in_slot(service, slot)).chain(wanted).collect()
-}
-
-/// As [`volumes_of`], for the next task of one slot.
-pub fn volumes_in_slot(service: &Service, slot: u64) -> Vec<(String, String)> {
-    let (service_name, service_labels) = (service.spec.name.clone(), service.spec.labels.clone());
-    mounted(&Task {
-        service_name,
-        service_labels,
-        ..Task::new(TaskId(0), service.id, slot, Arc::new(service.task_spec()))
-    })
-}
-
-fn mounted(task: &Task) -> Vec<(String, String)> {
-    spec::local_volumes(task).into_iter().map(|one| (one.name, one.source.to_owned())).collect()
 }
 
 /// Whether the service may write to the volume that its spec names `source`.

@@ -8,7 +8,7 @@ mod verdict;
 pub use verdict::{Outcomes, REQUESTS_MIN, Sample};
 
 use crate::controller::{Controller, Effects, Input, Now, OpId};
-use crate::model::{CanaryAnalysis, NodeState, Service, UpdateState, UpdateStatus};
+use crate::model::{CanaryAnalysis, NodeState, ROLLED_BACK_BY_ANALYSIS, Service, UpdateState, UpdateStatus};
 use crate::store::{Change, ObjectRef, Precondition, Txn, View};
 use crate::{Mono, NodeId, ServiceId};
 use std::collections::BTreeMap;
@@ -122,7 +122,7 @@ impl Step {
             Verdict::Bad => {
                 let lacking = service.previous_spec.as_ref().map(|previous| view.missing(&previous.task));
                 if matches!(lacking, Some(None)) {
-                    let message = format!("{ROLLED_BACK}: {figures}");
+                    let message = format!("{ROLLED_BACK_BY_ANALYSIS}: {figures}");
                     let (service, failed_version) = (service.id, service.spec_version);
                     return Some(Change::ServiceRollback { service, failed_version, message });
                 }
@@ -153,8 +153,6 @@ impl Step {
     }
 }
 
-/// The start of the message of an update that the analysis has rolled back.
-pub const ROLLED_BACK: &str = "update rolled back by the canary analysis";
 /// Starts of [`UpdateStatus::canary_note`].
 pub const PROMOTED: &str = "promoted by the canary analysis";
 pub const NO_VERDICT: &str = "no verdict yet";

@@ -2,7 +2,7 @@ use super::plan::{JOBS_MAX, KEEP_UNUSED};
 use super::*;
 use crate::model::*;
 use crate::store::{Change, Object, ObjectRef, Store, Txn, View};
-use crate::{CertificateId, ClusterId, SecretId, ServiceId, WallTime};
+use crate::{CertificateId, ClusterId, SecretId, Sensitive, ServiceId, WallTime};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,11 +1,9 @@
 //! Runs a controller against a store in virtual time. Reads, writes and calls complete at once.
 
 use super::{Controller, Driver, Effect, Input, Now, WriteOutcome};
-use crate::model::{Cluster, ClusterCa, ClusterSpec, Meta, Node, NodeRole, NodeSpec, NodeState, NodeStatus};
+use crate::store::testing::cluster;
 use crate::store::{Object, Store, Txn};
-use crate::{ClusterId, NodeId, feature};
 use std::collections::VecDeque;
-use std::sync::Arc;
 use std::time::Duration;
 
 pub struct Harness<C: Controller> {
@@ -14,22 +12,6 @@ pub struct Harness<C: Controller> {
     pub now: Now,
     /// Without one, reads fail.
     pub has_quorum: bool,
-}
-
-/// A cluster of the ready nodes 1 to 3, with these objects.
-pub fn cluster(objects: impl IntoIterator<Item = Object>) -> Store {
-    let cluster = Cluster::new(ClusterId(1), ClusterSpec::default(), ClusterCa::default());
-    let cluster = Object::Cluster(Arc::new(Cluster { feature_level: feature::LEVEL, ..cluster }));
-    let nodes = (1..=3).map(|id| Node {
-        id: NodeId(id),
-        meta: Meta::default(),
-        spec: NodeSpec::default(),
-        description: Some(Default::default()),
-        status: NodeStatus { state: NodeState::Ready, ..NodeStatus::default() },
-        raft: None,
-        certificate_role: NodeRole::Worker,
-    });
-    Store::restore(1, nodes.map(Object::from).chain([cluster]).chain(objects))
 }
 
 impl<C: Controller> Harness<C> {

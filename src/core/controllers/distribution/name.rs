@@ -1,10 +1,6 @@
 //! Image names in the familiar form that nodes report.
 
-/// Whether `name` is a full image ID, which no reference can be.
-pub fn is_image_id(name: &str) -> bool {
-    let digits = name.strip_prefix("sha256:").unwrap_or(name);
-    digits.len() == 64 && digits.bytes().all(|byte| byte.is_ascii_hexdigit())
-}
+use super::is_image_id;
 
 /// The repository and the tag of a reference.
 fn split(reference: &str) -> (&str, &str) {

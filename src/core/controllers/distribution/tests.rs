@@ -4,7 +4,7 @@ use super::tracker::{CLAIM_TIME_MAX, WARM_UP};
 use super::*;
 use crate::model::*;
 use crate::store::{Object, Store, View};
-use crate::{ClusterId, Mono, ServiceId, TaskId};
+use crate::{ClusterId, Mono, NodeId, ServiceId, TaskId};
 use std::sync::Arc;
 
 const PINNED: &str = "reg.example/web@sha256:d";

@@ -8,7 +8,7 @@ use crate::distribution::Need;
 use crate::model::*;
 use crate::store::{Change, Object, Txn, View};
 use crate::volume_move::NeededImage;
-use crate::{ImageNameId, NodeId, ServiceId, WallTime, constraint, feature, scheduler};
+use crate::{ImageNameId, NodeId, ServiceId, WallTime, constraint, feature};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -116,7 +116,8 @@ fn ready_nodes(view: &View) -> BTreeMap<String, Vec<&Node>> {
 fn fetchers(view: &View, service: &Service, nodes: &[&Node]) -> Vec<NodeId> {
     let with_tasks: BTreeSet<NodeId> =
         view.tasks_of_service(service.id).filter(|it| it.is_wanted()).filter_map(|it| it.node).collect();
-    let mut nodes: Vec<_> = nodes.iter().filter(|node| scheduler::fits(&service.spec.task.placement, node)).collect();
+    let mut nodes: Vec<_> =
+        nodes.iter().filter(|node| crate::constraint::fits(&service.spec.task.placement, node)).collect();
     nodes.sort_by_key(|node| {
         (!with_tasks.contains(&node.id), node.spec.availability != Availability::Active, node.raft.is_none())
     });

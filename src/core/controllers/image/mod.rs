@@ -18,26 +18,15 @@ mod write;
 
 pub use crate::store::images::{Named, pinned, resolve};
 pub(crate) use pin::{check_access, pin};
+pub use swarm_model::image::*;
 pub use write::{Upload, add_holder, drop_unused, last_build, publish, remove, set_holders, stage};
 
 use crate::NodeId;
 use crate::access::Scope;
 use crate::model::{Image, Service};
-use crate::spec::{Refusal, is_reference};
 use crate::store::View;
 use crate::store::images::{Parts, has_prefix, id_prefix, kept_specs};
 use std::sync::Arc;
-
-/// The name of a cluster image as it is stored.
-pub fn parse_name(text: &str) -> Result<String, Refusal> {
-    let parts = Parts::of(text);
-    let is_id = id_prefix(text).is_some_and(|digits| digits.len() == 64);
-    if is_id || parts.digest.is_some() || !is_reference(text) {
-        let shown: String = text.chars().take(300).collect();
-        return Err(Refusal::Invalid(format!("invalid image name {shown:?}: use REPOSITORY[:TAG], in lower case")));
-    }
-    Ok(parts.name())
-}
 
 /// Whether `node` is recorded as keeping the image `id`.
 pub fn is_holder(view: &View, node: NodeId, id: &str) -> bool {

@@ -100,9 +100,9 @@ pub(super) mod tests {
     use super::super::tests::spec;
     use super::*;
     use crate::ServiceId;
-    use crate::controller::testing::cluster;
     use crate::model::{Service, Task};
     use crate::store::Object;
+    use crate::store::testing::cluster;
 
     pub fn service(id: u128, image: &str, written: &str) -> Object {
         let labels = [(LABEL_IMAGE.to_owned(), written.to_owned())].into();

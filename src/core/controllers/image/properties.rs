@@ -1,6 +1,7 @@
 //! Collections that overlap, on old and incomplete reports, never take the last copies.
 
-use super::collect::{Collector, Stored};
+use super::Stored;
+use super::collect::Collector;
 use super::tests::{World, content, id, spec};
 use crate::NodeId;
 use proptest::prelude::*;

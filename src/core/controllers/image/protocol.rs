@@ -1,6 +1,6 @@
 //! The messages about cluster images that a manager and a node exchange, as JSON.
 
-use super::collect::{Disk, Policy, Stored};
+use super::{Disk, Policy, Stored};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 

@@ -4,9 +4,9 @@
 //! Nodes remove nothing by themselves, so nothing is removed without a leader. Late requests are harmless: the rules of
 //! [`Collector`] hold for any number of collections at once, and a node keeps an image that was used since its report.
 
-use super::collect::{Collector, Stored};
-use super::copies;
+use super::collect::Collector;
 use super::protocol::{Garbage, Holdings, ImageReport};
+use super::{Stored, copies};
 use crate::controller::{CallError, Controller, Effects, Input, Now, OpId};
 use crate::store::{Txn, View};
 use crate::{Mono, NodeId, feature};

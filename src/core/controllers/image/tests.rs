@@ -1,7 +1,9 @@
-use super::collect::{Collector, Disk, Policy, Stored};
+use super::collect::Collector;
 use super::*;
+use super::{Disk, Policy, Stored};
 use crate::control::{create_service, remove_service, rollback_service, update_service};
 use crate::model::*;
+use crate::spec::Refusal;
 use crate::store::{Change, Conflict, Object, Store, Txn};
 use crate::{ClusterId, ServiceId, WallTime, access};
 use std::collections::BTreeMap;
@@ -275,7 +277,7 @@ fn collection_leaves_the_image_of_a_backup_target_on_every_node() {
     use crate::model::{BackupTarget, TargetAccess};
 
     let target = BackupTarget::new("s3", TargetAccess { image: "restic:own".into(), ..TargetAccess::default() });
-    let view = crate::controller::testing::cluster([target.into()]).view();
+    let view = crate::store::testing::cluster([target.into()]).view();
     let loaded = |number, name: &str| Stored { id: id(number), names: vec![name.into()], ..Stored::default() };
     let reports = (1..=3).map(|node| (NodeId(node), vec![loaded(1, "restic:own"), loaded(2, "other:1")])).collect();
     assert_eq!(Collector::new(&view, &reports).removable(NodeId(3), Duration::ZERO), [&loaded(2, "other:1")]);

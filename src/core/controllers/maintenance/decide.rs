@@ -4,7 +4,7 @@ use super::forecast::Obstacle;
 use super::{Edit, Report, forecast, replicas, serving};
 use crate::consensus::MemberStatus;
 use crate::model::*;
-use crate::scheduler::{self, NodeTable};
+use crate::scheduler::NodeTable;
 use crate::store::{Txn, View};
 use crate::{NodeId, WallTime, readiness, volume};
 use std::time::Duration;
@@ -282,7 +282,7 @@ fn wanted(view: &View, service: &Service, except: Option<NodeId>) -> u64 {
     let takes_it = |node: &Node| {
         Some(node.id) != except
             && volume::obstacle(view, node.id).is_none()
-            && scheduler::fits(&service.spec.task.placement, node)
+            && crate::constraint::fits(&service.spec.task.placement, node)
     };
     view.wanted_replicas(service).unwrap_or_else(|| view.nodes().filter(|node| takes_it(node)).count() as u64)
 }

@@ -137,7 +137,7 @@ fn fate(view: &View, table: &mut NodeTable, node: &Node, task: &Task, obstacles:
             obstacles.push(Obstacle::NoCapacity { service: service.clone() });
         }
     }
-    if node.spec.availability == Availability::Active && scheduler::fits(&task.spec.placement, node) {
+    if node.spec.availability == Availability::Active && crate::constraint::fits(&task.spec.placement, node) {
         return Fate::Waits;
     }
     obstacles.push(Obstacle::CannotReturn { service });

@@ -17,6 +17,7 @@ mod forecast;
 pub use decide::{Decision, Manager, Observed, POLL_INTERVAL, decide};
 pub(crate) use edit::Edit;
 pub(crate) use forecast::{Forecast, forecast};
+pub use swarm_model::maintenance::*;
 
 use crate::NodeId;
 use crate::model::*;
@@ -25,25 +26,6 @@ use crate::store::View;
 
 /// The engine label of a node whose daemon has a maintenance command.
 pub const LABEL_COMMAND: &str = "swarm.maintenance-command";
-
-/// What a node is to do.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Instruction {
-    pub step: u64,
-    pub action: MaintenanceAction,
-}
-
-/// A node's response to an [`Instruction`].
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Report {
-    pub step: u64,
-    pub result: StepResult,
-}
-
-/// The run that holds the lock.
-pub fn active(view: &View) -> Option<&MaintenanceRun> {
-    view.maintenance().map(|stored| &stored.run).filter(|run| run.is_active())
-}
 
 fn step_on(view: &View, node: NodeId) -> Option<(&MaintenanceRun, &MaintenanceStep)> {
     let run = active(view)?;

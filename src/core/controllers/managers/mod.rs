@@ -12,7 +12,7 @@ mod report;
 mod tracker;
 
 pub use decide::{Reason, RoleChange};
-pub use report::{problem, warning};
+pub use report::problem;
 pub use tracker::{Outcome, Tracker};
 
 use crate::model::{Cluster, ManagerPolicy, Node, NodeRole, NodeSpec};

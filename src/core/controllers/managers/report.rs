@@ -4,10 +4,9 @@ use super::decide::{Decision, Facts, Group, Reason, RoleChange};
 use super::policy;
 use super::tracker::{involved, is_away};
 use crate::NodeId;
-use crate::model::{ClusterSpec, NodeRole, NodeState};
+use crate::model::{NodeRole, NodeState};
 use crate::store::View;
 use crate::units::format_duration;
-use crate::warning::{Warning, WarningCode};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -81,12 +80,4 @@ pub fn problem(view: &View, replicating: &BTreeSet<NodeId>) -> Option<String> {
             }
         },
     })
-}
-
-/// What elected managers cannot do in a cluster with these settings.
-pub fn warning(spec: &ClusterSpec) -> Option<Warning> {
-    let message = "autolock limits elected managers: a manager that restarts stays locked until \"swarm unlock\" is run on it, \
-        even after it was replaced, and nothing is repaired while half of the managers are locked. Eligible workers \
-        are not locked: whoever has the disk of one can be elected and get every secret";
-    (spec.autolock && spec.managers.is_on()).then(|| WarningCode::HostSetup.with(message))
 }

@@ -147,7 +147,7 @@ impl Monitor {
         let mut found = health::find(view, true, &measured, now.leader);
         found.problems.extend(self.observer.problems(view, now.leader));
         found.problems.extend(self.checks.problems(view, now.leader));
-        found.problems.iter().filter(|problem| problem.is_observed).for_each(health::runbook::debug_check);
+        found.problems.iter().filter(|problem| problem.is_observed).for_each(crate::runbook::debug_check);
         if feature::level(view) < 4 {
             // An older manager would drop these fields, and its store would then differ.
             found.problems.iter_mut().for_each(|problem| (problem.commands, problem.part) = Default::default());

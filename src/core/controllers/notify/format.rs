@@ -1,7 +1,7 @@
 //! Renders a [`Message`] for each kind of channel. Names and errors come from users, and stay plain text in all.
 
 use super::Message;
-use crate::model::{ChannelKind, Notice, NoticeEvent, Problem, RemedyCommand, Severity};
+use crate::model::{ChannelKind, Notice, NoticeEvent, Problem, Severity, caution};
 use base64::Engine as _;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -54,13 +54,6 @@ pub fn render(message: &Message, sender: &str) -> Rendered {
         }
         ChannelKind::Email => Rendered::Mail { subject: subject(message), body: text(MAIL_BYTES_MAX) },
     }
-}
-
-/// What every client shows beside a remedy with these commands, such as `can give up data: volume release`.
-pub fn caution(commands: &[RemedyCommand]) -> Option<String> {
-    let risky = commands.iter().filter(|command| command.gives_up_data);
-    let names: Vec<String> = risky.map(|command| command.args[..command.args.len().min(2)].join(" ")).collect();
-    (!names.is_empty()).then(|| format!("can give up data: {}", names.join(", ")))
 }
 
 /// As the API and webhooks show a problem.

@@ -1,9 +1,9 @@
 //! Finds the volumes that are copied and promoted as one: those that tasks or pods mount together, directly or through others.
 
-use crate::backup::coverage::volumes_in_slot;
 use crate::copies::{self, Verdict};
 use crate::image::copies::is_ready;
 use crate::model::{Advice, GivenUpCopy, Remedy, StandbyCopy, StandbyPolicy, Task, Volume, advise};
+use crate::spec::volumes_in_slot;
 use crate::store::View;
 use crate::volume_move::plan::{candidates, check_target, with_companions};
 use crate::{NodeId, volume};

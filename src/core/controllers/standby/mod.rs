@@ -4,10 +4,8 @@
 //! the spare one and then publishes it, so an interrupted round never damages the standby. A [promotion] is a restore
 //! whose data is already on its node: it adds no rule about which copy wins.
 
-mod generations;
 mod group;
 pub mod promotion;
-mod protocol;
 mod replicator;
 mod round;
 pub mod space;
@@ -16,10 +14,9 @@ mod survey;
 #[cfg(test)]
 mod tests;
 
-pub use generations::{Generations, Manifest, Published};
 pub use group::{Group, group_of, groups};
-pub use protocol::{Captured, Listing, Operation, Reply, Transfer};
 pub use replicator::{Replicator, Request};
+pub use swarm_model::standby::*;
 
 use crate::WallTime;
 use crate::model::{Standby, Volume};

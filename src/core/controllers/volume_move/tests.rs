@@ -3,9 +3,12 @@ use super::reserver::Reserver;
 use super::*;
 use crate::controller::testing::Harness;
 use crate::controller::{CallError, CallErrorKind, Controller};
-use crate::model::{MovePhase, Node, Volume, VolumeMove};
-use crate::store::View;
-use crate::{ClusterId, NodeId, WallTime};
+use crate::model::{
+    ContainerSpec, LABEL_PROJECT_PATH, Labels, Mount, MountSource, MovePhase, Node, Service, ServiceMode, ServiceSpec,
+    Volume, VolumeMove,
+};
+use crate::store::{Object, View};
+use crate::{ClusterId, NodeId, ServiceId, WallTime};
 
 const SOURCE: NodeId = NodeId(1);
 const TARGET: NodeId = NodeId(2);
@@ -174,4 +177,26 @@ fn a_ticket_is_valid_once_and_until_the_next_pass_or_use() {
     assert_eq!([1, 2, 2].map(|ticket| slot.redeem(ticket, |()| false).is_ok()), [false, true, false]);
     slot.issue(3, ());
     assert_eq!(slot.redeem(3, |()| true), Err(TicketError::VolumeUsed));
+}
+
+#[test]
+fn the_leader_names_the_volumes_of_project_paths() {
+    let mut spec = ServiceSpec::new("db", ServiceMode::Replicated { replicas: 0 }, ContainerSpec::default());
+    let mut objects: Vec<Object> = Vec::new();
+    for (name, own_labels) in
+        [("dir-data", [(LABEL_PROJECT_PATH.to_owned(), "./data".to_owned())].into()), ("named", Labels::new())]
+    {
+        let mut source = MountSource::volume(name);
+        if let MountSource::Volume { labels, .. } = &mut source {
+            *labels = own_labels;
+        }
+        spec.task.container.mounts.push(Mount { target: format!("/{name}"), source, read_only: false });
+        objects.push(Volume::new(name, NodeId(1)).into());
+    }
+    objects.push(Object::Service(Service::new(ServiceId(1), spec).into()));
+    let view = crate::store::testing::cluster(objects).view();
+    assert_eq!(
+        super::plan::expected(&view)[&NodeId(1)].project_data,
+        [("dir-data".to_owned(), super::project_data::Retention::Forever)].into()
+    );
 }

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::control::volume as control;
-use crate::controller::testing::cluster;
+use crate::store::testing::cluster;
 use crate::store::{Object, Store, Txn};
 use crate::{DiskId, WallTime};
 

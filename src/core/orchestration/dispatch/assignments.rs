@@ -1,36 +1,12 @@
 //! What one node needs to know to do its part, as differences.
 
+use super::Assignments;
 use crate::fabric::{self, FabricDelta, FabricState};
-use crate::model::{Config, Secret, Task, TaskState};
+use crate::model::{Task, TaskState};
 use crate::store::{Delta, View};
 use crate::{ConfigId, NodeId, SecretId, TaskId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-
-/// A message of assignments. With `complete`, what is not named is not assigned any more.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct Assignments {
-    pub complete: bool,
-    /// Log index it was derived from.
-    pub index: u64,
-    pub tasks: Vec<Arc<Task>>,
-    pub removed_tasks: Vec<TaskId>,
-    /// Each with one content: what a task refers to. Two contents of one secret are two of these.
-    pub secrets: Vec<Arc<Secret>>,
-    /// With the version of the content.
-    pub removed_secrets: Vec<(SecretId, u64)>,
-    /// As for secrets.
-    pub configs: Vec<Arc<Config>>,
-    pub removed_configs: Vec<(ConfigId, u64)>,
-    pub fabric: Option<FabricDelta>,
-}
-
-impl Assignments {
-    /// `None` if it would tell the node nothing.
-    pub(super) fn if_any(self) -> Option<Self> {
-        (self != Self { index: self.index, ..Self::default() }).then_some(self)
-    }
-}
 
 /// Follows the assignments of a single node. The leader keeps only [`SentTasks`] for each, and computes the network
 /// changes of all nodes together.

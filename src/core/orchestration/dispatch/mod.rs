@@ -19,7 +19,7 @@ mod slow_heartbeats;
 mod verdict;
 mod volumes;
 
-pub use assignments::{Assignments, NodeWork};
+pub use assignments::NodeWork;
 use assignments::{SentTasks, Touched};
 use deadlines::Deadlines;
 use delivery::NewPeers;
@@ -31,6 +31,7 @@ pub use removals::LONG_DOWN;
 use removals::{Acks, Removals};
 use reports::report_bytes;
 pub use slow_heartbeats::{SLOW_INTERVAL_MAX, slow_interval};
+pub use swarm_model::dispatch::*;
 use verdict::Grace;
 pub use verdict::{SESSION_DEADLINE, TAKEOVER_GRACE, heartbeat_interval, overload_grace};
 

@@ -84,7 +84,7 @@ mod tests {
 
     #[test]
     fn an_unreadable_copy_is_neither_gone_nor_empty_and_stays_disowned() {
-        let (mut store, node) = (crate::controller::testing::cluster([]), NodeId(1));
+        let (mut store, node) = (crate::store::testing::cluster([]), NodeId(1));
         let mut apply = |change| {
             store.apply(store.view().index() + 1, 1, &Txn { changes: vec![change], ..Txn::default() }).unwrap();
             store.view()

@@ -3,16 +3,12 @@
 //! Earlier releases let such replicas spread, each node with a copy of its own. Gathering those would hide data, so they
 //! stay unbound until all of them are on one node. From then on [`Volume::binds_replicas`] holds, whatever the tasks do.
 
-use crate::model::{Service, ServiceSpec, Task, TaskState, Volume};
+use crate::model::{Service, Task, TaskState, Volume};
+use crate::spec::{expect_one_host, shared_sources};
 use crate::store::{ObjectRef, View};
-use crate::{NodeId, ServiceId, VolumeId, copies, feature, spec, template, volume};
+use crate::{NodeId, ServiceId, VolumeId, copies, feature, spec, volume};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-
-/// Whether it has several replicas that expect to be on one host.
-fn expect_one_host(spec: &ServiceSpec) -> bool {
-    spec::stays_together(spec) && spec.task.container.keep_data && !spec::is_singleton(spec)
-}
 
 /// Whether the replicas can write to one directory, and so are placed together. That includes a directory with the
 /// project's files, since any replica may begin to store uploads there.
@@ -20,13 +16,6 @@ pub fn share_directory(view: &View, service: &Service) -> bool {
     let spec = &service.spec;
     let on_host = || expect_one_host(spec) && spec::host_paths(&spec.task.container).any(|(mount, _)| !mount.read_only);
     feature::level(view) >= 5 && !spec.mode.is_job() && (on_host() || shared_sources(spec).next().is_some())
-}
-
-/// The volumes that all of the service's replicas write to, by their names in the spec. None if it has one replica, or
-/// asks to be spread.
-pub fn shared_sources(spec: &ServiceSpec) -> impl Iterator<Item = &str> {
-    let applies = expect_one_host(spec);
-    spec::written_sources(&spec.task.container).filter(move |name| applies && !template::task::is_template(name))
 }
 
 /// Whether the volume keeps the service's replicas on its node.

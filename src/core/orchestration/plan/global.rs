@@ -5,7 +5,6 @@ use super::restart::is_finished;
 use super::slots::{Slot, SlotKey};
 use super::task::{added, create, desire};
 use crate::model::{Availability, Node, NodeState, Service, TaskState};
-use crate::scheduler;
 use crate::store::View;
 use rand::RngCore;
 use std::collections::BTreeMap;
@@ -14,7 +13,7 @@ use std::collections::BTreeMap;
 pub(super) fn wants_task(service: &Service, node: &Node) -> bool {
     node.status.state == NodeState::Ready
         && node.spec.availability == Availability::Active
-        && scheduler::fits(&service.spec.task.placement, node)
+        && crate::constraint::fits(&service.spec.task.placement, node)
 }
 
 pub(super) fn scale<R: RngCore>(view: &View, service: &Service, rng: &mut R, plan: &mut Plan) {
@@ -25,7 +24,7 @@ pub(super) fn scale<R: RngCore>(view: &View, service: &Service, rng: &mut R, pla
         if !occupied {
             let mut new = added(view, service, key, rng);
             // Beside canaries it is what the service was before, which may not belong on this node.
-            if !scheduler::fits(&new.spec.placement, node) {
+            if !crate::constraint::fits(&new.spec.placement, node) {
                 continue;
             }
             if slots.get(&key).is_some_and(|slot| slot.is_stopping(view)) {

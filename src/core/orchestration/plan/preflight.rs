@@ -6,7 +6,7 @@
 use super::{Plan, sidecars};
 use crate::model::{ImagePull, Node, NodeState, PullPolicy, Service, Task, TaskState};
 use crate::store::{Change, View};
-use crate::{feature, group, scheduler, spec, volume};
+use crate::{feature, group, spec, volume};
 use std::sync::Arc;
 
 /// Slots beyond the next batch whose nodes pull already. Enough to hide a pull behind the slots before it, and few
@@ -62,7 +62,7 @@ fn misfit(view: &View, service: &Service, old: &Task, node: &Node) -> Option<&'s
     let (wants, has) = (&new.spec.resources.reservations, &node.description.as_ref()?.resources);
     let is_elsewhere =
         |claim: &volume::Claim| view.volume(claim.id).is_some() && volume::home(view, &new, claim) != old.node;
-    if !scheduler::fits(&new.spec.placement, node) {
+    if !crate::constraint::fits(&new.spec.placement, node) {
         Some("does not meet the new constraints")
     } else if wants.nano_cpus > has.nano_cpus || wants.memory_bytes > has.memory_bytes {
         Some("is too small for the new reservations")
@@ -82,7 +82,7 @@ pub(super) fn pull(view: &View, service: &Service, old: &Task, plan: &mut Plan) 
         || new.container.pull_policy == PullPolicy::Always;
     let node = old.node.and_then(|id| view.node(id)).filter(|node| {
         // A node that the replacement cannot run on may have no image for its platform.
-        feature::active(view) && feature::supported_by(node) >= 2 && scheduler::fits(&new.placement, node)
+        feature::active(view) && feature::supported_by(node) >= 2 && crate::constraint::fits(&new.placement, node)
     });
     let Some(node) = node.filter(|_| may_be_missing && old.status.state == TaskState::Running) else {
         return Pull::NotNeeded;

@@ -13,7 +13,6 @@ use super::task::{can_be_made, create, desire, end, successor};
 use super::update::Failures;
 use super::version::is_current;
 use crate::model::*;
-use crate::scheduler;
 use crate::store::View;
 use crate::{WallTime, dependency, group, volume};
 use rand::RngCore;
@@ -110,7 +109,7 @@ fn must_leave(view: &View, service: &Service, task: &Task, node: &Node) -> bool 
         true => &service.spec.task.placement,
         false => &task.spec.placement,
     };
-    let is_unfit = !scheduler::fits(placement, node) || group::has_lost_manager(service, task, node);
+    let is_unfit = !crate::constraint::fits(placement, node) || group::has_lost_manager(service, task, node);
     match node.spec.availability == Availability::Drain || is_unfit {
         // It could start nowhere else, so it runs until its volume is moved or released.
         true => !volume::is_anchored(view, task) && !serves_volumes(view, task, node),

@@ -7,7 +7,7 @@ use super::Plan;
 use super::rebalance::follower;
 use crate::model::{Availability, GiveUpReason, Service, Task, Volume};
 use crate::store::{ObjectRef, View};
-use crate::{NodeId, VolumeId, WallTime, control, copies, group, scheduler, volume};
+use crate::{NodeId, VolumeId, WallTime, control, copies, group, volume};
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) fn release(view: &View, service: &Service, now: WallTime, plan: &mut Plan) {
@@ -37,7 +37,7 @@ fn due<'a>(view: &'a View, service: &Service) -> Vec<&'a Volume> {
                     || node.spec.availability == Availability::Drain
                     || group::has_lost_manager(service, task, node)
                     || node.spec.availability == Availability::Pause && is_waiting
-                    || !scheduler::fits(&follower(service, task).spec.placement, node)
+                    || !crate::constraint::fits(&follower(service, task).spec.placement, node)
             })
         };
         let is_damaged = |record: &Volume| is_waiting && !must_leave(record) && copies::problem(view, record).is_some();
@@ -82,7 +82,7 @@ fn missed_host_directory(view: &View, service: &Service, task: &Task) -> Option<
     };
     let can_go = |host: &NodeId| {
         volume::obstacle(view, *host).is_none()
-            && view.node(*host).is_some_and(|node| scheduler::fits(&service.spec.task.placement, node))
+            && view.node(*host).is_some_and(|node| crate::constraint::fits(&service.spec.task.placement, node))
     };
     volume::shared_host(view, service).filter(is_elsewhere).filter(can_go)
 }

@@ -3,22 +3,20 @@
 //! Progress is not remembered beside the tasks: which slots are done, on their way or still to come is
 //! read from the tasks each time. Only what tasks cannot tell is kept in the service's `UpdateStatus`.
 
-use super::Plan;
 use super::availability::Allowance;
-use super::canary;
 use super::given_up::{ended_for_good, left_behind};
-use super::moves;
 use super::preflight::{self, PULL_AHEAD, Pull};
 use super::restart::is_finished;
 use super::sidecars::{self, Pods};
 use super::slots::{Slot, SlotKey};
 use super::task::{create, desire, fresh};
 use super::version::{is_current, same_container};
+use super::{Plan, canary, moves};
 use crate::WallTime;
-use crate::canary::{PROMOTED, ROLLED_BACK};
+use crate::canary::PROMOTED;
 use crate::dependency::release;
+use crate::model::ROLLED_BACK_BY_ANALYSIS;
 use crate::model::*;
-use crate::scheduler;
 use crate::store::{Change, View};
 use rand::RngCore;
 use std::sync::Arc;
@@ -213,7 +211,9 @@ impl<'a> Progress<'a> {
         let brought = slot.tasks.iter().filter(|task| is_brought_in(service, task));
         let is_leaving = match key {
             SlotKey::Number(_) | SlotKey::Pod(..) => false,
-            SlotKey::Node(id) => view.node(id).is_some_and(|node| !scheduler::fits(&service.spec.task.placement, node)),
+            SlotKey::Node(id) => {
+                view.node(id).is_some_and(|node| !crate::constraint::fits(&service.spec.task.placement, node))
+            }
         };
         let over_and_outdated = over_and_outdated && !is_leaving;
         Self {
@@ -515,7 +515,7 @@ fn complete(
         true => (UpdateState::RollbackCompleted, "rollback completed"),
         false => (UpdateState::Completed, "update completed"),
     };
-    let is_verdict = |text: &&str| text.starts_with(ROLLED_BACK) || text.starts_with(PROMOTED);
+    let is_verdict = |text: &&str| text.starts_with(ROLLED_BACK_BY_ANALYSIS) || text.starts_with(PROMOTED);
     let verdict = [status.message.as_str(), status.canary_note.as_str()].into_iter().find(is_verdict);
     let message = [message].into_iter().chain(verdict).chain(behind.as_deref()).collect::<Vec<_>>().join("; ");
     let status = UpdateStatus { state, message, completed: Some(now), ..status };

@@ -3,7 +3,6 @@
 use crate::model::{
     ContainerSpec, Mount, NetworkTarget, Node, PortConfig, PublishMode, Service, ServiceSpec, Task, TaskSpec, TaskState,
 };
-use crate::scheduler;
 use crate::store::View;
 
 /// Ports the tasks of a service bind on their nodes.
@@ -85,5 +84,5 @@ fn placement_holds(new: &TaskSpec, old: &TaskSpec, node: Option<&Node>) -> bool 
         return true;
     }
     new.placement.max_replicas_per_node == old.placement.max_replicas_per_node
-        && node.is_some_and(|node| scheduler::fits(&new.placement, node))
+        && node.is_some_and(|node| crate::constraint::fits(&new.placement, node))
 }

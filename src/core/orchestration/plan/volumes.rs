@@ -39,7 +39,7 @@ pub(super) fn record(view: &View, service: &Service, plan: &mut Plan) {
             plan.add(vec![Change::Delete(ObjectRef::Volume(id))]);
         }
     }
-    for name in replicas::shared_sources(&service.spec) {
+    for name in crate::spec::shared_sources(&service.spec) {
         if let Some(record) = view.volume_by_name(name).filter(|record| !record.binds_replicas)
             && replicas::binds(view, service, name)
             && written.insert(record.id)

@@ -14,7 +14,6 @@ use super::update::is_under_way;
 use super::version::is_current;
 use crate::dispatch::conditions::network_fault;
 use crate::model::{Availability, Node, NodeState, Service, ServiceMode, Task, TaskState, UpdateState};
-use crate::scheduler;
 use crate::store::View;
 use crate::{WallTime, volume};
 use std::time::Duration;
@@ -191,7 +190,7 @@ pub fn service_reason(view: &View, service: &Service) -> Option<String> {
 fn nowhere(view: &View, service: &Service) -> Option<String> {
     let placement = &service.spec.task.placement;
     let all = view.nodes().count();
-    let fitting: Vec<_> = view.nodes().filter(|node| scheduler::fits(placement, node)).collect();
+    let fitting: Vec<_> = view.nodes().filter(|node| crate::constraint::fits(placement, node)).collect();
     if fitting.is_empty() {
         return Some(format!("no node fits: {all} do not match its constraints or platform"));
     }

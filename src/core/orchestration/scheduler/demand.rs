@@ -3,7 +3,7 @@
 use super::nodes::NodeInfo;
 use super::table::holder;
 use crate::NodeId;
-use crate::constraint::{Constraint, architecture};
+use crate::constraint::Constraint;
 use crate::model::{Node, Placement, Platform, PortConfig, Resources, Task, TaskOrigin, TaskState};
 use crate::store::View;
 use std::collections::BTreeMap;
@@ -106,22 +106,4 @@ pub(super) fn is_replacement(task: &Task) -> bool {
 pub fn spread_path(placement: &Placement, node: &Node) -> Vec<String> {
     let keys = placement.spread.iter().filter_map(|text| SpreadKey::parse(text));
     keys.map(|key| key.value(node).to_owned()).collect()
-}
-
-/// Whether the node is of one of the platforms; none listed is any, an empty part is any.
-pub(super) fn platform_matches(platforms: &[Platform], node: &Node) -> bool {
-    let Some(description) = &node.description else {
-        return platforms.is_empty();
-    };
-    let os = |wanted: &str| wanted.is_empty() || wanted.eq_ignore_ascii_case(&description.platform.os);
-    let arch =
-        |wanted: &str| wanted.is_empty() || architecture(wanted) == architecture(&description.platform.architecture);
-    platforms.is_empty() || platforms.iter().any(|p| os(&p.os) && arch(&p.architecture))
-}
-
-/// Whether a task placed by `placement` belongs on `node` at all, whatever else runs there. A
-/// constraint that does not parse is left to the scheduler to report: nothing is moved because of it.
-pub fn fits(placement: &Placement, node: &Node) -> bool {
-    let constraints = Constraint::parse_all(&placement.constraints).unwrap_or_default();
-    constraints.iter().all(|constraint| constraint.matches(node)) && platform_matches(&placement.platforms, node)
 }

@@ -1,10 +1,10 @@
 //! Chooses the node for a task of a Compose project that has no data of its own yet.
 
-use super::demand::fits;
 use super::nodes::NodeInfo;
 use super::place::takes;
 use super::table::NodeTable;
 use super::volumes::Binding;
+use crate::constraint::fits;
 use crate::group::replicas;
 use crate::model::{Service, Task};
 use crate::store::View;
@@ -95,7 +95,7 @@ impl<'a> Groups<'a> {
 
 /// Whether it belongs on its project's host: for its data, or because it works on that host's network.
 fn is_local(view: &View, service: &Service) -> bool {
-    group::is_bound(service)
+    crate::spec::is_bound(service)
         || group::replica_volumes(service).next().is_some()
         || crate::spec::is_singleton(&service.spec)
             && view.tasks_of_service(service.id).any(|task| task.on_host_network)

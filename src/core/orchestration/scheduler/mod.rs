@@ -28,7 +28,7 @@ mod trail;
 mod volumes;
 
 pub use board::Board;
-pub use demand::{Demand, fits, spread_path};
+pub use demand::{Demand, spread_path};
 pub use external::REFUSED;
 pub use filter::takes_tasks;
 pub use nodes::NodeInfo;

@@ -1,6 +1,6 @@
 //! Placement by volumes: a task that is bound by a local named volume may only go to the node that has its data.
 
-use super::demand::fits;
+use crate::constraint::fits;
 use crate::copies::{self, Discovery};
 use crate::model::{CopyContent, CopyOrigin, HeldCopy, Task};
 use crate::store::{ObjectRef, View};

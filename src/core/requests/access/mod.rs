@@ -19,7 +19,8 @@ mod write;
 
 pub use images::mark_images;
 pub use powers::is_own_volume;
-pub use scope::{Denied, Scope};
+pub use scope::Scope;
+pub use swarm_model::control::Denied;
 pub use visible::{stack_of_service, stack_of_task, visible};
 pub use write::{check, check_backups_go_on};
 

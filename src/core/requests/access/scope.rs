@@ -2,11 +2,7 @@
 
 use crate::model::AccessScope;
 use std::collections::BTreeSet;
-
-/// Why a call was not carried out: in words for the caller, who learns what his token lacks.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct Denied(pub String);
+use swarm_model::control::Denied;
 
 /// What a caller may do. By default everything.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

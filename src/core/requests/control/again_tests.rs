@@ -4,8 +4,8 @@ use super::tests::{World, port, spec};
 use super::*;
 use crate::model::*;
 use crate::spec::RULES;
-use crate::store::Conflict;
-use crate::{ConfigId, NetworkId, NodeId, SecretId, Sensitive, ServiceId};
+use crate::store::{Conflict, Precondition, Txn};
+use crate::{ConfigId, NetworkId, NodeId, SecretId, Sensitive, ServiceId, WallTime};
 use std::time::Duration;
 
 const NOW: WallTime = WallTime(1_700_000_000_000);

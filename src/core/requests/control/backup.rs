@@ -3,7 +3,7 @@
 use super::{Refusal, txn};
 use crate::backup::{Subject, default_target, find_target, passphrase, subjects};
 use crate::model::*;
-use crate::schedule::{Calendar, ScheduleError};
+use crate::schedule::Calendar;
 use crate::store::{Change, Object, ObjectRef, Precondition, Txn, View};
 use crate::volume_move::plan::with_companions;
 use crate::{NodeId, ServiceId, VolumeId, WallTime, feature, spec, volume};
@@ -75,13 +75,6 @@ fn check(view: &View, target: &BackupTarget) -> Result<(), Refusal> {
         Some(other) => Err(Refusal::Exists(format!("backup target {} has the same address", other.name))),
         None => Ok(()),
     }
-}
-
-/// Not a rule of the store: managers of different releases may know different time zones.
-pub fn check_schedules(policy: &BackupPolicy) -> Result<(), ScheduleError> {
-    [&policy.schedule, &policy.verify_schedule]
-        .into_iter()
-        .try_for_each(|cron| Calendar::check(&policy.schedule_of(cron)))
 }
 
 /// Its snapshots stay.

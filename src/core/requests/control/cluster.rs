@@ -96,3 +96,32 @@ fn rotated(mut cluster: Cluster, rotation: KeyRotation) -> Cluster {
         None => cluster,
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Sensitive;
+    use crate::model::NodeRole;
+    use crate::store::Store;
+    use crate::trust::{Admission, JoinRefusal, TokenSecret, admit_join, create_single_use_token};
+    use std::time::Duration;
+
+    #[test]
+    fn rotating_the_token_of_a_role_revokes_its_single_use_tokens() {
+        const NOW: WallTime = WallTime(1_000_000);
+        let secret = |number: u128| TokenSecret::from_random(number.to_be_bytes());
+        let commit = |store: &mut Store, txn: Txn| drop(store.apply(store.view().index() + 1, 1, &txn).unwrap());
+        let mut store = swarm_model::store::testing::cluster([]);
+        for (number, role) in [(1, NodeRole::Worker), (2, NodeRole::Manager)] {
+            let txn = create_single_use_token(&store.view(), role, &secret(number), Duration::from_secs(60), NOW);
+            commit(&mut store, txn.unwrap());
+        }
+        let rotation = KeyRotation { manager: Some(Sensitive::new(secret(9).reveal())), ..KeyRotation::default() };
+        let view = store.view();
+        commit(&mut store, rotate_join_secrets(&view, view.cluster().unwrap().meta.version, rotation, NOW).unwrap());
+        let present = |number| admit_join(store.view().cluster().unwrap(), &secret(number), b"a", NOW);
+        assert!(present(1).is_ok());
+        assert_eq!(present(2), Err(JoinRefusal::Unknown));
+        assert_eq!(present(9), Ok(Admission { role: NodeRole::Manager, is_retry: false, txn: Txn::default() }));
+    }
+}

@@ -11,8 +11,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Default of [`MaintenanceSpec::timeout`]: enough for a package upgrade and the reboot of a slow server.
-pub const TIMEOUT_DEFAULT: Duration = Duration::from_secs(30 * 60);
 const TIMEOUT_MIN: Duration = Duration::from_secs(1);
 const HOLDER_BYTES_MAX: usize = 200;
 /// Nodes named in one error at most.

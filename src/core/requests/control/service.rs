@@ -3,49 +3,20 @@
 use super::references::fill_contents;
 use super::{Refusal, check_version, credentials, txn};
 use crate::model::*;
-use crate::schedule::{self, Calendar};
-use crate::spec::{invalid, log_values};
+use crate::schedule::{self};
 use crate::store::{Change, Object, ObjectRef, Precondition, Txn, View, fits};
 use crate::{ServiceId, Stamp, WallTime};
 use std::sync::Arc;
+use swarm_model::control::new_service::{calendar, log_limits};
 
 /// Estimated bytes of the specs a service remembers: with the present spec and the one before they stay below what one
 /// log entry holds.
 pub(super) const HISTORY_BYTES_MAX: usize = 512 * 1024;
 
-fn exists(name: &str) -> Refusal {
-    Refusal::Exists(format!("name conflicts with an existing object: service {name} already exists"))
-}
-
-/// Makes a service. The store refuses the transaction when the name was taken meanwhile.
+/// Makes a service, pinned to the cluster image that it names.
 pub fn create_service(view: &View, mut spec: ServiceSpec, id: ServiceId, now: WallTime) -> Result<Txn, Refusal> {
     crate::image::pin(view, &mut spec, None)?;
-    fill_contents(view, &mut spec.task, None);
-    log_limits(&spec)?;
-    calendar(&spec)?;
-    fits::service(view, &spec, id)?;
-    super::reach::buildable(view, &spec)?;
-    super::conflicts::check_plugin_volumes(view, &spec)?;
-    if view.service_by_name(&spec.name).is_some() {
-        return Err(exists(&spec.name));
-    }
-    let job = spec.mode.is_job().then_some(JobStatus { iteration: 0, last_execution: now });
-    let service = Service { job, ..Service::new(id, spec) };
-    Ok(txn(now, Vec::new(), vec![Change::Create(Object::Service(Arc::new(service)))]))
-}
-
-/// Beside the rules of the store, which has had services that say something else: each of their tasks tells of it.
-fn log_limits(spec: &ServiceSpec) -> Result<(), Refusal> {
-    spec.task.log_driver.iter().try_for_each(|driver| log_values("TaskTemplate.LogDriver.Options", driver))
-}
-
-/// Not a rule of the store: managers of different releases may know different time zones.
-fn calendar(spec: &ServiceSpec) -> Result<(), Refusal> {
-    for policy in &spec.backups {
-        super::backup::check_schedules(policy)
-            .or_else(|error| invalid(format!("Swarm.Backups: volume {}: {error}", policy.volume)))?;
-    }
-    spec.schedule.iter().try_for_each(Calendar::check).or_else(|error| invalid(format!("Swarm.Schedule: {error}")))
+    swarm_model::control::new_service::create(view, spec, id, now)
 }
 
 pub(super) fn find(view: &View, id: ServiceId, version: u64) -> Result<&Arc<Service>, Refusal> {

@@ -89,7 +89,7 @@ fn a_service_stops_and_starts_although_it_cannot_fill_in_its_template() {
     let file = FileTarget { name: "/site".into(), uid: String::new(), gid: String::new(), mode: 0o444 };
     let user =
         service(|spec| spec.configs = vec![ConfigReference { id: ConfigId(1), name: "site".into(), file, version: 1 }]);
-    let mut objects = crate::controller::testing::cluster([]).objects();
+    let mut objects = crate::store::testing::cluster([]).objects();
     objects.extend(Store::from_view(view("{{secret \"key\"}}")).objects());
     objects.push(Object::Service(Service::new(ServiceId(1), user).into()));
     let mut store = Store::restore(1, objects);

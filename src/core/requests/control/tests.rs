@@ -1,7 +1,7 @@
 use super::*;
 use crate::model::*;
-use crate::store::{Conflict, Object, Store, View};
-use crate::{ClusterId, ConfigId, NetworkId, NodeId, SecretId, Sensitive, ServiceId};
+use crate::store::{Change, Conflict, Object, Store, Txn, View, fits};
+use crate::{ClusterId, ConfigId, NetworkId, NodeId, SecretId, Sensitive, ServiceId, WallTime};
 use std::sync::Arc;
 use std::time::Duration;
 

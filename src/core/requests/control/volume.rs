@@ -111,7 +111,7 @@ fn cannot_follow(view: &View, task: &Task, moved: &Volume, to: NodeId) -> Option
         ));
     }
     let fits =
-        is_restore || view.node(to).is_some_and(|node| crate::scheduler::fits(&service.spec.task.placement, node));
+        is_restore || view.node(to).is_some_and(|node| crate::constraint::fits(&service.spec.task.placement, node));
     (!fits).then(|| format!("that node does not meet the placement constraints of service {name}"))
 }
 

@@ -1,40 +1,10 @@
 //! The kinds of hazards: their codes, details, messages and remedies.
 
-use super::Data;
-use crate::base::codes::codes;
+use super::{Code, Data};
 use crate::database::Engine;
 use crate::guard::Exposure;
 use crate::model::{Guard, GuardKind};
 use std::fmt;
-
-codes! {
-    /// What a user passes to `--accept`. No code stands for all hazards, so a script cannot accept a loss that its author
-    /// has never seen.
-    enum Code {
-        DataLeftBehind = "data-left-behind",
-        DataShared = "data-shared",
-        FileMissing = "file-missing",
-        GuardRemoved = "guard-removed",
-        HostPathUnclear = "host-path-unclear",
-        LocalOverride = "local-override",
-        NetworkOpen = "network-open",
-        OtherProject = "other-project",
-        PortExposed = "port-exposed",
-        RouteOpen = "route-open",
-        SecondServer = "second-server",
-        SecretReverted = "secret-reverted",
-        VariableMissing = "variable-missing",
-        VolumeMissing = "volume-missing",
-    }
-}
-
-impl Code {
-    /// Whether a stack token may not accept it. A guard or a rotation may be an administrator's, and shared data is
-    /// another stack's.
-    pub fn needs_administrator(self) -> bool {
-        matches!(self, Self::GuardRemoved | Self::SecretReverted | Self::DataShared)
-    }
-}
 
 /// What would go wrong.
 #[derive(Clone, Debug, PartialEq, Eq)]

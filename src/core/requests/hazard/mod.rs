@@ -13,10 +13,11 @@ mod source;
 mod standing;
 
 pub use data::{Data, data_of, unknown_volumes};
-pub use harm::{Code, Harm, PathDoubt};
+pub use harm::{Harm, PathDoubt};
 pub(crate) use left_behind::of_update as left_behind;
-pub use source::{Checkout, SourceReport, other_project};
+pub use source::other_project;
 pub(crate) use standing::problems;
+pub use swarm_model::hazard::*;
 
 use crate::guard::{self, BackupLoss, Loss, Weakening};
 use crate::model::{Retention, Service, ServiceSpec, stack_of};

@@ -2,34 +2,10 @@
 
 use super::left_behind::{services_of, volumes_with_data};
 use super::standing::open_networks;
-use super::{Harm, Hazard, ProjectDeploy, Proposal};
-use crate::model::{ContainerSpec, GitOrigin, ProjectSource, Service, Stack};
+use super::{Checkout, Harm, Hazard, ProjectDeploy, Proposal, SourceReport};
+use crate::model::{ContainerSpec, ProjectSource, Service, Stack};
 use crate::store::{Change, View};
-use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
-
-/// What only the client knows of a deploy: the field `Source` of its request.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase", default, deny_unknown_fields)]
-pub struct SourceReport {
-    /// Recorded for the next deploy.
-    #[serde(rename = "Project")]
-    pub source: ProjectSource,
-    /// The variables that the files use and that are not set, not even to an empty value.
-    pub unset_variables: Vec<String>,
-    /// The user chose the stack's name for this deploy. Otherwise it comes from the directory or the files.
-    pub is_stack_named: bool,
-}
-
-/// The project in which a command is run: the body of `POST /stacks/{name}/check-checkout`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase", default, deny_unknown_fields)]
-pub struct Checkout {
-    /// `None` outside a git repository.
-    pub origin: Option<GitOrigin>,
-    /// The names that its services have in the cluster. Empty if they are not known.
-    pub services: Vec<String>,
-}
 
 pub(super) fn hazards(proposal: &Proposal<'_>, deploy: &ProjectDeploy) -> Vec<Hazard> {
     let view = proposal.before;

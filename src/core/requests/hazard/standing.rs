@@ -8,7 +8,7 @@ use crate::database::{self, Engine};
 use crate::guard::{self, Exposure};
 use crate::model::*;
 use crate::store::{ObjectRef, View};
-use crate::{VolumeId, WallTime, scheduler, spec};
+use crate::{VolumeId, WallTime, spec};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// One state, indexed to examine some of its services.
@@ -99,7 +99,7 @@ impl<'a> Survey<'a> {
 
     /// Whether the mount is the same directory for both. Each host has its own paths.
     fn can_meet(&self, one: &Service, other: &Service, mount: &Mount) -> bool {
-        let fits = |service: &Service, node: &Node| scheduler::fits(&service.spec.task.placement, node);
+        let fits = |service: &Service, node: &Node| crate::constraint::fits(&service.spec.task.placement, node);
         let is_of_node = spec::host_path(mount).is_some() || !is_remote(mount) && one.spec.compose.is_none();
         !is_of_node || self.view.nodes().any(|node| fits(one, node) && fits(other, node))
     }

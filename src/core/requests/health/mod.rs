@@ -8,7 +8,6 @@ mod data;
 mod placement;
 mod readiness;
 mod restarts;
-pub mod runbook;
 mod services;
 mod stalls;
 mod waiting;
@@ -96,7 +95,7 @@ pub fn find(view: &View, confirmed: bool, measured: &Measurements, now: WallTime
         let is_complete = services::examine(view, service, now, &mut found);
         found.services_complete += usize::from(is_complete && !unknown.contains(&service.id));
     }
-    found.problems.iter().chain(&found.progress).for_each(runbook::debug_check);
+    found.problems.iter().chain(&found.progress).for_each(crate::runbook::debug_check);
     found
 }
 

@@ -6,11 +6,13 @@
 
 mod volumes;
 
+pub use swarm_model::restore::*;
+
 use crate::model::*;
 use crate::plan::is_current;
 use crate::store::{Change, Conflict, Object, ObjectRef, Store, Txn, View};
 use crate::trust::begin_gossip_rotation;
-use crate::{NetworkId, NodeId, Sensitive, ServiceId, TaskId, WallTime, scheduler};
+use crate::{NetworkId, NodeId, Sensitive, ServiceId, TaskId, WallTime};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -24,33 +26,6 @@ pub struct Survivor {
     pub hostname: String,
     /// Every task it has a record of.
     pub tasks: Vec<Arc<Task>>,
-}
-
-/// Why a running task cannot be adopted.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Mismatch {
-    #[error("its node joined after the backup")]
-    UnknownNode,
-    #[error("its service is not in the backup")]
-    UnknownService,
-    #[error("its service was updated after the backup")]
-    OtherSpec,
-    #[error("it belongs to a job")]
-    Job,
-    #[error("the backup does not allow it on this node")]
-    Placement,
-    #[error("the backup has no free replica for it")]
-    NoSlot,
-    #[error("its address is not free in the backup")]
-    Address,
-}
-
-/// A running task that the restored cluster will stop.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Displaced {
-    pub task: String,
-    pub hostname: String,
-    pub reason: Mismatch,
 }
 
 /// The result of [`restore()`].
@@ -287,7 +262,7 @@ fn as_in_backup<'a>(
     if !is_current(backup, service, &compared) || service.spec.mode.is_global() != (reported.slot == 0) {
         return Err(Mismatch::OtherSpec);
     }
-    if host.spec.availability == Availability::Drain || !scheduler::fits(&service.spec.task.placement, host) {
+    if host.spec.availability == Availability::Drain || !crate::constraint::fits(&service.spec.task.placement, host) {
         return Err(Mismatch::Placement);
     }
     let mut task = Task {

@@ -1,6 +1,5 @@
 use super::*;
-use crate::fabric::FabricEndpoint;
-use crate::fabric::{FabricNetwork, FabricService};
+use crate::fabric::{FabricEndpoint, FabricNetwork, FabricService};
 use crate::model::{EndpointMode, TaskAttachment, VirtualIp};
 use crate::{NodeId, TaskId};
 

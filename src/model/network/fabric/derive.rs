@@ -205,7 +205,7 @@ pub(super) fn visible_container(
 
 /// New connections go to what is up, is meant to run, is not frozen, and is not on a node that is down. The only
 /// task of a project's service need not have passed its health check.
-pub(crate) fn receives(view: &View, task: &Task) -> bool {
+pub fn receives(view: &View, task: &Task) -> bool {
     let there = task.node.is_some_and(|node| !view.is_node_lost(node));
     let is_frozen = task.paused || task.status.pause != PauseState::Unpaused;
     let is_alone = || view.tasks_of_service(task.service).all(|other| other.id == task.id || !other.is_wanted());

@@ -38,7 +38,7 @@ enum Audience {
 
 /// A view with what the states of all nodes share. Cloning is O(1).
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Topology {
+pub struct Topology {
     view: View,
     /// As every node sees them, except one that has lost its key to another.
     peers: OrdMap<NodeId, FabricPeer>,
@@ -57,7 +57,7 @@ struct SharedEndpoints {
 
 /// What one commit may change, by node.
 #[derive(Debug, Default)]
-pub(crate) struct Fanout {
+pub struct Fanout {
     old: Topology,
     everyone: Vec<Key>,
     by_node: BTreeMap<NodeId, Vec<Key>>,
@@ -76,7 +76,7 @@ pub(crate) struct Fanout {
 
 /// What the leader remembers of the network state that it has sent in a session.
 #[derive(Debug)]
-pub(crate) struct Subscriber {
+pub struct Subscriber {
     node: NodeId,
     /// Of the state that was sent last.
     pub index: u64,

@@ -1,8 +1,7 @@
 //! What nodes need to know of a service to route HTTP requests to its tasks.
 
 use crate::NodeId;
-use crate::model::{ContainerSpec, Route, Service};
-use crate::model::{ProxySettings, RouteTls};
+use crate::model::{ContainerSpec, ProxySettings, Route, RouteTls, Service};
 use crate::store::View;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;

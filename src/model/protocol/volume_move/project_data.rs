@@ -50,36 +50,11 @@ pub fn is_protected(labels: &Labels, retention: Option<Retention>, now: WallTime
 
 #[cfg(test)]
 mod tests {
-    use super::super::reserver::Reserver;
-    use super::super::{Expected, Reservations, plan};
+    use super::super::{Expected, Reservations};
     use super::*;
-    use crate::controller::testing::Harness;
-    use crate::model::{ContainerSpec, Mount, Service, ServiceMode, ServiceSpec, Volume};
-    use crate::store::Object;
-    use crate::{NodeId, ServiceId};
 
     fn path_label() -> Labels {
         [(LABEL_PROJECT_PATH.to_owned(), "./data".to_owned())].into()
-    }
-
-    #[test]
-    fn the_leader_names_the_volumes_of_project_paths() {
-        let mut spec = ServiceSpec::new("db", ServiceMode::Replicated { replicas: 0 }, ContainerSpec::default());
-        let mut objects: Vec<Object> = Vec::new();
-        for (name, own_labels) in [("dir-data", path_label()), ("named", Labels::new())] {
-            let mut source = MountSource::volume(name);
-            if let MountSource::Volume { labels, .. } = &mut source {
-                *labels = own_labels;
-            }
-            spec.task.container.mounts.push(Mount { target: format!("/{name}"), source, read_only: false });
-            objects.push(Volume::new(name, NodeId(1)).into());
-        }
-        objects.push(Object::Service(Service::new(ServiceId(1), spec).into()));
-        let view = Harness::new(Reserver::default(), objects).store.view();
-        assert_eq!(
-            plan::expected(&view)[&NodeId(1)].project_data,
-            [("dir-data".to_owned(), Retention::Forever)].into()
-        );
     }
 
     #[test]

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 /// Rejects a service that takes over the volume of one that has left the stack's files and still runs. `left` are the
 /// stack's services that the deploy does not name.
-pub(super) fn check_rename(new: &ServiceSpec, left: &[Arc<Service>]) -> Result<(), Refusal> {
+pub fn check_rename(new: &ServiceSpec, left: &[Arc<Service>]) -> Result<(), Refusal> {
     let image = |spec: &ServiceSpec| Parts::of(&spec.task.container.image).repository.to_owned();
     for old in left.iter().map(|old| &*old.spec).filter(|old| is_server(old) && image(old) == image(new)) {
         if let Some(data) = stores(new).find(|data| is_server(new) && stores(old).any(|other| other == *data)) {
@@ -25,7 +25,7 @@ pub(super) fn check_rename(new: &ServiceSpec, left: &[Arc<Service>]) -> Result<(
 
 /// Rejects a plugin's volume that a service has with another driver or other options. A node could only refuse it, after
 /// the old task has stopped.
-pub(super) fn check_plugin_volumes(view: &View, new: &ServiceSpec) -> Result<(), Refusal> {
+pub fn check_plugin_volumes(view: &View, new: &ServiceSpec) -> Result<(), Refusal> {
     for mount in new.task.container.mounts.iter().filter(|mount| mount.plugin().is_some()) {
         let MountSource::Volume { name, driver_options: options, .. } = &mount.source else { continue };
         let differs = |other: &Mount| {
@@ -55,6 +55,6 @@ fn stores(spec: &ServiceSpec) -> impl Iterator<Item = String> {
 }
 
 /// Whether the service has tasks that keep running.
-pub(super) fn is_server(spec: &ServiceSpec) -> bool {
+pub fn is_server(spec: &ServiceSpec) -> bool {
     !spec.mode.is_job() && spec::most_tasks(spec) > 0
 }

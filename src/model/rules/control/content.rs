@@ -2,9 +2,8 @@
 
 use super::{Refusal, check_version, invalid, txn};
 use crate::model::*;
-use crate::spec;
 use crate::store::{Change, Object, ObjectRef, Precondition, Txn, View, fits};
-use crate::{ConfigId, SecretId, Sensitive, WallTime};
+use crate::{ConfigId, SecretId, Sensitive, WallTime, spec};
 use std::sync::Arc;
 
 /// What an update of a secret or config asks for.

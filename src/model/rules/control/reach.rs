@@ -7,7 +7,7 @@ use crate::spec::{Refusal, invalid};
 use crate::store::View;
 use std::net::Ipv6Addr;
 
-pub(super) fn buildable(view: &View, spec: &ServiceSpec) -> Result<(), Refusal> {
+pub fn buildable(view: &View, spec: &ServiceSpec) -> Result<(), Refusal> {
     beside_overlay(view, spec)?;
     let (targets, ports) = (&spec.task.networks, &spec.endpoint.ports);
     apart(view, targets).or_else(|why| invalid(format!("TaskTemplate.Networks: {why}")))?;
@@ -48,7 +48,7 @@ fn beside_overlay(view: &View, spec: &ServiceSpec) -> Result<(), Refusal> {
 }
 
 /// Why one container can't be on all of these, in words.
-pub(super) fn apart(view: &View, targets: &[NetworkTarget]) -> Result<(), String> {
+pub fn apart(view: &View, targets: &[NetworkTarget]) -> Result<(), String> {
     let networks: Vec<_> = targets.iter().filter_map(|target| view.network(target.target)).collect();
     for (at, one) in networks.iter().enumerate() {
         for other in networks[..at].iter().filter(|other| other.id != one.id) {

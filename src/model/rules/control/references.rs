@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 /// Fills in the versions a wish leaves open, and returns what the service holds then. What runs takes the newest
 /// contents when it is new or is changed. An update that leaves it as it is, such as a change of replicas or labels,
 /// leaves its contents as they would be without it: after a rollback that is the old ones.
-pub(super) fn fill_contents(view: &View, task: &mut TaskSpec, old: Option<&Service>) -> Vec<ContentVersion> {
+pub fn fill_contents(view: &View, task: &mut TaskSpec, old: Option<&Service>) -> Vec<ContentVersion> {
     if let Some(old) = old {
         let had: BTreeMap<_, u64> = old.spec.task.container.contents().collect();
         let mut same = task.clone();

@@ -96,10 +96,9 @@ fn replace_tokens(old: &Cluster, single_use_tokens: Vec<SingleUseToken>, now: Wa
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::control::{KeyRotation, rotate_join_secrets};
+    use crate::ClusterId;
     use crate::model::{ClusterCa, ClusterSpec};
     use crate::store::{Conflict, Store};
-    use crate::{ClusterId, Sensitive};
 
     const NOW: WallTime = WallTime(1_000_000);
     const MINUTE: Duration = Duration::from_secs(60);
@@ -164,21 +163,6 @@ mod tests {
         assert!(present(&store, 0, "b", NOW).is_ok());
         create(&mut store, 1001, NodeRole::Worker, NOW + MINUTE).unwrap();
         assert_eq!(store.view().cluster().unwrap().single_use_tokens.len(), 1);
-    }
-
-    #[test]
-    fn rotating_the_token_of_a_role_revokes_its_single_use_tokens() {
-        let mut store = store_at(2);
-        create(&mut store, 1, NodeRole::Worker, NOW).unwrap();
-        create(&mut store, 2, NodeRole::Manager, NOW).unwrap();
-        let rotation = KeyRotation { manager: Some(Sensitive::new(secret(9).reveal())), ..KeyRotation::default() };
-        let view = store.view();
-        let txn = rotate_join_secrets(&view, view.cluster().unwrap().meta.version, rotation, NOW).unwrap();
-        commit(&mut store, &txn).unwrap();
-        assert!(present(&store, 1, "a", NOW).is_ok());
-        assert_eq!(present(&store, 2, "a", NOW), Err(JoinRefusal::Unknown));
-        let reusable = Admission { role: NodeRole::Manager, is_retry: false, txn: Txn::default() };
-        assert_eq!(present(&store, 9, "a", NOW), Ok(reusable));
     }
 
     #[test]

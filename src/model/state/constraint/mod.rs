@@ -6,7 +6,7 @@
 
 mod pattern;
 
-use crate::model::{Node, NodeRole};
+use crate::model::{Node, NodeRole, Placement, Platform};
 use ipnet::IpNet;
 use pattern::Pattern;
 use std::fmt;
@@ -245,3 +245,21 @@ impl fmt::Display for Constraint {
 
 #[cfg(test)]
 mod tests;
+
+/// Whether the node is of one of the platforms; none listed is any, an empty part is any.
+pub fn platform_matches(platforms: &[Platform], node: &Node) -> bool {
+    let Some(description) = &node.description else {
+        return platforms.is_empty();
+    };
+    let os = |wanted: &str| wanted.is_empty() || wanted.eq_ignore_ascii_case(&description.platform.os);
+    let arch =
+        |wanted: &str| wanted.is_empty() || architecture(wanted) == architecture(&description.platform.architecture);
+    platforms.is_empty() || platforms.iter().any(|p| os(&p.os) && arch(&p.architecture))
+}
+
+/// Whether a task placed by `placement` belongs on `node` at all, whatever else runs there. A
+/// constraint that does not parse is left to the scheduler to report: nothing is moved because of it.
+pub fn fits(placement: &Placement, node: &Node) -> bool {
+    let constraints = Constraint::parse_all(&placement.constraints).unwrap_or_default();
+    constraints.iter().all(|constraint| constraint.matches(node)) && platform_matches(&placement.platforms, node)
+}

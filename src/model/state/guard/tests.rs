@@ -1,7 +1,7 @@
 use super::*;
 use crate::Sensitive;
-use crate::controller::testing::cluster;
 use crate::model::*;
+use crate::store::testing::cluster;
 use proptest::prelude::*;
 
 const ANN: &str = "ann:$apr1$abcdefgh$h9FWgUz3n9YxylKLlR5SQ/\n";

@@ -1,5 +1,7 @@
-//! Settings of elected managers; see [`crate::managers`].
+//! Settings of elected managers; see `swarm_core::managers`.
 
+use super::ClusterSpec;
+use crate::warning::{Warning, WarningCode};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -31,4 +33,12 @@ impl ManagerPolicy {
     pub fn stable_after(&self) -> Duration {
         self.stable_after.unwrap_or(STABLE_AFTER_DEFAULT)
     }
+}
+
+/// What elected managers cannot do in a cluster with these settings.
+pub fn autolock_warning(spec: &ClusterSpec) -> Option<Warning> {
+    let message = "autolock limits elected managers: a manager that restarts stays locked until \"swarm unlock\" is run on it, \
+        even after it was replaced, and nothing is repaired while half of the managers are locked. Eligible workers \
+        are not locked: whoever has the disk of one can be elected and get every secret";
+    (spec.autolock && spec.managers.is_on()).then(|| WarningCode::HostSetup.with(message))
 }

@@ -90,7 +90,7 @@ impl Mount {
 }
 
 impl ContainerSpec {
-    /// What its node must have. The spec of a [whole pod](crate::pod::as_one) lists runtimes with commas.
+    /// What its node must have. The spec of a whole pod lists runtimes with commas.
     pub fn needs(&self) -> impl Iterator<Item = (Offer, &str)> {
         let runtimes = self.runtime.split(',').filter(|name| !is_built_in_runtime(name));
         let drivers = self.mounts.iter().filter_map(Mount::plugin).map(|driver| (Offer::VolumeDriver, driver));

@@ -34,6 +34,7 @@ impl From<&str> for Remedy {
 }
 
 /// As `format!`, but each positional argument is a [`Remedy`], whose commands are kept.
+#[macro_export]
 macro_rules! advise {
     ($text:literal, $($part:expr),+ $(,)?) => {{
         let mut commands = Vec::new();
@@ -45,7 +46,7 @@ macro_rules! advise {
         $crate::model::Remedy { text, commands }
     }};
 }
-pub(crate) use advise;
+pub use advise;
 
 /// The commands that remedies can name.
 #[derive(Debug)]
@@ -125,6 +126,13 @@ fn command(args: &[&str], gives_up_data: bool) -> Remedy {
     let text = format!("\"swarm {}\"", args.iter().map(quoted).collect::<Vec<_>>().join(" "));
     let args = args.iter().map(|arg| (*arg).to_owned()).collect();
     Remedy { text, commands: vec![RemedyCommand { args, gives_up_data }] }
+}
+
+/// What every client shows beside a remedy with these commands, such as `can give up data: volume release`.
+pub fn caution(commands: &[RemedyCommand]) -> Option<String> {
+    let risky = commands.iter().filter(|command| command.gives_up_data);
+    let names: Vec<String> = risky.map(|command| command.args[..command.args.len().min(2)].join(" ")).collect();
+    (!names.is_empty()).then(|| format!("can give up data: {}", names.join(", ")))
 }
 
 #[cfg(test)]

@@ -109,7 +109,7 @@ impl fmt::Display for RouteTls {
 }
 
 /// Whether `path` is `prefix` or lies below it, by whole segments.
-pub(crate) fn is_under_path(path: &str, prefix: &str) -> bool {
+pub fn is_under_path(path: &str, prefix: &str) -> bool {
     path.strip_prefix(prefix.trim_end_matches('/')).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 

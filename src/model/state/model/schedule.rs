@@ -110,7 +110,7 @@ impl Service {
     }
 
     /// This job as if `iteration` were its newest, for code that looks at one iteration at a time.
-    pub(crate) fn at_iteration(&self, iteration: u64) -> Self {
+    pub fn at_iteration(&self, iteration: u64) -> Self {
         Self { job: Some(JobStatus { iteration, ..self.job.unwrap_or_default() }), ..self.clone() }
     }
 }

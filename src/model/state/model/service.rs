@@ -3,8 +3,7 @@
 //! Fields are the Engine API's (v1.55); "swarmkit" names defaults that its text leaves to the engine
 //! (`api/defaults/service.go`).
 
-use super::{ContainerSpec, ContentVersion, Endpoint, EndpointSpec, Labels, Meta, Platform, Resources};
-use super::{Runs, Schedule};
+use super::{ContainerSpec, ContentVersion, Endpoint, EndpointSpec, Labels, Meta, Platform, Resources, Runs, Schedule};
 use crate::{NetworkId, NodeId, ServiceId, Stamp, WallTime};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -588,7 +587,7 @@ impl Service {
     /// Whether a task that leaves its node may overlap with its replacement. Global tasks belong to their node, jobs would
     /// do their work twice, at-most-one forbids it, and tasks in another's network follow that task. While the service is
     /// paused, the replacement would never come up.
-    pub(crate) fn moves_start_first(&self) -> bool {
+    pub fn moves_start_first(&self) -> bool {
         let order = self.spec.update.as_ref().map(|update| update.order).unwrap_or_default();
         matches!(self.spec.mode, ServiceMode::Replicated { .. })
             && self.paused.is_none()
@@ -677,3 +676,6 @@ impl Service {
         autoscale.map(|autoscale| Scaled { replicas: autoscale.clamp(scaled.replicas), node, ..scaled })
     }
 }
+
+/// The start of the message of an update that the analysis has rolled back.
+pub const ROLLED_BACK_BY_ANALYSIS: &str = "update rolled back by the canary analysis";

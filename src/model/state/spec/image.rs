@@ -10,7 +10,7 @@ const TAG_LEN_MAX: usize = 128;
 const DIGEST_HEX_MIN: usize = 32;
 
 /// Whether `text` is an image reference.
-pub(crate) fn is_reference(text: &str) -> bool {
+pub fn is_reference(text: &str) -> bool {
     let (rest, digest) = match text.split_once('@') {
         Some((rest, digest)) => (rest, Some(digest)),
         None => (text, None),

@@ -36,6 +36,7 @@ mod security;
 mod service;
 mod stack;
 mod standby;
+mod storage;
 mod templates;
 mod userns;
 mod volume;
@@ -47,7 +48,7 @@ pub use content::{config, secret};
 pub use dependencies::cycle;
 pub use host::host_access;
 pub use ignored::{ignored_in_cluster, ignored_in_network, ignored_in_service};
-pub(crate) use image::is_reference;
+pub use image::is_reference;
 pub use local_volumes::{
     LocalVolume, belongs_to_host, host_path, host_paths, is_opted_out, is_singleton, local_volumes, most_tasks,
     placed_sources, stamped_volumes, stays_together, volume_ids, writes_host_directory, written_sources,
@@ -65,6 +66,7 @@ pub use security::security_profiles;
 pub use service::service;
 pub use stack::stack_name;
 pub use standby::{standby, standby_terms};
+pub use storage::{expect_one_host, is_bound, mounted, owned_sources, shared_sources, volumes_in_slot};
 pub use templates::{config_of, secret_of};
 pub use userns::userns_excludes;
 pub use volume::{volume_name, volume_options};
@@ -79,7 +81,7 @@ pub const RULES: u32 = 4;
 const OBJECT_NAME_LEN_MAX: usize = 64;
 
 /// Where a service says that a new task starts before the old one stops, for those that cannot have two.
-pub(crate) fn start_first(spec: &ServiceSpec) -> Option<&'static str> {
+pub fn start_first(spec: &ServiceSpec) -> Option<&'static str> {
     let configs = [("UpdateConfig", &spec.update), ("RollbackConfig", &spec.rollback)];
     let is_first =
         |config: &Option<UpdateConfig>| config.as_ref().is_some_and(|config| config.order == UpdateOrder::StartFirst);
@@ -115,7 +117,7 @@ pub enum Refusal {
     Unsupported(&'static str),
 }
 
-pub(crate) fn invalid<T>(message: impl Into<String>) -> Result<T, Refusal> {
+pub fn invalid<T>(message: impl Into<String>) -> Result<T, Refusal> {
     Err(Refusal::Invalid(message.into()))
 }
 

@@ -359,7 +359,7 @@ fn takes(view: &View, node: NodeId, task: TaskId) -> bool {
 
 impl View {
     /// Whether a [`Change::TaskStatus`] with this status would change nothing.
-    pub(crate) fn has_status(&self, id: TaskId, status: &TaskStatus) -> bool {
+    pub fn has_status(&self, id: TaskId, status: &TaskStatus) -> bool {
         let has_times = |task: &Task| {
             (!task.is_up() || task.up_since.is_some()) && (!task.status.state.is_terminal() || task.ended.is_some())
         };

@@ -35,7 +35,7 @@ impl View {
     }
 
     /// Versions of the earlier contents that are kept.
-    pub(crate) fn older_contents(&self, content: ContentId) -> Vec<u64> {
+    pub fn older_contents(&self, content: ContentId) -> Vec<u64> {
         match content {
             ContentId::Secret(id) => self
                 .secret(id)
@@ -57,7 +57,7 @@ impl Service {
 
     /// Which version of a content the service has when nobody asks for another: the newest, unless it was rolled back
     /// from that.
-    pub(crate) fn content_wanted(&self, view: &View, content: ContentId, version: u64) -> u64 {
+    pub fn content_wanted(&self, view: &View, content: ContentId, version: u64) -> u64 {
         match view.newest_content(content) {
             Some(newest) if self.held_version(content).is_none_or(|held| held < newest) => newest.max(version),
             Some(_) | None => version,
@@ -66,7 +66,7 @@ impl Service {
 
     /// Takes new contents by itself. What a job runs does not change while it runs, and it does not run again because of
     /// a content. A scheduled job takes them for its next tasks.
-    pub(crate) fn follows_contents(&self) -> bool {
+    pub fn follows_contents(&self) -> bool {
         match self.spec.mode {
             ServiceMode::Replicated { .. } | ServiceMode::Global => !self.removing,
             ServiceMode::ReplicatedJob { .. } | ServiceMode::GlobalJob => {
@@ -77,7 +77,7 @@ impl Service {
 
     /// What is being looked at does not change meanwhile: a paused update, canaries, a way back. New contents come when
     /// that is over.
-    pub(crate) fn is_undecided(&self) -> bool {
+    pub fn is_undecided(&self) -> bool {
         let status = self.update_status.as_ref().filter(|status| status.spec_version == self.spec_version);
         let stands = status.is_some_and(|status| match status.state {
             UpdateState::Paused | UpdateState::RollbackStarted | UpdateState::RollbackPaused => true,
@@ -87,7 +87,7 @@ impl Service {
     }
 
     /// Has an older content than it should.
-    pub(crate) fn lacks_contents(&self, view: &View) -> bool {
+    pub fn lacks_contents(&self, view: &View) -> bool {
         let mut contents = self.spec.task.container.contents();
         self.follows_contents()
             && !self.is_undecided()
@@ -95,7 +95,7 @@ impl Service {
     }
 
     /// Notes what the service, which was just rolled back from `left`, is not to take again by itself.
-    pub(crate) fn hold_contents(&mut self, view: &View, left: &ServiceSpec) {
+    pub fn hold_contents(&mut self, view: &View, left: &ServiceSpec) {
         let spec = self.spec.clone();
         let left_version = |content| left.task.container.contents().find(|(id, _)| *id == content);
         let held = spec.task.container.contents().filter_map(|(content, version)| {

@@ -14,7 +14,7 @@ const RECORDS_BYTES_MAX: usize = 8 << 20;
 
 /// An image reference in its parts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Parts<'a> {
+pub struct Parts<'a> {
     /// In the short form, without `docker.io/library/`.
     pub repository: &'a str,
     pub tag: Option<&'a str>,
@@ -22,7 +22,7 @@ pub(crate) struct Parts<'a> {
 }
 
 impl<'a> Parts<'a> {
-    pub(crate) fn of(reference: &'a str) -> Self {
+    pub fn of(reference: &'a str) -> Self {
         let (name, digest) = reference.split_once('@').map_or((reference, None), |(name, digest)| (name, Some(digest)));
         let tagged = name.rsplit_once(':').filter(|(_, tag)| !tag.contains('/'));
         let (repository, tag) = tagged.map_or((name, None), |(repository, tag)| (repository, Some(tag)));
@@ -32,18 +32,18 @@ impl<'a> Parts<'a> {
         Self { repository, tag, digest }
     }
 
-    pub(crate) fn name(&self) -> String {
+    pub fn name(&self) -> String {
         format!("{}:{}", self.repository, self.tag.unwrap_or("latest"))
     }
 }
 
 /// The hex digits of a reference that may be an image ID or the start of one.
-pub(crate) fn id_prefix(reference: &str) -> Option<&str> {
+pub fn id_prefix(reference: &str) -> Option<&str> {
     let digits = reference.strip_prefix("sha256:").unwrap_or(reference);
     (!digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_hexdigit())).then_some(digits)
 }
 
-pub(crate) fn has_prefix(id: &str, digits: &str) -> bool {
+pub fn has_prefix(id: &str, digits: &str) -> bool {
     id.strip_prefix("sha256:").is_some_and(|hex| hex.starts_with(digits))
 }
 
@@ -66,7 +66,7 @@ pub fn pinned<'a>(view: &'a View, reference: &str) -> Option<&'a ImageVersion> {
 }
 
 /// The present spec of a service and those that it can be rolled back to.
-pub(crate) fn kept_specs(service: &Service) -> impl Iterator<Item = &Arc<ServiceSpec>> {
+pub fn kept_specs(service: &Service) -> impl Iterator<Item = &Arc<ServiceSpec>> {
     service.history.iter().map(|record| &record.spec).chain(&service.previous_spec).chain([&service.spec])
 }
 
@@ -87,7 +87,7 @@ impl<'a> Named<'a> {
     }
 
     /// The same with these further references.
-    pub(crate) fn in_view_and(view: &'a View, others: impl IntoIterator<Item = &'a str>) -> Self {
+    pub fn in_view_and(view: &'a View, others: impl IntoIterator<Item = &'a str>) -> Self {
         let of_stacks = view.stacks().flat_map(|stack| &stack.revisions).flat_map(|revision| &revision.services);
         let specs = view.services().flat_map(|service| kept_specs(service)).chain(of_stacks).map(|spec| &spec.task);
         let mut all: BTreeSet<&str> = specs.flat_map(|spec| spec.container.images()).map(String::as_str).collect();
@@ -123,7 +123,7 @@ impl<'a> Named<'a> {
     }
 
     /// Whether something names the image `id`, which has these tags and digest references on a node.
-    pub(crate) fn has_image(&self, id: &str, names: &[String]) -> bool {
+    pub fn has_image(&self, id: &str, names: &[String]) -> bool {
         let is_named = |name: &String| {
             let parts = Parts::of(name);
             parts.digest.map_or_else(|| self.tags.contains(&parts.name()), |digest| self.digests.contains(digest))

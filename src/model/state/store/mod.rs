@@ -10,12 +10,13 @@ mod contents;
 mod delta;
 pub mod fits;
 mod hostnames;
-pub(crate) mod images;
+pub mod images;
 mod index;
 mod pods;
 pub mod quota;
 mod removed;
 mod routes;
+pub mod testing;
 mod txn;
 mod view;
 mod volumes;
@@ -158,7 +159,7 @@ impl Store {
 
 impl View {
     /// This view with `service` as given, version included: a state to decide on that is never stored.
-    pub(crate) fn with_service(mut self, service: Arc<crate::model::Service>) -> Self {
+    pub fn with_service(mut self, service: Arc<crate::model::Service>) -> Self {
         let old = index::get(&self, ObjectRef::Service(service.id));
         index::put(&mut self, Object::Service(service), old.as_ref());
         self

@@ -87,9 +87,8 @@ impl View {
         task.addresses(|id| self.network(id).is_some_and(|it| it.spec.driver == crate::model::NetworkDriver::Cni))
     }
 
-    /// All indexes, to compare.
-    #[cfg(test)]
-    pub(crate) fn indexes(&self) -> impl PartialEq + std::fmt::Debug {
+    /// All indexes, for tests to compare.
+    pub fn indexes(&self) -> impl PartialEq + std::fmt::Debug {
         let tasks = (self.tasks_by_service.clone(), self.tasks_by_node.clone(), self.tasks_by_network.clone());
         (
             self.names.clone(),
@@ -119,7 +118,7 @@ impl View {
     }
 
     /// A copy that lacks these services and their tasks.
-    pub(crate) fn without_services(&self, is_hidden: impl Fn(&Service) -> bool) -> Self {
+    pub fn without_services(&self, is_hidden: impl Fn(&Service) -> bool) -> Self {
         let mut view = self.clone();
         for service in self.services().filter(|service| is_hidden(service)) {
             let tasks = self.tasks_of_service(service.id).cloned().map(Object::Task);

@@ -73,7 +73,7 @@ async fn main() {
     let mut columns = vec![Vec::new(); ways.len()];
     for run in 1..=runs {
         // A new link, which has big frames until it has sent some to the outside.
-        lab.host(1).fabric().detach(swarm_core::TaskId(3)).await.expect("detached");
+        lab.host(1).fabric().detach(swarm_model::TaskId(3)).await.expect("detached");
         lab.attach(1, 3, &[OUTBOUND]).await;
         for ((name, way, aes_gcm), column) in ways.iter().zip(&mut columns) {
             eprintln!("run {run} of {runs}: {name}");

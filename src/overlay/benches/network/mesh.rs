@@ -10,8 +10,8 @@ use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use overlay::keys;
 use std::fs;
 use std::time::{Duration, Instant};
-use swarm_core::NodeId;
-use swarm_core::fabric::FabricPeer;
+use swarm_model::NodeId;
+use swarm_model::fabric::FabricPeer;
 use tokio::net::UdpSocket;
 use tokio::task::JoinSet;
 

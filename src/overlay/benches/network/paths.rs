@@ -3,9 +3,9 @@
 use crate::lab::{self, Lab};
 use crate::traffic::Way;
 use crate::{Figure, cell, peers};
-use swarm_core::NodeId;
-use swarm_core::fabric::FabricStatus;
-use swarm_core::model::Wiring;
+use swarm_model::NodeId;
+use swarm_model::fabric::FabricStatus;
+use swarm_model::model::Wiring;
 
 const STREAM: &str = "Gbit/s";
 const ROUTED: u8 = 2;

@@ -3,8 +3,8 @@
 use crate::Figure;
 use crate::lab::Lab;
 use std::time::Instant;
-use swarm_core::TaskId;
-use swarm_core::model::EndpointMode;
+use swarm_model::TaskId;
+use swarm_model::model::EndpointMode;
 
 const SIZES: [(&str, u16); 3] =
     [("one endpoint changes among 10 services, ms", 10), ("among 1,000", 1000), ("among 10,000", 10_000)];

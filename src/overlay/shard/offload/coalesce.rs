@@ -7,11 +7,12 @@
 //! some six in a row, each of which would cost a system call and a pass through two namespaces.
 
 use super::segment::{FRAME_AT, split};
-use super::{ACK, BIG_BYTES_MAX, Layout, PACKET_BYTES_MAX, PSH, TCP_ACKNOWLEDGED, TCP_FLAGS, Vnet};
-use super::{get16, get32, set_hop_limit};
+use super::{
+    ACK, BIG_BYTES_MAX, Layout, PACKET_BYTES_MAX, PSH, TCP_ACKNOWLEDGED, TCP_FLAGS, Vnet, get16, get32, set_hop_limit,
+};
 use crate::shard::packet::HEADER_BYTES;
 use crate::shard::socket::SEGMENTS_MAX;
-use swarm_core::fabric::Offloads;
+use swarm_model::fabric::Offloads;
 
 /// In byte 6 of an IPv4 header. The identification of such a packet means nothing (RFC 6864), and may be lost.
 const DONT_FRAGMENT: u8 = 0x40;

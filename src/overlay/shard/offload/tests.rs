@@ -2,7 +2,7 @@ use super::*;
 use crate::shard::arrivals::{Arrivals, Way};
 use crate::shard::packet::Header;
 use proptest::prelude::*;
-use swarm_core::fabric::Offloads;
+use swarm_model::fabric::Offloads;
 
 /// A frame as the kernel hands it over; of TCP with these flags and a sequence number about to wrap, or of UDP.
 fn frame(flags: Option<u8>, payload: usize, size: u16) -> Vec<u8> {

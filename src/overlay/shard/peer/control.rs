@@ -2,7 +2,7 @@
 //! little-endian as WireGuard's own. A kind that is not known is not answered, which every sender must expect anyway.
 
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
-use swarm_core::Sensitive;
+use swarm_model::Sensitive;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Control {

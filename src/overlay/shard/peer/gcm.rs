@@ -11,7 +11,7 @@ use super::window::Window;
 use super::{Refusal, SEAL_BYTES, Seal, kind};
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
 use std::time::{Duration, Instant};
-use swarm_core::Sensitive;
+use swarm_model::Sensitive;
 
 /// Bytes before the ciphertext: kind, receiver's index and counter, as in WireGuard's data message.
 const FRONT_BYTES: usize = 16;

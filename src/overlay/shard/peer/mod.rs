@@ -18,9 +18,9 @@ use gcm::Gcm;
 use mtu::PathMtu;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
-use swarm_core::NodeId;
-use swarm_core::fabric::{Drops, FabricPeer, PeerStatus};
-use swarm_core::path::{Path, Route};
+use swarm_model::NodeId;
+use swarm_model::fabric::{Drops, FabricPeer, PeerStatus};
+use swarm_model::path::{Path, Route};
 use wireguard::WireGuard;
 
 /// Bytes that sealing adds, with either cipher.

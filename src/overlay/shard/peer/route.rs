@@ -6,8 +6,8 @@ use crate::shard::relay::{self, Relay, Source};
 use crate::shard::socket::Outbox;
 use std::net::SocketAddr;
 use std::time::Instant;
-use swarm_core::path::{Path, Probe, Route};
-use swarm_core::{Mono, NodeId};
+use swarm_model::path::{Path, Probe, Route};
+use swarm_model::{Mono, NodeId};
 
 impl Peer {
     pub(super) fn mono(&self, now: Instant) -> Mono {

@@ -7,7 +7,7 @@ use std::io;
 use std::net::{SocketAddr, UdpSocket};
 use std::ops::Range;
 use std::os::fd::AsRawFd;
-use swarm_core::NodeId;
+use swarm_model::NodeId;
 
 /// Messages per system call.
 const MESSAGES: usize = 32;

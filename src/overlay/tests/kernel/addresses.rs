@@ -2,8 +2,8 @@
 
 use crate::lab::*;
 use std::net::{IpAddr, Ipv6Addr, UdpSocket};
-use swarm_core::TaskId;
-use swarm_core::model::{EndpointMode, PortConfig, Protocol, PublishMode};
+use swarm_model::TaskId;
+use swarm_model::model::{EndpointMode, PortConfig, Protocol, PublishMode};
 
 const VIP: [u8; 4] = [10, 0, 1, 2];
 const OUTSIDE: [u8; 4] = [192, 0, 2, 100];

@@ -5,8 +5,8 @@ use socket2::SockRef;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use swarm_core::model::{EndpointMode, Policy, PolicyRule};
-use swarm_core::{ServiceId, TaskId};
+use swarm_model::model::{EndpointMode, Policy, PolicyRule};
+use swarm_model::{ServiceId, TaskId};
 
 const GROUP: Ipv4Addr = Ipv4Addr::new(239, 1, 2, 3);
 const GROUP6: Ipv6Addr = Ipv6Addr::new(0xff05, 0, 0, 0, 0, 0, 0, 7);

@@ -5,8 +5,8 @@ use socket2::{Domain, Socket, Type};
 use std::io::Read;
 use std::net::{IpAddr, SocketAddr, TcpStream, UdpSocket};
 use std::path::PathBuf;
-use swarm_core::model::{EndpointMode, Protocol, PublishMode};
-use swarm_core::{NodeId, TaskId};
+use swarm_model::model::{EndpointMode, Protocol, PublishMode};
+use swarm_model::{NodeId, TaskId};
 
 const CLIENT: [u8; 4] = [192, 0, 2, 100];
 

@@ -2,7 +2,7 @@
 
 use crate::lab::{self, INGRESS, Lab, greet, inside, port, run};
 use std::net::{IpAddr, Ipv4Addr};
-use swarm_core::model::{EndpointMode, Protocol, PublishMode};
+use swarm_model::model::{EndpointMode, Protocol, PublishMode};
 
 /// An address on the network of published ports.
 fn ingress(last: u8) -> [(u8, [u8; 4]); 1] {

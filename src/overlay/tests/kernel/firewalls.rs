@@ -7,8 +7,8 @@ use std::io::Write;
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use swarm_core::TaskId;
-use swarm_core::model::{EndpointMode, Protocol, PublishMode};
+use swarm_model::TaskId;
+use swarm_model::model::{EndpointMode, Protocol, PublishMode};
 
 const HOST: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 1);
 const OUTSIDE: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 100);

@@ -7,7 +7,7 @@ use hickory_proto::rr::{Name, RData, RecordType};
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpStream, UdpSocket};
 use std::path::Path;
-use swarm_core::model::EndpointMode;
+use swarm_model::model::EndpointMode;
 
 const SERVER: (Ipv4Addr, u16) = (Ipv4Addr::new(127, 0, 0, 11), 53);
 
@@ -104,7 +104,7 @@ async fn lab_with_services() -> (Lab, std::path::PathBuf) {
     lab.network(1, false);
     lab.service(1, "shop_web", EndpointMode::Vip, &[(1, [10, 0, 1, 2])], Vec::new());
     lab.service(2, "shop_kv", EndpointMode::Dnsrr, &[], Vec::new());
-    if let Some(web) = lab.state.services.get_mut(&swarm_core::ServiceId(1)) {
+    if let Some(web) = lab.state.services.get_mut(&swarm_model::ServiceId(1)) {
         web.aliases.insert(lab::network_id(1), vec!["web".into()]);
     }
     let task = lab.task(1, 1, &[(1, [10, 0, 1, 11])]).await;
@@ -166,7 +166,7 @@ async fn the_server_that_a_container_names_may_be_another_container_also_on_an_i
     lab.endpoint(1, 1, 1, &[(1, lab::NEAR)]);
     let mut spec = lab.spec(&[(1, lab::NEAR)]);
     spec.dns.nameservers = vec![[127, 0, 0, 11].into(), lab::FAR.into()];
-    let task = lab.host(1).fabric().attach(swarm_core::TaskId(1), spec).await.expect("attached").netns;
+    let task = lab.host(1).fabric().attach(swarm_model::TaskId(1), spec).await.expect("attached").netns;
     lab.apply().await;
     assert_world_is_known(&task);
 }
@@ -258,7 +258,7 @@ async fn with_ndots_an_unknown_name_without_a_dot_is_not_forwarded() {
     lab.endpoint(9, 1, 1, &[(1, [10, 0, 1, 19])]);
     let mut spec = lab.spec(&[(1, [10, 0, 1, 19])]);
     spec.dns.options = vec!["ndots:2".into()];
-    let task = lab.host(1).fabric().attach(swarm_core::TaskId(9), spec).await.expect("attached").netns;
+    let task = lab.host(1).fabric().attach(swarm_model::TaskId(9), spec).await.expect("attached").netns;
     let codes = ["nowhere.", "nowhere.example."].map(|name| ask(&task, name, RecordType::A).metadata.response_code);
     assert_eq!(codes, [ResponseCode::NoError, ResponseCode::NXDomain]);
 }
@@ -285,7 +285,7 @@ async fn glibc_and_musl_resolve_every_kind_of_name_and_a_service_too_large_for_u
     for n in 21..=58u8 {
         lab.endpoint(n.into(), 2, 2, &[(1, [10, 0, 1, n])]);
     }
-    let starting = &mut lab.state.endpoints[&swarm_core::TaskId(2)];
+    let starting = &mut lab.state.endpoints[&swarm_model::TaskId(2)];
     (starting.name, starting.hostname, starting.receives) = ("shop_web.2.abc".into(), "node2".into(), false);
     lab.apply().await;
     let network = lab.state.networks[&lab::network_id(1)].name.clone();
@@ -307,7 +307,7 @@ async fn glibc_and_musl_resolve_every_kind_of_name_and_a_service_too_large_for_u
             let script = format!("mount -n --bind . /etc && mount -n -t tmpfs none /run && exec ./lookup {args}");
             inside(&task, || run(std::process::Command::new("unshare").args(["--mount", "sh", "-c", &script])))
         };
-        let (short_id, full) = (swarm_core::TaskId(2).container_id(), format!("shop_web.2.abc.{network}"));
+        let (short_id, full) = (swarm_model::TaskId(2).container_id(), format!("shop_web.2.abc.{network}"));
         for name in ["NODE2", "2.web", "2.shop_web.", &short_id[..12], &full] {
             assert_eq!(lookup(name), "10.0.1.12", "{compiler}: {name}");
         }

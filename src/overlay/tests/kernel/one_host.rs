@@ -3,8 +3,8 @@
 use crate::lab::{self, INGRESS, Lab, greet, greet_udp, inside, port, run, serve, wait};
 use overlay::{AttachSpec, FabricError};
 use std::net::Ipv4Addr;
-use swarm_core::TaskId;
-use swarm_core::model::{Protocol, PublishMode};
+use swarm_model::TaskId;
+use swarm_model::model::{Protocol, PublishMode};
 
 const A: [u8; 4] = [10, 0, 1, 5];
 const B: [u8; 4] = [10, 0, 1, 6];
@@ -165,7 +165,7 @@ async fn detach_and_teardown_leave_nothing() {
     lab.network(1, false);
     lab.network(lab::INGRESS, false);
     let ports = vec![port(8080, Protocol::Tcp, PublishMode::Ingress)];
-    lab.service(1, "web", swarm_core::model::EndpointMode::Vip, &[(1, [10, 0, 1, 2])], ports);
+    lab.service(1, "web", swarm_model::model::EndpointMode::Vip, &[(1, [10, 0, 1, 2])], ports);
     lab.task(1, 1, &[(1, A), (lab::INGRESS, [10, 0, 9, 5])]).await;
     lab.apply().await;
     let fabric = lab.host(1).fabric().clone();
@@ -206,7 +206,7 @@ async fn a_daemon_inside_its_hosts_namespace_needs_no_path_to_it() {
     lab.network(1, false);
     lab.network(lab::INGRESS, false);
     let ports = vec![port(8080, Protocol::Tcp, PublishMode::Ingress)];
-    lab.service(1, "web", swarm_core::model::EndpointMode::Vip, &[], ports);
+    lab.service(1, "web", swarm_model::model::EndpointMode::Vip, &[], ports);
     lab.endpoint(1, 1, 1, &[(1, A), (lab::INGRESS, [10, 0, 9, 5])]);
     let spec = lab.spec(&[(1, A), (lab::INGRESS, [10, 0, 9, 5])]);
     let mut options = lab.host(1).options.clone();

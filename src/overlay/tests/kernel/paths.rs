@@ -3,8 +3,8 @@
 use crate::lab::*;
 use std::net::IpAddr;
 use std::process::Command;
-use swarm_core::NodeId;
-use swarm_core::model::Wiring;
+use swarm_model::NodeId;
+use swarm_model::model::Wiring;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_relay_forwards_for_members_only_and_the_direct_path_returns() {
@@ -13,7 +13,7 @@ async fn a_relay_forwards_for_members_only_and_the_direct_path_returns() {
     lab.separate(1, 2);
     let (near, _) = lab.two_tasks().await;
     let relay_is = async |lab: &Lab, relay: Option<u128>| {
-        let is_chosen = |status: &swarm_core::fabric::FabricStatus| {
+        let is_chosen = |status: &swarm_model::fabric::FabricStatus| {
             let peer = &status.peers[&NodeId(2)];
             peer.relay == relay.map(NodeId) && peer.round_trip.is_some()
         };
@@ -27,7 +27,7 @@ async fn a_relay_forwards_for_members_only_and_the_direct_path_returns() {
     lab.state.index += 1;
     let mut without = lab.state.clone();
     without.peers.remove(&NodeId(1));
-    without.endpoints.remove(&swarm_core::TaskId(1));
+    without.endpoints.remove(&swarm_model::TaskId(1));
     assert!(lab.host(3).fabric().apply(without, lab.doubts.clone()).await.is_empty());
     assert!(is_shut(&near, (FAR, 80)), "a node that the relay does not know is served");
 

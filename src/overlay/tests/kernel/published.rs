@@ -6,8 +6,8 @@ use overlay::FabricError;
 use std::collections::BTreeSet;
 use std::io::{Read, Write};
 use std::net::Ipv4Addr;
-use swarm_core::model::{EndpointMode, Protocol, PublishMode};
-use swarm_core::{ServiceId, TaskId};
+use swarm_model::model::{EndpointMode, Protocol, PublishMode};
+use swarm_model::{ServiceId, TaskId};
 
 const OUTSIDE: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 100);
 
@@ -203,10 +203,10 @@ async fn connections_from_outside_outlive_the_daemons_on_both_ends() {
     lab.apply().await;
     // A server on host 2 that speaks when told to, so that after a restart it is the first to do so.
     let quiet = inside(&tasks[1], || std::net::TcpListener::bind("10.0.9.12:81").expect("bind"));
-    let service = lab.state.services.get_mut(&swarm_core::ServiceId(1)).expect("service");
+    let service = lab.state.services.get_mut(&swarm_model::ServiceId(1)).expect("service");
     service
         .ports
-        .push(swarm_core::model::PortConfig { target_port: 81, ..port(8081, Protocol::Tcp, PublishMode::Ingress) });
+        .push(swarm_model::model::PortConfig { target_port: 81, ..port(8081, Protocol::Tcp, PublishMode::Ingress) });
     lab.apply().await;
     let to = (lab.host(1).addr(), 8081);
     let mut client = inside(&lab.outside, || std::net::TcpStream::connect(to).expect("connected"));

@@ -7,9 +7,9 @@ use std::io::{Read, Write};
 use std::net::{IpAddr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use swarm_core::fabric::Doubt;
-use swarm_core::model::{Balance, EndpointMode, Policy, PolicyRule, PortConfig, Protocol, PublishMode};
-use swarm_core::{NodeId, ServiceId, TaskId};
+use swarm_model::fabric::Doubt;
+use swarm_model::model::{Balance, EndpointMode, Policy, PolicyRule, PortConfig, Protocol, PublishMode};
+use swarm_model::{NodeId, ServiceId, TaskId};
 
 const WEB: ServiceId = ServiceId(1);
 

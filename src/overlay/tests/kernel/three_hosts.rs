@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
 use std::time::{Duration, Instant};
-use swarm_core::TaskId;
-use swarm_core::model::EndpointMode;
+use swarm_model::TaskId;
+use swarm_model::model::EndpointMode;
 
 const VIP: [u8; 4] = [10, 0, 1, 2];
 

@@ -123,7 +123,7 @@ mod tests {
     use super::*;
     use crate::image::testing::{TarBuilder, TestImage, store};
     use std::time::Duration;
-    use swarm_core::model::HealthConfig;
+    use swarm_model::model::HealthConfig;
 
     #[test]
     fn a_committed_image_is_the_old_one_with_what_was_changed() {

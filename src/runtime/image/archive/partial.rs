@@ -85,7 +85,7 @@ impl ImageStore {
         let config = ConfigFile::parse(&source.config, &shown)?;
         // Project files are for every processor.
         let is_files = config.architecture.is_empty()
-            && config.to_public().labels.contains_key(swarm_core::model::LABEL_FILES_IMAGE);
+            && config.to_public().labels.contains_key(swarm_model::model::LABEL_FILES_IMAGE);
         let diff_ids = config.rootfs.diff_ids;
         if diff_ids.len() != source.layers.len() {
             let reason = format!("it has {} layers, its configuration {}", source.layers.len(), diff_ids.len());

@@ -123,7 +123,7 @@ fn list(directory: &Path) -> Result<Vec<PathBuf>> {
 
 /// The parser needs each marker at the start of a line, and no white space around lines.
 fn pem(bytes: &[u8]) -> String {
-    let text = swarm_core::text::decode_lossy(bytes);
+    let text = swarm_model::text::decode_lossy(bytes);
     text.replace("-----BEGIN", "\n-----BEGIN").lines().flat_map(|line| [line.trim(), "\n"]).collect()
 }
 

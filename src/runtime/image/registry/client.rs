@@ -11,7 +11,7 @@ use reqwest::{Method, Request, RequestBuilder, Response, StatusCode, Url, header
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
-use swarm_core::Sensitive;
+use swarm_model::Sensitive;
 use tokio::sync::Mutex;
 
 /// Time to connect, with the TLS handshake.

@@ -11,7 +11,7 @@ use reqwest::header::{self, HeaderMap};
 use reqwest::{RequestBuilder, Response, StatusCode, Url};
 use serde::Deserialize;
 use std::time::{Duration, Instant};
-use swarm_core::Sensitive;
+use swarm_model::Sensitive;
 
 /// Bytes of a token service's answer; tokens have a few KiB.
 const TOKEN_BYTES_MAX: usize = 256 << 10;

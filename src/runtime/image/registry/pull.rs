@@ -17,7 +17,7 @@ use futures_util::future::{BoxFuture, FutureExt, Shared, WeakShared};
 use futures_util::stream::{self, StreamExt};
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
-use swarm_core::distribution::Need;
+use swarm_model::distribution::Need;
 use tokio::task::JoinHandle;
 
 /// Layers of one image downloaded at once (Docker's default).

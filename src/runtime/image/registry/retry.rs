@@ -3,7 +3,7 @@
 use crate::image::error::{ImageError, Result};
 use rand::Rng;
 use std::time::Duration;
-use swarm_core::backoff::Backoff;
+use swarm_model::backoff::Backoff;
 
 /// How often and how patiently.
 #[derive(Clone, Debug, PartialEq, Eq)]

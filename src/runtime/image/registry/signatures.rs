@@ -15,7 +15,7 @@ use crate::image::store::{Image, ImageStore};
 use reqwest::header::{HeaderMap, LINK};
 use serde_json::Value;
 use std::sync::Arc;
-use swarm_core::image_policy::{SIGN_PREDICATE, Signature};
+use swarm_model::image_policy::{SIGN_PREDICATE, Signature};
 
 /// Layers that are read from the `.sig` tag, and again from the referrers. Cosign appends, so the last ones count.
 const SIGNATURES_MAX: usize = 32;

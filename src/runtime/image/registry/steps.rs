@@ -10,7 +10,7 @@ use crate::image::platform::Platform;
 use crate::image::reference::Reference;
 use crate::image::store::ImageStore;
 use std::sync::Arc;
-use swarm_core::distribution::Need;
+use swarm_model::distribution::Need;
 
 impl ImageStore {
     fn steps(&self, reference: &Reference) -> Pull {

@@ -6,7 +6,7 @@ use std::ffi::OsString;
 use std::fs::File;
 use std::io::{self, Read as _};
 use std::path::Path;
-use swarm_core::database_files::{self, HEADER_BYTES, LOG_SUFFIXES};
+use swarm_model::database_files::{self, HEADER_BYTES, LOG_SUFFIXES};
 
 const NAME_BYTES_MAX: usize = 255;
 

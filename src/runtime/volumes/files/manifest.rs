@@ -9,7 +9,7 @@ use std::fs::{self, Metadata};
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
-use swarm_core::model::FILES_DEPTH_MAX;
+use swarm_model::model::FILES_DEPTH_MAX;
 
 pub(super) const MANIFEST: &str = "files.json";
 /// Python writes it beside every module that it imports. It is no reason to bind a task to a node.

@@ -48,9 +48,9 @@ use std::os::fd::{AsRawFd, OwnedFd};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use swarm_core::WallTime;
-use swarm_core::model::{CopyOrigin, CopyStamp};
-use swarm_core::volume_move::{Arrival, Expected, Reservations, TicketError, TicketSlot, project_data};
+use swarm_model::WallTime;
+use swarm_model::model::{CopyOrigin, CopyStamp};
+use swarm_model::volume_move::{Arrival, Expected, Reservations, TicketError, TicketSlot, project_data};
 
 /// The names of the volumes that pruning must keep, as JSON.
 const RESERVED: &str = "reserved.json";

@@ -14,7 +14,7 @@ use std::io::{self, Write};
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
-use swarm_core::model::{CopyOrigin, CopyStamp};
+use swarm_model::model::{CopyOrigin, CopyStamp};
 
 /// Not a valid volume name, so it cannot clash with one.
 const TRANSFER: &str = ".transfer";

@@ -19,10 +19,10 @@ use std::os::fd::AsRawFd;
 use std::path::PathBuf;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex};
-use swarm_core::WallTime;
-use swarm_core::model::Promotion;
-use swarm_core::standby::{Generations, Listing, Manifest, Published};
-use swarm_core::volume_move::Arrival;
+use swarm_model::WallTime;
+use swarm_model::model::Promotion;
+use swarm_model::standby::{Generations, Listing, Manifest, Published};
+use swarm_model::volume_move::Arrival;
 
 /// A quarter of a move's. A database changes scattered pages, and the spare generation lacks those of two rounds.
 pub(super) const CHUNK_BYTES: usize = 32 << 10;

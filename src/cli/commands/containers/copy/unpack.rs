@@ -10,7 +10,7 @@ use bytes::Bytes;
 use futures_util::stream::BoxStream;
 use std::io::{Read, Write};
 use std::path::{Component, Path, PathBuf};
-use swarm_core::error::chain;
+use swarm_model::error::chain;
 use tar::EntryType;
 use tokio_util::io::{StreamReader, SyncIoBridge};
 

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{self, BufReader, Read, Seek as _};
 use std::sync::Arc;
-use swarm_core::platform::ImagePlatform;
+use swarm_model::platform::ImagePlatform;
 
 const MEMBERS_MAX: usize = 20_000;
 /// Manifests that are read, including indexes.

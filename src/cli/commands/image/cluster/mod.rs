@@ -21,7 +21,7 @@ use hyper::Method;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use swarm_core::platform::ImagePlatform;
+use swarm_model::platform::ImagePlatform;
 
 #[derive(Debug, Args)]
 pub struct ClusterArgs {
@@ -228,7 +228,7 @@ pub(super) async fn load(client: &Client, args: &super::transfer::LoadArgs) -> R
             return Err(CliError::hinted("an image in the archive has no name", "give it one with --tag NAME[:TAG]"));
         }
         for name in names {
-            let name = swarm_core::image::parse_name(name).map_err(|error| CliError::usage(error.to_string()))?;
+            let name = swarm_model::image::parse_name(name).map_err(|error| CliError::usage(error.to_string()))?;
             by_name.entry(name).or_default().push(image.clone());
         }
     }

@@ -13,8 +13,8 @@ use sha2::{Digest as _, Sha256};
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Read as _, Seek as _};
 use std::path::{Path, PathBuf};
-use swarm_core::database_files::{self, HEADER_BYTES, LOG_SUFFIXES};
-use swarm_core::model::{FILES_BYTES_MAX, FILES_DEPTH_MAX, FILES_DIRECTORY, FILES_ENTRIES_MAX, LABEL_FILES_IMAGE};
+use swarm_model::database_files::{self, HEADER_BYTES, LOG_SUFFIXES};
+use swarm_model::model::{FILES_BYTES_MAX, FILES_DEPTH_MAX, FILES_DIRECTORY, FILES_ENTRIES_MAX, LABEL_FILES_IMAGE};
 
 /// They only make git keep a directory, or are left by a file manager.
 const PLACEHOLDERS: [&str; 5] = [".gitkeep", ".keep", ".gitignore", ".empty", ".DS_Store"];
@@ -274,7 +274,7 @@ pub struct Bundle {
     diff_id: String,
     /// A tar archive.
     pub layer: File,
-    /// See [`swarm_core::model::FilesMount::file`].
+    /// See [`swarm_model::model::FilesMount::file`].
     pub file: String,
     pub contents: Contents,
 }

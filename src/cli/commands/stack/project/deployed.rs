@@ -9,7 +9,7 @@ use api_types::json::{Object, read_project_mount};
 use compose::Stack;
 use serde_json::Value;
 use std::collections::BTreeMap;
-use swarm_core::model::{LABEL_IGNORED_FILES, LABEL_ONE_OFF, PortConfig, ProjectMount, clean_path};
+use swarm_model::model::{LABEL_IGNORED_FILES, LABEL_ONE_OFF, PortConfig, ProjectMount, clean_path};
 
 #[derive(Debug, Default)]
 pub struct Deployed {

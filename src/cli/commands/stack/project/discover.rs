@@ -6,7 +6,7 @@ use crate::output::warnings::warn;
 use compose::Dialect;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use swarm_core::warning::WarningCode;
+use swarm_model::warning::WarningCode;
 
 /// In the order of preference.
 const NAMES: [&str; 4] = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];

@@ -11,7 +11,7 @@ use crate::platform::{Signal, Signals};
 use clap::Subcommand;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use swarm_core::model::GitOrigin;
+use swarm_model::model::GitOrigin;
 
 /// What the helper tells the deploy that it starts.
 const COMMIT: &str = "SWARM_PUSHED_COMMIT";

@@ -98,7 +98,7 @@ fn patterns_of(directory: &Path) -> io::Result<Gitignore> {
             // Without its patterns, local data and secrets would be uploaded.
             read => read.map_err(|error| io::Error::other(format!("{}: {error}", path.display())))?,
         };
-        for line in swarm_core::text::decode_lossy(&bytes).lines() {
+        for line in swarm_model::text::decode_lossy(&bytes).lines() {
             // As git does, it skips a line that is no pattern.
             let _ = builder.add_line(None, line);
         }

@@ -9,7 +9,7 @@ use crate::output::warnings::show;
 use clap::Args;
 use compose::{Dialect, Loaded, Places, Stack};
 use std::path::PathBuf;
-use swarm_core::warning::Warning;
+use swarm_model::warning::Warning;
 
 #[derive(Clone, Debug, Default, Args)]
 pub struct Location {
@@ -74,7 +74,7 @@ impl Location {
     pub fn name(&self) -> Result<String> {
         let name = self.project_name.clone().map_or_else(|| self.open().map(|files| files.name), Ok)?;
         let invalid = |why| CliError::hinted(format!("project {name:?}: {why}"), "choose a name with -p");
-        swarm_core::spec::stack_name(&name).map_err(invalid)?;
+        swarm_model::spec::stack_name(&name).map_err(invalid)?;
         Ok(name)
     }
 }

@@ -17,9 +17,9 @@ use sha2::{Digest as _, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use swarm_core::model::MountChoice;
-use swarm_core::model::*;
-use swarm_core::warning::{Warning, WarningCode};
+use swarm_model::model::MountChoice;
+use swarm_model::model::*;
+use swarm_model::warning::{Warning, WarningCode};
 
 const SLUG_BYTES_MAX: usize = 80;
 

@@ -14,15 +14,14 @@ use crate::error::{CliError, Result};
 use crate::json::text;
 use crate::output::prompt::{confirm, is_possible};
 use crate::output::table::write_out;
-use crate::output::warnings::warn;
-use crate::output::warnings::{show, show_all};
+use crate::output::warnings::{show, show_all, warn};
 use api_types::hazards::ACCEPT;
 use compose::{Stack, StackService, defaults};
 use futures_util::future::try_join_all;
 use serde_json::Value;
 use std::collections::BTreeSet;
-use swarm_core::hazard::Code;
-use swarm_core::warning::WarningCode;
+use swarm_model::hazard::Code;
+use swarm_model::warning::WarningCode;
 
 /// Of ignored paths in one deploy. The rest draw a warning.
 const QUESTIONS_MAX: usize = 10;
@@ -71,7 +70,7 @@ impl<'a> Rollout<'a> {
         }
         if deployed.is_older_release {
             stack.services.iter_mut().for_each(|service| service.spec.compose = None);
-            show([&swarm_core::model::ComposeService::unsupported()]);
+            show([&swarm_model::model::ComposeService::unsupported()]);
         }
         plan.warnings.extend(defaults::complete(stack, !deployed.is_older_release).map_err(CliError::usage)?);
         stack.services.iter_mut().for_each(|service| service.spec.limit_compose_to(deployed.feature_level));

@@ -7,8 +7,8 @@ use super::location::{Location, Project};
 use crate::client::Client;
 use crate::error::{CliError, Result};
 use std::path::Path;
-use swarm_core::hazard::{Checkout, SourceReport};
-use swarm_core::model::{ComposeFile, EnvFile};
+use swarm_model::hazard::{Checkout, SourceReport};
+use swarm_model::model::{ComposeFile, EnvFile};
 
 pub fn report(project: &Project, repository: &Repository) -> Result<SourceReport> {
     let root = project.files.sources.disk.root();

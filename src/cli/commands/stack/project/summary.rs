@@ -11,15 +11,13 @@ use compose::Stack;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use swarm_core::group::replicas::shared_sources;
-use swarm_core::model::{
+use swarm_model::model::{
     BackupPolicy, LABEL_PROJECT_PATH, Mount, MountSource, PortConfig, PublishMode, Service, ServiceMode, ServiceSpec,
     clean_path, kept_volume_path, stack_of,
 };
-use swarm_core::spec::{host_paths, is_opted_out};
-use swarm_core::units::format_duration;
-use swarm_core::volume::owned_sources;
-use swarm_core::{ServiceId, group, guard};
+use swarm_model::spec::{host_paths, is_opted_out, owned_sources, shared_sources};
+use swarm_model::units::format_duration;
+use swarm_model::{ServiceId, guard};
 
 const COLUMNS: usize = 100;
 const INDENT: usize = 14;
@@ -131,7 +129,7 @@ fn standbys(stack: &Stack, deployed: &Deployed) -> Vec<String> {
 fn standby_terms(spec: &ServiceSpec, deployed: &Deployed) -> Option<String> {
     // The image of a new service may declare one.
     let has_volumes = deployed.service(&spec.name).is_none()
-        || swarm_core::spec::written_sources(&spec.task.container).next().is_some()
+        || swarm_model::spec::written_sources(&spec.task.container).next().is_some()
         || deployed.volumes.keys().any(|name| kept_volume_path(&spec.name, name).is_some());
     let every = format_duration(spec.task.standby.filter(|_| has_volumes)?.every);
     let lease = spec.task.standby_lease().map(|lease| format_duration(spec.task.at_most_one.unwrap_or(lease)));
@@ -190,15 +188,16 @@ pub async fn hosts(client: &Client, stack: &Stack, report: &Value) -> Result<Str
     let with_volumes: BTreeSet<&str> =
         tasks.iter().filter(has_volume).map(|it| names.service(text(it, "/ServiceID"))).collect();
     let mut by_host: BTreeMap<&str, Vec<String>> = BTreeMap::new();
-    for spec in stack.services.iter().map(|service| &service.spec).filter(|spec| swarm_core::spec::is_singleton(spec)) {
-        let is_bound =
-            with_volumes.contains(spec.name.as_str()) || group::is_bound(&Service::new(ServiceId(0), spec.clone()));
+    for spec in stack.services.iter().map(|service| &service.spec).filter(|spec| swarm_model::spec::is_singleton(spec))
+    {
+        let is_bound = with_volumes.contains(spec.name.as_str())
+            || swarm_model::spec::is_bound(&Service::new(ServiceId(0), spec.clone()));
         if let Some(host) = host_of.get(spec.name.as_str()).filter(|_| is_bound) {
             by_host.entry(host).or_default().push(key(spec).to_owned());
         }
     }
     // Each replica has its own data.
-    for spec in stack.services.iter().map(|service| &service.spec).filter(|spec| !swarm_core::spec::is_singleton(spec))
+    for spec in stack.services.iter().map(|service| &service.spec).filter(|spec| !swarm_model::spec::is_singleton(spec))
     {
         let container = &spec.task.container;
         let mut written = container.mounts.iter().filter(|it| !it.read_only).filter_map(|it| it.source.volume_name());

@@ -6,8 +6,8 @@ use crate::output::table::{Output, Table};
 use compose::Stack;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-use swarm_core::model::*;
-use swarm_core::spec::is_singleton;
+use swarm_model::model::*;
+use swarm_model::spec::is_singleton;
 
 const MOUNTS: Table = Table {
     headers: &[("Service", "SERVICE"), ("Source", "SOURCE"), ("Target", "TARGET"), ("Becomes", "BECOMES")],

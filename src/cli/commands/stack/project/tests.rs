@@ -159,7 +159,7 @@ fn a_path_above_the_limit_is_rejected_with_its_line() {
 fn paths_that_read_alike_get_different_volumes() {
     let names = [".", "./a/b", "./a-b", "./a b", "../a/b", "~/a/b", "./.a/b"].map(slug);
     assert_eq!(names.iter().collect::<std::collections::BTreeSet<_>>().len(), names.len(), "{names:?}");
-    names.iter().for_each(|slug| swarm_core::spec::volume_name(&format!("shop_dir{slug}")).unwrap());
+    names.iter().for_each(|slug| swarm_model::spec::volume_name(&format!("shop_dir{slug}")).unwrap());
 }
 
 #[test]

@@ -7,7 +7,7 @@ use crate::json::{int, list, text};
 use compose::Stack;
 use serde_json::Value;
 use std::collections::BTreeSet;
-use swarm_core::model::RouteTls;
+use swarm_model::model::RouteTls;
 
 /// Ports of well-known servers that do not speak HTTP.
 const NOT_HTTP: [i64; 12] = [22, 25, 53, 1433, 1883, 3306, 5432, 5672, 6379, 9092, 11211, 27017];

@@ -1,7 +1,7 @@
 //! Warnings that concern many mounts or services of a project, and are given once for all.
 
 use compose::{LocalMount, Stack};
-use swarm_core::warning::{Warning, WarningCode};
+use swarm_model::warning::{Warning, WarningCode};
 
 const PATHS_SHOWN: usize = 5;
 

@@ -117,12 +117,12 @@ pub fn plan(
         services.iter().filter_map(|old| Some((old, after.service_by_name(&copied_name(&from, &to, &old.spec.name))?)))
     {
         for slot in 1..=old.wanted_replicas().unwrap_or(1).max(1) {
-            let of_copy = coverage::volumes_in_slot(new, slot);
+            let of_copy = crate::spec::volumes_in_slot(new, slot);
             let pair = |(name, source): (String, String)| {
                 let source = copied_name(&from, &to, &source);
                 Some((name, of_copy.iter().find(|(_, it)| *it == source)?.0.clone()))
             };
-            names.extend(coverage::volumes_in_slot(old, slot).into_iter().filter_map(pair));
+            names.extend(crate::spec::volumes_in_slot(old, slot).into_iter().filter_map(pair));
         }
     }
     let is_used = |name: &&String| {

@@ -1,6 +1,7 @@
 //! The image runs on the node's system and processor.
 
-use crate::scheduler::demand::{Demand, platform_matches};
+use crate::constraint::platform_matches;
+use crate::scheduler::demand::Demand;
 use crate::scheduler::nodes::NodeInfo;
 
 pub fn accepts(demand: &Demand, node: &NodeInfo) -> bool {

@@ -4,7 +4,7 @@ use super::Deployed;
 use crate::hazard::{Harm, Hazard, HostPaths, PathDoubt};
 use crate::model::{PathNodes, Service, ServiceSpec};
 use crate::store::{Change, Object, View};
-use crate::{NodeId, group, scheduler, spec};
+use crate::{NodeId, group, spec};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -52,8 +52,9 @@ impl Deployed {
         let mut hazards = Vec::new();
         for service in self.with_new_paths(view) {
             let nodes = locate(view, &service.spec, answers, &mut hazards);
-            let stays =
-                |id: &NodeId| view.node(*id).is_some_and(|it| scheduler::fits(&service.spec.task.placement, it));
+            let stays = |id: &NodeId| {
+                view.node(*id).is_some_and(|it| crate::constraint::fits(&service.spec.task.placement, it))
+            };
             let paths: Vec<String> = paths(&service.spec).into_iter().map(|(_, path)| path).collect();
             if let Some(home) = service.host_node.filter(|home| !nodes.contains(home) && stays(home))
                 && let Some(there) = nodes.first().filter(|_| spec::writes_host_directory(&service.spec.task.container))
@@ -82,7 +83,7 @@ fn locate(
     hazards: &mut Vec<Hazard>,
 ) -> Vec<NodeId> {
     let all: Vec<NodeId> =
-        view.nodes().filter(|it| scheduler::fits(&spec.task.placement, it)).map(|it| it.id).collect();
+        view.nodes().filter(|it| crate::constraint::fits(&spec.task.placement, it)).map(|it| it.id).collect();
     let mut chosen: Vec<NodeId> = Vec::new();
     for (is_read_only, path) in paths(spec).into_iter().filter(|_| all.len() > 1) {
         let content = |node: &NodeId| answers.get(node)?.get(&path).copied();

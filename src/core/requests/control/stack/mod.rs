@@ -21,16 +21,14 @@ pub use host_paths::{PathContent, PathContents};
 pub use removal::{StackPart, next_to_remove, remove_stack_parts, stack_parts};
 
 use super::service::{HISTORY_BYTES_MAX, bound_history_to, spec_bytes};
-use super::{ContentWish, Refusal, txn};
 use super::{
-    create_config, create_network, create_secret, create_service, remove_service, set_network_policy, update_config,
-    update_secret, update_service,
+    ContentWish, Refusal, Refused, create_config, create_network, create_secret, create_service, remove_service,
+    set_network_policy, txn, update_config, update_secret, update_service,
 };
 use crate::model::*;
-use crate::spec;
 use crate::store::{Change, Conflict, Object, ObjectRef, Precondition, Store, Txn, View};
 use crate::warning::Warning;
-use crate::{ConfigId, NetworkId, SecretId, Sensitive, ServiceId, WallTime};
+use crate::{ConfigId, NetworkId, SecretId, Sensitive, ServiceId, WallTime, spec};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -43,22 +41,6 @@ const CHANGE_BYTES: usize = 500;
 const AUTHOR_BYTES_MAX: usize = 256;
 const COMMIT_BYTES_MAX: usize = 80;
 const TTL_MAX: Duration = Duration::from_secs(365 * 24 * 3600);
-
-/// Why nothing of a stack was written.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{part}{refusal}")]
-pub struct Refused {
-    /// What of it was refused, ending with a colon; empty when it is the whole.
-    part: String,
-    /// Why.
-    pub refusal: Refusal,
-}
-
-impl From<Refusal> for Refused {
-    fn from(refusal: Refusal) -> Self {
-        Self { part: String::new(), refusal }
-    }
-}
 
 /// What becomes of an object of the stack.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

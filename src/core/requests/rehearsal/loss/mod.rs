@@ -6,66 +6,15 @@ mod data;
 mod services;
 mod standbys;
 
+pub use swarm_model::loss::*;
+
 use super::Rehearsal;
 use crate::image::copies::is_ready;
 use crate::model::{Node, NodeState, NodeStatus, Task};
 use crate::store::{Change, Txn, View};
 use crate::{NodeId, ServiceId, WallTime};
-use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::sync::Arc;
-
-/// The worst first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Outcome {
-    NoQuorum,
-    DataLost,
-    Down,
-    CutOff,
-    Unknown,
-    Degraded,
-    Restarts,
-    Survives,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Kind {
-    Cluster,
-    Node,
-    Service,
-    Volume,
-    Directory,
-}
-
-/// What happens to one object.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct Effect {
-    pub outcome: Outcome,
-    pub kind: Kind,
-    pub name: String,
-    pub message: String,
-    /// What to do beforehand. Empty if nothing is needed.
-    pub remedy: String,
-}
-
-impl Kind {
-    fn effect(self, name: &str, outcome: Outcome, message: impl Into<String>, remedy: impl Into<String>) -> Effect {
-        Effect { outcome, kind: self, name: name.to_owned(), message: message.into(), remedy: remedy.into() }
-    }
-}
-
-/// An item of the response to `GET /loss-plan`.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct Forecast {
-    #[serde(rename = "NodeID")]
-    pub node_id: String,
-    pub node: String,
-    pub effects: Vec<Effect>,
-}
 
 /// The tasks that are up on nodes that respond.
 pub(super) fn serving(view: &View, service: ServiceId) -> impl Iterator<Item = &Arc<Task>> {

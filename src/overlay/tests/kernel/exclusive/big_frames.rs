@@ -5,7 +5,7 @@ use rtnetlink::LinkUnspec;
 use rtnetlink::packet_route::link::LinkAttribute;
 use std::net::TcpStream;
 use std::path::Path;
-use swarm_core::model::{EndpointMode, Party, Policy, PolicyRule};
+use swarm_model::model::{EndpointMode, Party, Policy, PolicyRule};
 
 /// To `FAR`. TCP would keep its frames small on a slow machine, by the round trip.
 fn connect_eagerly(near: &Path) -> TcpStream {

@@ -5,7 +5,7 @@ use nix::sys::socket::{getsockopt, setsockopt, sockopt};
 use std::io::{self, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::path::Path;
-use swarm_core::fabric::Offloads;
+use swarm_model::fabric::Offloads;
 
 /// One write that the kernel is to cut into datagrams; they must arrive as those.
 fn row_of_datagrams(from: &Path, to: &Path) {

@@ -10,8 +10,8 @@ use std::net::UdpSocket;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
-use swarm_core::TaskId;
-use swarm_core::model::{EndpointMode, Protocol, PublishMode};
+use swarm_model::TaskId;
+use swarm_model::model::{EndpointMode, Protocol, PublishMode};
 
 fn directory(lab: &Lab) -> PathBuf {
     lab.host(1).options.run_dir.join("data-path")

@@ -7,8 +7,8 @@ use std::net::{SocketAddr, UdpSocket};
 use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
-use swarm_core::model::EndpointMode;
-use swarm_core::{NodeId, TaskId};
+use swarm_model::model::EndpointMode;
+use swarm_model::{NodeId, TaskId};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_peer_comes_back_with_a_new_key() {

@@ -6,8 +6,8 @@ use nix::unistd::Pid;
 use overlay::keys;
 use std::net::UdpSocket;
 use std::path::Path;
-use swarm_core::NodeId;
-use swarm_core::model::{EndpointMode, Protocol, PublishMode};
+use swarm_model::NodeId;
+use swarm_model::model::{EndpointMode, Protocol, PublishMode};
 
 /// And what comes to the first shard.
 fn let_only_answers_in(host: &Path) {

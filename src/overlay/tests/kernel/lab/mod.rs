@@ -16,11 +16,11 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
-use swarm_core::fabric::{
+use swarm_model::fabric::{
     Doubts, FabricEndpoint, FabricNetwork, FabricPeer, FabricService, FabricState, FabricStatus, Offloads,
 };
-use swarm_core::model::{EndpointMode, PortConfig, Protocol, PublishMode, Subnet, TaskAttachment, VirtualIp};
-use swarm_core::{NetworkId, NodeId, Sensitive, ServiceId, TaskId};
+use swarm_model::model::{EndpointMode, PortConfig, Protocol, PublishMode, Subnet, TaskAttachment, VirtualIp};
+use swarm_model::{NetworkId, NodeId, Sensitive, ServiceId, TaskId};
 
 /// A hard limit on anything waited for.
 pub const PATIENCE: Duration = Duration::from_secs(20);

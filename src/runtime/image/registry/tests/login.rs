@@ -3,7 +3,7 @@
 use super::servers::{FakeRegistry, PASSWORD, RealOptions, RealRegistry, Reply, USER};
 use super::*;
 use crate::image::RegistryAuth;
-use swarm_core::Sensitive;
+use swarm_model::Sensitive;
 
 #[tokio::test]
 async fn a_registry_says_whether_it_takes_a_password() {

@@ -4,8 +4,8 @@ use super::servers::{FakeRegistry, Reply};
 use super::*;
 use crate::image::testing::{gzip, store};
 use crate::image::{Digest, Expected, Image, Incoming, Naming, NewTag, Piece, Platform, RegistryAuth, TagSource};
-use swarm_core::distribution::{Grant, Need};
-use swarm_core::model::PullPolicy;
+use swarm_model::distribution::{Grant, Need};
+use swarm_model::model::PullPolicy;
 
 fn sent(source: &ImageStore, id: &Digest, layers: &[Digest]) -> Vec<Piece> {
     let (grant, mut pieces) =
@@ -188,7 +188,7 @@ async fn signatures_travel_only_with_the_digest_that_leads_to_the_image() {
         (Digest::sha256(&image.for_registry().0), FakeRegistry::with_image(&image, |_, _| None).await);
     let [(_a, source), (_b, target)] = [store(), store()];
     pull(&source, &format!("{}/x:1", server.host)).await.expect("pulls");
-    let signatures = vec![swarm_core::image_policy::Signature::simple(b"{}".to_vec(), "AA==").expect("small")];
+    let signatures = vec![swarm_model::image_policy::Signature::simple(b"{}".to_vec(), "AA==").expect("small")];
     for claimed in [&digest, &other] {
         source.store_signatures(&image.id(), claimed, &signatures).expect("stores");
     }

@@ -4,7 +4,7 @@ use super::servers::{FakeRegistry, Reply};
 use super::*;
 use crate::image::Digest;
 use serde_json::{Value, json};
-use swarm_core::image_policy::Signature;
+use swarm_model::image_policy::Signature;
 
 const BUNDLE: &str = "application/vnd.dev.sigstore.bundle.v0.3+json";
 const ENVELOPE: &[u8] = br#"{"dsseEnvelope": {"payload": "e30=", "signatures": [{"sig": "AA=="}]}}"#;

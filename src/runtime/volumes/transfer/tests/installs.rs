@@ -117,9 +117,9 @@ fn reserved_volumes_are_remembered_across_a_restart() {
 
 #[test]
 fn a_late_list_releases_and_discards_nothing_even_after_a_restart() {
-    use swarm_core::volume_move::{Expected, ListVersion};
+    use swarm_model::volume_move::{Expected, ListVersion};
     let empty = |index| {
-        let version = Some(ListVersion { cluster: swarm_core::ClusterId(u128::MAX), index });
+        let version = Some(ListVersion { cluster: swarm_model::ClusterId(u128::MAX), index });
         Expected { version, ..Expected::default() }
     };
     let host = Host::new();

@@ -1,8 +1,8 @@
 //! Rounds of a standby, and its promotion.
 
 use super::*;
-use swarm_core::WallTime;
-use swarm_core::model::Promotion;
+use swarm_model::WallTime;
+use swarm_model::model::Promotion;
 
 const NAMES: [&str; 2] = ["data", "wal"];
 const LINEAGE: u64 = 7;

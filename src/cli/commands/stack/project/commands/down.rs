@@ -16,8 +16,8 @@ use crate::units::human_size;
 use clap::Args;
 use compose::Stack;
 use serde_json::Value;
-use swarm_core::model::{MountSource, ServiceSpec, kept_volume_path, stack_of};
-use swarm_core::warning::WarningCode;
+use swarm_model::model::{MountSource, ServiceSpec, kept_volume_path, stack_of};
+use swarm_model::warning::WarningCode;
 
 #[derive(Debug, Args)]
 pub struct DownArgs {

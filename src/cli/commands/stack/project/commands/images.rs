@@ -22,8 +22,8 @@ use compose::{Stack, StackService};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;
-use swarm_core::model::{LABEL_IMAGE, PullPolicy};
-use swarm_core::warning::WarningCode;
+use swarm_model::model::{LABEL_IMAGE, PullPolicy};
+use swarm_model::warning::WarningCode;
 
 const KIND: &str = "images";
 

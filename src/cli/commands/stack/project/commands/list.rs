@@ -15,7 +15,7 @@ use crate::output::warnings::show_all;
 use clap::Args;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
-use swarm_core::model::LABEL_NAMESPACE;
+use swarm_model::model::LABEL_NAMESPACE;
 
 const CONTAINERS: Table = Table {
     headers: &[

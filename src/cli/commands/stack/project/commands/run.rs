@@ -12,12 +12,11 @@ use crate::commands::service::one_off::{self, CommandOptions};
 use crate::commands::service::options::CONTAINER;
 use crate::error::{CliError, Result};
 use crate::json::text;
-use crate::output::warnings::show;
-use crate::output::warnings::warn;
+use crate::output::warnings::{show, warn};
 use clap::Args;
 use serde_json::Value;
 use std::collections::BTreeSet;
-use swarm_core::warning::WarningCode;
+use swarm_model::warning::WarningCode;
 
 #[derive(Debug, Args)]
 pub struct RunArgs {

@@ -10,7 +10,7 @@ use crate::error::{CliError, Result};
 use crate::json::{list, text};
 use serde_json::Value;
 use std::collections::BTreeSet;
-use swarm_core::model::{LABEL_NAMESPACE, LABEL_ONE_OFF};
+use swarm_model::model::{LABEL_NAMESPACE, LABEL_ONE_OFF};
 
 pub struct Services {
     pub client: Client,

@@ -17,7 +17,7 @@ use clap::Args;
 use compose::{Stack, StackService};
 use serde_json::Value;
 use std::time::Duration;
-use swarm_core::model::ServiceMode;
+use swarm_model::model::ServiceMode;
 
 /// For the last lines of the containers that have exited.
 const LOG_DELAY: Duration = Duration::from_secs(1);

@@ -10,7 +10,7 @@ use crate::units::human_size;
 use compose::LocalMount;
 use sha2::{Digest as _, Sha256};
 use std::path::PathBuf;
-use swarm_core::warning::{Warning, WarningCode};
+use swarm_model::warning::{Warning, WarningCode};
 
 pub(super) struct Packing<'a> {
     pub checkout: &'a Checkout,

@@ -13,10 +13,10 @@ use crate::json::{int, list, text};
 use crate::output::escape;
 use compose::Stack;
 use std::collections::{BTreeMap, BTreeSet};
-use swarm_core::ServiceId;
-use swarm_core::backup::coverage::volumes_in_slot;
-use swarm_core::model::{LABEL_PROJECT_PATH, MountSource, Service, clean_path, is_docker_socket};
-use swarm_core::warning::WarningCode;
+use swarm_model::ServiceId;
+use swarm_model::model::{LABEL_PROJECT_PATH, MountSource, Service, clean_path, is_docker_socket};
+use swarm_model::spec::volumes_in_slot;
+use swarm_model::warning::WarningCode;
 
 /// Stays free on a node, so that the application can start.
 const RESERVE_BYTES: u64 = 256 << 20;
@@ -87,7 +87,7 @@ impl Move<'_> {
         let mut volumes = Vec::new();
         for (host, client) in self.docker.hosts.iter().enumerate() {
             for volume in list(&client.get("/volumes").await?, "/Volumes") {
-                let is_own = [super::docker::LABEL_PROJECT, swarm_core::model::LABEL_NAMESPACE]
+                let is_own = [super::docker::LABEL_PROJECT, swarm_model::model::LABEL_NAMESPACE]
                     .iter()
                     .any(|it| volume["Labels"][it] == self.docker.project);
                 volumes.push((Source { host, name: text(volume, "/Name").to_owned(), is_volume: true }, is_own));

@@ -17,7 +17,7 @@ use serde_json::json;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
-use swarm_core::warning::WarningCode;
+use swarm_model::warning::WarningCode;
 
 const LABEL_READER: &str = "swarm.move-reader";
 const ROOT: &str = "/swarm-move";
@@ -51,7 +51,7 @@ impl Docker {
             let covers = object(&config, "/Config/Volumes")
                 .into_iter()
                 .flatten()
-                .map(|(path, _)| json!({ "Type": "tmpfs", "Target": swarm_core::model::clean_path(path) }));
+                .map(|(path, _)| json!({ "Type": "tmpfs", "Target": swarm_model::model::clean_path(path) }));
             let host_config = json!({ "NetworkMode": "none", "Mounts": Vec::from_iter(covers.chain([mount])) });
             let request = json!({ "Image": image, "Entrypoint": [ROOT], "Labels": { LABEL_READER: self.project }, "HostConfig": host_config });
             let id = text(&client.post("/containers/create", &[], Some(&request)).await?, "/Id").to_owned();

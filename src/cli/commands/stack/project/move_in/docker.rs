@@ -10,7 +10,7 @@ use crate::output::logs::{Output, Reader};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
-use swarm_core::model::{LABEL_NAMESPACE, clean_path};
+use swarm_model::model::{LABEL_NAMESPACE, clean_path};
 
 pub const LABEL_PROJECT: &str = "com.docker.compose.project";
 const OUTPUT_BYTES_MAX: usize = 1 << 20;

@@ -13,7 +13,7 @@ use sha2::{Digest as _, Sha256};
 use std::collections::BTreeMap;
 use std::io::{self, Read, Seek as _};
 use std::path::PathBuf;
-use swarm_core::warning::{Warning, WarningCode};
+use swarm_model::warning::{Warning, WarningCode};
 use tokio_util::io::{StreamReader, SyncIoBridge};
 
 /// Of Docker's archive, which also has all that the application has written there.

@@ -4,11 +4,10 @@
 use super::docker::{Container, Mounted, Source};
 use compose::{Stack, StackService, compose_service_name};
 use std::collections::{BTreeMap, BTreeSet};
-use swarm_core::ServiceId;
-use swarm_core::backup::coverage::volumes_in_slot;
-use swarm_core::model::{MountSource, Service, clean_path, is_docker_socket};
-use swarm_core::spec::host_path;
-use swarm_core::warning::{Warning, WarningCode};
+use swarm_model::ServiceId;
+use swarm_model::model::{MountSource, Service, clean_path, is_docker_socket};
+use swarm_model::spec::{host_path, volumes_in_slot};
+use swarm_model::warning::{Warning, WarningCode};
 
 /// More than this outside a container's mounts is worth a warning.
 const LAYER_BYTES_MAX: i64 = 1 << 20;

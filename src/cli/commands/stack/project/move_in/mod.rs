@@ -36,8 +36,8 @@ use journal::{Journal, Phase, Stage, Store};
 use matching::Matched;
 use std::collections::BTreeSet;
 use supplies::Contents;
-use swarm_core::model::ServiceMode;
-use swarm_core::warning::WarningCode;
+use swarm_model::model::ServiceMode;
+use swarm_model::warning::WarningCode;
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Moving in from Docker")]

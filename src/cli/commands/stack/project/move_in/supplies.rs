@@ -14,9 +14,9 @@ use base64::engine::general_purpose::STANDARD;
 use compose::Stack;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
-use swarm_core::Sensitive;
-use swarm_core::model::{ConfigSpec, LABEL_NAMESPACE, Labels, SecretSpec};
-use swarm_core::warning::WarningCode;
+use swarm_model::Sensitive;
+use swarm_model::model::{ConfigSpec, LABEL_NAMESPACE, Labels, SecretSpec};
+use swarm_model::warning::WarningCode;
 
 /// The `driver-type` in Docker's `DriverStatus`.
 const CONTAINERD_STORE: &str = "io.containerd.snapshotter.v1";

@@ -12,7 +12,7 @@ use crate::error::{CliError, Result};
 use crate::output::prompt;
 use crate::output::table::write_out;
 use crate::output::warnings::warn;
-use swarm_core::warning::WarningCode;
+use swarm_model::warning::WarningCode;
 
 const OLDER_DATA: &str =
     "Docker has the data as it was before the move. What was written since stays in the cluster's volumes.";

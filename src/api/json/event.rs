@@ -1,7 +1,7 @@
 //! One event, and what of the cluster's changes is one.
 
 use crate::json::{Fields, role_name, state_name, strings, update_state};
-use crate::records::LocalEvent;
+use api_types::records::LocalEvent;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use swarm_core::WallTime;

@@ -1,0 +1,4 @@
+//! Decisions that a host makes alone.
+
+pub mod connections;
+pub mod standalone;

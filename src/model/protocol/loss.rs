@@ -1,0 +1,55 @@
+//! The forecast of what the loss of a host would mean.
+
+use serde::{Deserialize, Serialize};
+
+/// The worst first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Outcome {
+    NoQuorum,
+    DataLost,
+    Down,
+    CutOff,
+    Unknown,
+    Degraded,
+    Restarts,
+    Survives,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Kind {
+    Cluster,
+    Node,
+    Service,
+    Volume,
+    Directory,
+}
+
+impl Kind {
+    pub fn effect(self, name: &str, outcome: Outcome, message: impl Into<String>, remedy: impl Into<String>) -> Effect {
+        Effect { outcome, kind: self, name: name.to_owned(), message: message.into(), remedy: remedy.into() }
+    }
+}
+
+/// What happens to one object.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Effect {
+    pub outcome: Outcome,
+    pub kind: Kind,
+    pub name: String,
+    pub message: String,
+    /// What to do beforehand. Empty if nothing is needed.
+    pub remedy: String,
+}
+
+/// An item of the response to `GET /loss-plan`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Forecast {
+    #[serde(rename = "NodeID")]
+    pub node_id: String,
+    pub node: String,
+    pub effects: Vec<Effect>,
+}

@@ -1,0 +1,14 @@
+//! What the managers exchange with nodes and clients. Each module is named after the part of `swarm-core` that uses it.
+
+pub mod autoscale;
+pub mod certificate;
+pub mod dispatch;
+pub mod distribution;
+pub mod hazard;
+pub mod image;
+pub mod loss;
+pub mod maintenance;
+pub mod restore;
+pub mod runbook;
+pub mod standby;
+pub mod volume_move;
