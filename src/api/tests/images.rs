@@ -4,6 +4,8 @@ use super::client::World;
 use super::fake::image;
 use axum::http::StatusCode;
 use serde_json::{Value, json};
+use swarm_core::model::{BackupTarget, TargetAccess};
+use swarm_core::store::Change;
 
 /// Three images: one with two names, an older one with a label of its own, and one without a name.
 fn world() -> World {
@@ -73,6 +75,16 @@ async fn pruning_takes_nameless_images_or_all_that_the_filters_choose() {
     let all = json!({ "dangling": ["false"], "until": ["2021-01-01T00:00:00Z"] });
     world.post(&prune(all), Value::Null).await;
     assert_eq!(listed(&world, json!({})).await, ["web:1 host:5000/web:1"]);
+}
+
+#[tokio::test]
+async fn pruning_spares_the_image_that_backups_run() {
+    let world = World::manager();
+    let access = TargetAccess { address: "/backups".into(), image: "restic:own".into(), ..TargetAccess::default() };
+    world.cluster.apply(vec![Change::Create(BackupTarget::new("disk", access).into())]);
+    *world.local.images.lock().unwrap() = vec![image("restic:own"), image("restic:old")];
+    world.post(&format!("/images/prune?filters={}", encoded(json!({ "dangling": ["false"] }))), Value::Null).await;
+    assert_eq!(listed(&world, json!({})).await, ["restic:own"]);
 }
 
 #[tokio::test]

@@ -11,6 +11,7 @@ use axum::http::StatusCode;
 use serde_json::{Value, json};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use swarm_core::image::{Named, collect};
 
 const LISTED: [&str; 7] = ["before", "dangling", "label", "label!", "reference", "since", "until"];
 const PRUNED: [&str; 4] = ["dangling", "label", "label!", "until"];
@@ -115,7 +116,12 @@ pub async fn prune(call: Call) -> Outcome {
         let labels = labels(image);
         age.holds(image) && filters.labels("label", &labels) && filters.no_labels("label!", &labels)
     });
-    let chosen: BTreeSet<String> = chosen.map(|image| image.id).collect();
+    // No container uses restic's image between two backups. Only a manager knows its name.
+    let view = call.ports.cluster.known().unwrap_or_default();
+    let helpers = Named::only(&view, collect::helpers(&view));
+    let is_helper =
+        |image: &ImageRecord| helpers.has_image(&image.id, &[&image.repo_tags[..], &image.repo_digests].concat());
+    let chosen: BTreeSet<String> = chosen.filter(|image| !is_helper(image)).map(|image| image.id).collect();
     let (removed, reclaimed) = call.ports.local.prune_images(all, chosen).await?;
     ok(json!({ "ImagesDeleted": write_removed(removed), "SpaceReclaimed": reclaimed }))
 }

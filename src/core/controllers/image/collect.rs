@@ -14,6 +14,13 @@ use crate::store::View;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+/// The images of restic and lego. Any node may have to run them, and one that cannot pull has only the copy that was
+/// loaded on it.
+pub fn helpers(view: &View) -> impl Iterator<Item = &str> {
+    let lego = view.cluster().map(|cluster| cluster.spec.acme.dns.image());
+    view.backup_targets().map(|target| target.access.image()).chain(lego)
+}
+
 /// The rules, for one state of the store and the reports of the nodes that responded.
 #[derive(Debug)]
 pub struct Collector<'a> {
@@ -37,10 +44,7 @@ impl<'a> Collector<'a> {
                 copies.entry(&image.id).or_default().insert(*node, image);
             }
         }
-        // Any node may have to run restic or lego, and one that cannot pull has only the copy that was loaded on it.
-        let lego = view.cluster().map(|cluster| cluster.spec.acme.dns.image());
-        let helpers = view.backup_targets().map(|target| target.access.image()).chain(lego);
-        Self { named: Named::in_view_and(view, helpers), holders, copies, reports }
+        Self { named: Named::in_view_and(view, helpers(view)), holders, copies, reports }
     }
 
     /// What `node` may remove of the images that were idle for `min_age`, least recently used first.

@@ -95,8 +95,14 @@ impl<'a> Named<'a> {
             all.extend(task.spec.container.images().map(String::as_str));
             all.extend(task.pull.as_ref().map(|pull| pull.image.as_str()));
         }
+        all.extend(others);
+        Self::only(view, all)
+    }
+
+    /// These references alone.
+    pub fn only(view: &'a View, references: impl IntoIterator<Item = &'a str>) -> Self {
         let mut named = Self::default();
-        for reference in all.into_iter().chain(others) {
+        for reference in references {
             let parts = Parts::of(reference);
             named.references.insert(parts);
             named.id_prefixes.extend(id_prefix(reference));
