@@ -33,6 +33,7 @@ mod failover;
 mod firewall;
 mod full_host;
 mod harness;
+mod hung_mount;
 mod image_policy;
 mod images;
 mod keys;

@@ -5,6 +5,7 @@
 
 mod announce;
 mod api_socket;
+mod bind;
 mod cni;
 mod contents;
 mod drain;
@@ -200,6 +201,11 @@ fn exited(exit: Exit) -> Exited {
 impl Engine for LocalEngine {
     fn log_fault(&self) -> Option<String> {
         crate::shipping::JournalLimit::detected().map(|limit| format!("{limit}: {}", limit.remedy()))
+    }
+
+    fn await_host_paths(&self, task: Arc<Task>, progress: Progress) -> BoxFuture<'static, Result<(), EngineError>> {
+        let volumes = self.volumes.clone();
+        Box::pin(async move { bind::await_sources(&volumes, &task, &progress).await })
     }
 
     fn fetch(&self, task: Arc<Task>, progress: Progress) -> BoxFuture<'static, Result<(), EngineError>> {

@@ -194,41 +194,8 @@ async fn one(place: &Place<'_>, mount: &TaskMount) -> Result<Mount, EngineError>
     let target = PathBuf::from(&path);
     match &mount.source {
         MountSource::Bind { path: source, propagation, create } => {
-            let source = place.volumes.instead_of_docker(Path::new(source));
-            let api = place.own_api.instead_of(&source);
-            if let Some(kind) = api.map_err(|error| EngineError(format!("cannot mount the API socket: {error}")))? {
-                return Ok(Mount { target, kind, read_only: mount.read_only });
-            }
-            runtime::absent::check(&source).map_err(EngineError)?;
-            // Docker's services and containers keep Docker's behaviour.
-            let task = place.task;
-            let service = (task.compose.is_some() && task.spec.one_off.is_none()).then(|| task.service.to_string());
-            if let Some(service) = &service {
-                place.volumes.check_host_path(&source, service).await.map_err(|error| line(&error))?;
-            }
-            if *create && !source.exists() {
-                std::fs::create_dir_all(&source).map_err(|error| line(&error))?;
-            }
-            if !source.exists() {
-                return Err(EngineError(format!(
-                    "invalid mount: bind source path does not exist: {}",
-                    source.display()
-                )));
-            }
-            // A full disk must not keep a service from starting.
-            if let Some(service) = service.filter(|_| source.is_dir())
-                && let Err(error) = place.volumes.note_host_path(&source, &service).await
-            {
-                tracing::warn!(path = %source.display(), error = %line(&error), "failed to note the use of a host path");
-            }
-            let propagation = match propagation.as_str() {
-                "" => default_propagation(&source, place.rootfs),
-                "rprivate" | "private" => Propagation::Rprivate,
-                "rslave" | "slave" => Propagation::Rslave,
-                "rshared" | "shared" => Propagation::Rshared,
-                other => return Err(EngineError(format!("invalid mount: unknown propagation {other}"))),
-            };
-            Ok(Mount { target, kind: MountKind::Bind { source, propagation }, read_only: mount.read_only })
+            let kind = super::bind::mount(place, Path::new(source), propagation, *create).await?;
+            Ok(Mount { target, kind, read_only: mount.read_only })
         }
         MountSource::Tmpfs { size_bytes, mode, options } => {
             let size = (*size_bytes > 0).then_some(*size_bytes);
@@ -245,15 +212,6 @@ async fn one(place: &Place<'_>, mount: &TaskMount) -> Result<Mount, EngineError>
             let volume = Volume { name, labels, options, subpath, copy, read_only: mount.read_only };
             volume.mount(place, &path).await
         }
-    }
-}
-
-/// A bind mount that contains the containers' root file systems follows the host, as in Docker. A private one would miss
-/// later mounts, and keep those of removed containers in use.
-fn default_propagation(source: &Path, rootfs: &Path) -> Propagation {
-    match (source.canonicalize(), rootfs.canonicalize()) {
-        (Ok(source), Ok(rootfs)) if rootfs.starts_with(&source) => Propagation::Rslave,
-        _ => Propagation::Rprivate,
     }
 }
 

@@ -144,6 +144,11 @@ pub trait Engine: Send + Sync + 'static {
     /// Has the task's image here, however long its registry takes. When it is given up it ends soon, with an error.
     fn fetch(&self, task: Arc<Task>, progress: Progress) -> BoxFuture<'static, Result<(), EngineError>>;
 
+    /// Waits until the file systems of the task's bind mounts respond. When it is given up it ends soon, with an error.
+    fn await_host_paths(&self, _task: Arc<Task>, _progress: Progress) -> BoxFuture<'static, Result<(), EngineError>> {
+        Box::pin(std::future::ready(Ok(())))
+    }
+
     /// Volumes, network and container over a fetched image. What a failure leaves behind is removed by `clean`.
     fn prepare(&self, task: Arc<Task>, contents: Contents) -> BoxFuture<'static, Result<Prepared, EngineError>>;
 

@@ -532,9 +532,14 @@ impl Shell {
                 // It may have run here before.
                 engine.keep_log(task.clone()).await;
             }
-            // No turn is held meanwhile: a registry that does not answer is nothing to tasks whose image is here.
+            // No turn is held meanwhile, so a registry or a file system that does not respond delays no other task.
             let (words, telling) = tell_progress(id, observations.clone());
-            let fetched = fetch(&*engine, &task, Progress { words, given_up: given_up.clone() }).await;
+            let fetched = async {
+                let progress = Progress { words, given_up: given_up.clone() };
+                fetch(&*engine, &task, progress.clone()).await?;
+                engine.await_host_paths(task.clone(), progress).await
+            };
+            let fetched = fetched.await;
             let _ = telling.await;
             let result = match fetched {
                 Ok(()) => match given_up.run_until_cancelled(operations.acquire(task.service, false)).await {

@@ -28,11 +28,37 @@ struct Use {
 }
 
 impl Volumes {
+    /// Runs `work` on a path that a user has named. Its file system may hang for good, as NFS does without its server.
+    ///
+    /// So `work` gets a thread that neither other work nor the daemon's exit waits for. Calls for one path take turns, so a
+    /// path that hangs holds one thread however often it is tried.
+    pub async fn at_host_path<T: Send + 'static>(
+        &self,
+        path: &Path,
+        work: impl FnOnce(&Path) -> T + Send + 'static,
+    ) -> io::Result<T> {
+        let turn = self.turn(&self.host_path_record(path).to_string_lossy()).lock_owned().await;
+        let path = path.to_owned();
+        let (done, result) = tokio::sync::oneshot::channel();
+        std::thread::Builder::new().name("host-path".to_owned()).spawn(move || {
+            let _turn = turn;
+            drop(done.send(work(&path)));
+        })?;
+        result.await.map_err(io::Error::other)
+    }
+
+    /// Returns when the path's file system responds, even if with an error.
+    pub async fn await_host_path(&self, path: &Path) -> io::Result<()> {
+        // NFS answers `stat` from a cache, but sends `statfs` to the server.
+        self.at_host_path(path, statfs).await.map(drop)
+    }
+
     /// Fails if the service has used this path here, and its data is gone. Call it before the path is created.
     pub async fn check_host_path(&self, path: &Path, service: &str) -> Result<()> {
         let record = self.host_path_record(path);
-        let (path, service) = (path.to_owned(), service.to_owned());
-        let checked = super::blocking(&self.dir, move |_| {
+        let service = service.to_owned();
+        let checked = self.at_host_path(path, move |path| {
+            let path = path.to_owned();
             let Some(earlier) = read(&record)?.into_iter().find(|earlier| earlier.service == service) else {
                 return Ok(Ok(()));
             };
@@ -46,21 +72,23 @@ impl Volumes {
                 false => Ok(()),
             })
         });
-        checked.await.map_err(failed("check a host path against its record in", &self.dir.join(HOST_PATHS)))?
+        checked
+            .await
+            .flatten()
+            .map_err(failed("check a host path against its record in", &self.dir.join(HOST_PATHS)))?
     }
 
     /// Notes that the service uses this path, which exists.
     pub async fn note_host_path(&self, path: &Path, service: &str) -> Result<()> {
         let record = self.host_path_record(path);
-        // Not the lock of all volumes, because the path may be on a file system that hangs.
-        let turn = self.turn(&record.to_string_lossy()).lock_owned().await;
-        let (path, service) = (path.to_owned(), service.to_owned());
-        let noted = super::blocking(&record, move |record| {
-            let _turn = turn;
-            if path.starts_with(TEMPORARY) || statfs(&path)?.filesystem_type() == TMPFS_MAGIC {
+        let service = service.to_owned();
+        let file = record.clone();
+        let noted = self.at_host_path(path, move |path| {
+            let record = file.as_path();
+            if path.starts_with(TEMPORARY) || statfs(path)?.filesystem_type() == TMPFS_MAGIC {
                 return Ok(());
             }
-            let new = Use { service, mount_point: mount_point(&path)? };
+            let new = Use { service, mount_point: mount_point(path)? };
             let mut uses = read(record)?;
             if uses.contains(&new) {
                 return Ok(());
@@ -78,7 +106,7 @@ impl Volumes {
                 Fsync::FileAndDirectory,
             )
         });
-        noted.await.map_err(failed("write", &record))
+        noted.await.flatten().map_err(failed("write", &record))
     }
 
     fn host_path_record(&self, path: &Path) -> PathBuf {
@@ -105,6 +133,7 @@ fn mount_point(path: &Path) -> io::Result<PathBuf> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use futures_util::FutureExt as _;
 
     /// Paths in `/tmp` are not remembered.
     async fn host() -> (tempfile::TempDir, Volumes, PathBuf) {
@@ -135,6 +164,20 @@ mod tests {
         assert!(matches!(volumes.check_host_path(&photos, "app").await, Err(VolumeError::HostPathUnmounted { .. })));
         fs::write(photos.join("copied"), "").unwrap();
         volumes.check_host_path(&photos, "app").await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn a_path_that_hangs_holds_one_thread_and_delays_no_other_path() {
+        let (_dir, volumes, photos) = host().await;
+        let (release, hang) = std::sync::mpsc::channel::<()>();
+        // The caller gives up, and the thread goes on.
+        assert!(volumes.at_host_path(&photos, move |_| hang.recv()).now_or_never().is_none());
+        let mut next = Box::pin(volumes.await_host_path(&photos));
+        assert!((&mut next).now_or_never().is_none());
+        volumes.await_host_path(Path::new("/absent")).await.unwrap();
+        assert!((&mut next).now_or_never().is_none());
+        drop(release);
+        next.await.unwrap();
     }
 
     #[tokio::test]

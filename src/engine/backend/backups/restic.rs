@@ -22,6 +22,8 @@ use swarm_core::model::{Retention, TargetAccess};
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
+/// Enough for a disk to spin up, or for an automount.
+const DIRECTORY_TIMEOUT: Duration = Duration::from_secs(30);
 /// The first that has `--retry-lock`, `restore --sparse` and the exit codes below.
 const VERSION_MIN: (u32, u32) = (0, 17);
 const NO_REPOSITORY: i32 = 10;
@@ -144,10 +146,26 @@ fn read_snapshots(listed: &Value) -> Result<Vec<Snapshot>, Failure> {
     Ok(all)
 }
 
+/// Fails if the directory's file system hangs, since restic could then not even be started.
+async fn has_directory(backups: &BoundBackups, directory: &str) -> Result<bool, Failure> {
+    let (volumes, path) = (&backups.engine.volumes, Path::new(directory));
+    let found = async {
+        volumes.await_host_path(path).await?;
+        volumes.at_host_path(path, Path::is_dir).await
+    };
+    let hangs = |_| {
+        Failure::Internal(format!("the file system of {directory} does not respond on this node; check its server"))
+    };
+    tokio::time::timeout(DIRECTORY_TIMEOUT, found)
+        .await
+        .map_err(hangs)?
+        .map_err(|error| crate::backend::internal(&error))
+}
+
 impl<'a> Restic<'a> {
     pub async fn new(backups: &'a BoundBackups, location: Location) -> Result<Self, Failure> {
         let access = &location.access;
-        if access.is_directory() && !Path::new(&access.address).is_dir() {
+        if access.is_directory() && !has_directory(backups, &access.address).await? {
             let message = format!("directory {} does not exist on this node; mount it on every node", access.address);
             return Err(Failure::Invalid(message));
         }
