@@ -20,14 +20,15 @@ pub fn read() -> Result<Option<(PathBuf, Value)>> {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(CliError::file("read", &path, &error)),
     };
-    let config = parse(&bytes)
-        .map_err(|error| CliError::usage(format!("{} is not a valid Docker config file: {error}", path.display())))?;
+    let invalid = |why: String| CliError::usage(format!("{} is not a valid Docker config file: {why}", path.display()));
+    // Not lossy, because a login writes the file back.
+    let text = swarm_model::text::decode(&bytes).map_err(|error| invalid(error.to_string()))?;
+    let config = parse(&text).map_err(|error| invalid(error.to_string()))?;
     Ok(Some((path, config)))
 }
 
 /// An empty file is an empty configuration. The keys about credentials match in any letter case, as in Docker.
-fn parse(bytes: &[u8]) -> serde_json::Result<Value> {
-    let text = swarm_model::text::decode_lossy(bytes);
+fn parse(text: &str) -> serde_json::Result<Value> {
     let text = text.trim();
     let mut config: Value = serde_json::from_str(if text.is_empty() { "{}" } else { text })?;
     respell(&mut config, &["auths", "credsStore", "credHelpers"]);
@@ -138,10 +139,9 @@ mod tests {
 
     #[test]
     fn credentials_are_read_in_any_letter_case() {
-        let config =
-            parse("\u{feff}{\"Auths\": {\"Reg\": {\"AUTH\": \"x\"}}, \"credsstore\": \"pass\"}\r\n".as_bytes()).ok();
+        let config = parse("{\"Auths\": {\"Reg\": {\"AUTH\": \"x\"}}, \"credsstore\": \"pass\"}\r\n").ok();
         assert_eq!(config, Some(json!({ "auths": { "Reg": { "auth": "x" } }, "credsStore": "pass" })));
-        assert_eq!(parse(b"\n").ok(), Some(json!({})));
+        assert_eq!(parse("\n").ok(), Some(json!({})));
     }
 
     #[test]

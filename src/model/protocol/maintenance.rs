@@ -4,7 +4,7 @@ use crate::model::{MaintenanceAction, MaintenanceRun, StepResult};
 use crate::store::View;
 use std::time::Duration;
 
-/// Default of [`MaintenanceSpec::timeout`](crate::model::MaintenanceSpec::timeout): enough for a package upgrade and the reboot of a slow server.
+/// Default of [`crate::model::MaintenanceSpec::timeout`]: enough for a package upgrade and the reboot of a slow server.
 pub const TIMEOUT_DEFAULT: Duration = Duration::from_secs(30 * 60);
 
 /// What a node is to do.
