@@ -1,7 +1,7 @@
 //! What the daemon remembers of its containers, so that a listing parses no file and asks no shim.
 //!
 //! The files and the shims remain the truth. A specification is checked against its file at each use, and a process is
-//! remembered only while a connection to its shim waits for its end.
+//! remembered only from its start until the connection that waits for its end is closed.
 
 use super::{Containers, DAMAGED, Error, Result, Status, check_id, io_error};
 use crate::shim::protocol::SPEC_FILE;
@@ -36,6 +36,8 @@ struct Entries {
     revision: u64,
     specs: HashMap<String, Arc<StoredSpec>>,
     started: HashMap<String, Weak<Started>>,
+    /// Keeps the entries of `started` from a start until the wait for the end begins.
+    unawaited: HashMap<String, Arc<Started>>,
     silent: HashSet<String>,
 }
 
@@ -59,6 +61,18 @@ impl Cache {
         started
     }
 
+    /// As [`Self::watch`], until [`Self::take_unawaited`]. It does nothing if a wait has begun already.
+    pub fn watch_until_awaited(&self, id: &str) {
+        let started = self.watch(id);
+        if Arc::strong_count(&started) == 1 {
+            self.lock().unawaited.insert(id.to_owned(), started);
+        }
+    }
+
+    pub fn take_unawaited(&self, id: &str) -> Option<Arc<Started>> {
+        self.lock().unawaited.remove(id)
+    }
+
     pub fn started(&self, id: &str) -> Option<Arc<Started>> {
         self.lock().started.get(id)?.upgrade()
     }
@@ -75,6 +89,7 @@ impl Cache {
     /// Before the record of its exit is removed.
     pub fn forget_run(&self, id: &str) {
         self.lock().started.remove(id);
+        self.take_unawaited(id);
         self.set_silent(id, false);
     }
 }

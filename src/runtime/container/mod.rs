@@ -316,7 +316,12 @@ impl Containers {
         match self.ask(id, &Request::Start).await? {
             Response::Failed { code: 0, message } => Err(Error::Refused { id: id.to_owned(), message }),
             Response::Failed { code, message } => Err(Error::Start { id: id.to_owned(), code, message }),
-            Response::Done | Response::State { .. } | Response::Running { .. } | Response::Exited { .. } => Ok(()),
+            Response::Done | Response::State { .. } | Response::Running { .. } | Response::Exited { .. } => {
+                // The shim may hang before anything else asks it. If this fails, the next look asks again.
+                self.inner.cache.watch_until_awaited(id);
+                let _ = self.ping(id).await;
+                Ok(())
+            }
         }
     }
 
@@ -388,6 +393,7 @@ impl Containers {
     /// Waits for the end. At once for a container that has ended. On an error it may still run; with
     /// [`Error::NotFound`] its shim is gone, and nobody else will see to it: see [`Self::put_down`].
     pub async fn wait(&self, id: &str) -> Result<Exit> {
+        let _since_start = self.inner.cache.take_unawaited(id);
         if let Some(exit) = self.exit(id)? {
             return Ok(exit);
         }

@@ -146,6 +146,19 @@ async fn a_container_that_is_put_down_runs_no_more_whatever_its_shim_does() {
 }
 
 #[tokio::test]
+async fn a_container_is_shown_although_its_shim_hangs_before_the_first_look() {
+    let host = Host::new().await;
+    host.run("a", &host.spec(&["sleep", "999"])).await;
+    let text = std::fs::read_to_string(host.dir.path().join("run/a/shim.pid")).expect("shim.pid");
+    let shim: i32 = text.split_whitespace().next().and_then(|text| text.parse().ok()).expect("a number");
+    nix::sys::signal::kill(nix::unistd::Pid::from_raw(shim), nix::sys::signal::SIGSTOP).expect("stop");
+    let shown = host.containers.known_status("a").await;
+    host.containers.put_down("a").await.expect("put down");
+    assert!(matches!(shown, Ok(Status::Running { .. })), "{shown:?}");
+    assert!(matches!(host.containers.known_status("a").await, Ok(Status::Exited(_))));
+}
+
+#[tokio::test]
 async fn a_record_that_was_not_written_to_its_end_is_none() {
     let host = Host::new().await;
     host.run("a", &host.shell("exit 3")).await;
