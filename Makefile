@@ -49,8 +49,8 @@ FUZZ_SECONDS ?= 60
 SEED ?=
 DURATION ?=
 
-# The commits of the releases, oldest first, as in tests/cluster/release/mod.rs.
-RELEASES := 85e9bac 110a421 7992c45 7be6b3da
+# The commit of the last release, as in tests/cluster/release/mod.rs.
+LAST_RELEASE := 7be6b3da
 # $(call ignored,PROFILE): runs the ignored tests that a profile of .config/nextest.toml selects.
 # scripts/check-test-plan.sh looks for these options in the commands of `make test-release`.
 ignored = $(CARGO) nextest run --locked --workspace --run-ignored only --profile $(1)
@@ -212,7 +212,7 @@ test-long: ## the long cluster tests: maintenance and upgrades under load, machi
 .PHONY: test-lifecycle
 test-lifecycle: ## take generated projects through deploys, faults and restores; SEED=n DURATION=seconds, TRAITS=, EVENTS=, BINARY=
 	scripts/setup.sh test
-	$(if $(BINARY),,scripts/build-release.sh $(lastword $(RELEASES)))
+	$(if $(BINARY),,scripts/build-release.sh $(LAST_RELEASE))
 	$(foreach name,SEED DURATION TRAITS EVENTS,SWARM_LIFECYCLE_$(name)='$($(name))') SWARM_LIFECYCLE_BINARY='$(abspath $(BINARY))' \
 	  $(call ignored,lifecycle) --no-capture
 
@@ -290,14 +290,14 @@ test-windows: ## build the Windows client, and use it under Wine against a daemo
 	client=$$(scripts/build-client.sh windows-x86_64 dev); \
 	  $(AS_ROOT) scripts/isolate.sh scripts/test-windows.sh $(or $(BINARY),target/debug/swarm) "$$client"
 
-test-upgrade: ## upgrade a cluster from each release under load, host by host and with `swarm upgrade`
+test-upgrade: ## upgrade a cluster from the last release under load, host by host and with `swarm upgrade`
 	scripts/setup.sh test test-upgrade
-	for commit in $(RELEASES); do scripts/build-release.sh $$commit; done
+	scripts/build-release.sh $(LAST_RELEASE)
 	$(call ignored,upgrade) --no-capture
 
 release-fixture: ## write the data directory and the backups of the last release, which `make test-all` opens
 	scripts/setup.sh test-quick test-upgrade
-	scripts/build-release.sh $(lastword $(RELEASES))
+	scripts/build-release.sh $(LAST_RELEASE)
 	$(call ignored,cluster) --no-capture write_the_fixture
 
 # CI=true: without PostgreSQL this fails instead of being skipped.
@@ -312,12 +312,11 @@ test-vm-kernel: ## run the runtime, overlay and single-node tests in a cgroup v2
 	scripts/setup.sh vm
 	scripts/vm-test.sh
 
-test-vm-systemd: ## install, upgrade, reboot and purge the .deb in a Debian VM; ONLY="package release" selects parts
+test-vm-systemd: ## install, upgrade, reboot and purge the .deb in a Debian VM; ONLY="package rpm" selects parts
 	scripts/setup.sh vm-systemd dist
 	mkdir -p target/vm
 	$(call with_binary,x86_64,demo) scripts/dist.sh packages "$$binary" target/vm-dist
-	release=$${SWARM_RELEASE_BINARY:-$$(scripts/build-release.sh $(firstword $(RELEASES)))}; \
-	  $(AS_ROOT) env VM_ACCEL=$(VM_ACCEL) scripts/vm-debian.sh systemd target/vm-dist "$$release" $(ONLY)
+	$(AS_ROOT) env VM_ACCEL=$(VM_ACCEL) scripts/vm-debian.sh systemd target/vm-dist $(ONLY)
 
 .PHONY: test-vm-cluster
 test-vm-cluster: $(if $(BINARY),,build-optimized) ## follow the guides on three Debian VMs: install, deploy, back up, lose hosts and recover

@@ -10,15 +10,14 @@ swarm=$prefix/bin/swarm
 # Set only by tests.
 root=${SWARM_HOOK_ROOT-}
 
-# Where the first release told users to copy its files, and the SHA-256 of its unit.
-old_binary=$root/usr/local/bin/swarm
-old_unit=$root/etc/systemd/system/swarm.service
-old_unit_sum=c7fa74ec91832fe0e0d7ba57832ed28ff1fff530272ff879d3adc0733b126d82
+local_binary=$root/usr/local/bin/swarm
+local_unit=$root/etc/systemd/system/swarm.service
+# The oldest release that can be upgraded while it runs, and its feature level, as in src/model/state/feature.rs.
+release_min=0.4.0
+level_min=4
 
 say() { printf 'swarm: %s\n' "$*" >&2; }
 systemd_runs() { [ -d "$root/run/systemd/system" ]; }
-# shellcheck disable=SC3013 # -ef is in every sh, and in POSIX since 2024
-old_binary_shadows() { [ -f "$old_binary" ] && ! [ "$old_binary" -ef "$swarm" ]; }
 
 # The link that enables the unit points to a file that has just been removed.
 enable_again() {
@@ -30,7 +29,7 @@ enable_again() {
 
 # Removes what install.sh put below another prefix, if its units would override ours.
 replace_other_prefix() {
-    for unit in "$old_unit" "$root/usr/local/lib/systemd/system/swarm.service"; do
+    for unit in "$local_unit" "$root/usr/local/lib/systemd/system/swarm.service"; do
         [ -f "$unit" ] || continue
         other=$root$(sed -n 's|^ExecStart=\(.*\)/bin/swarm daemon$|\1|p' "$unit")
         if [ "$other" = "$prefix" ] || ! grep -qsxF "${unit#"$root"}" "$other/lib/swarm/manifest"; then continue; fi
@@ -41,26 +40,19 @@ replace_other_prefix() {
     done
 }
 
-# An unmodified unit is set aside together with its binary. A modified one may hold options, so it stays in use.
-retire_first_release() {
-    if [ -f "$old_unit" ] && [ "$(sha256sum < "$old_unit")" = "$old_unit_sum  -" ] &&
-        ! grep -Eqs '^[[:space:]]*(Exec|EnvironmentFile|Environment.*SWARM_)' "$old_unit".d/*.conf; then
-        mv "$old_unit" "$old_unit.old"
-        say "renamed $old_unit to swarm.service.old"
-        enable_again
-        if old_binary_shadows; then
-            mv "$old_binary" "$old_binary.old"
-            say "renamed $old_binary to swarm.old; in shells that are already open, run: hash -r"
-        fi
+warn_of_overrides() {
+    if [ -f "$local_unit" ] && ! grep -q swarm-containers.service "$local_unit"; then
+        say "WARNING: $local_unit overrides the installed unit. Move its options to /etc/swarm/daemon.json, and delete it"
     fi
-    if [ -f "$old_unit" ] && ! grep -q swarm-containers.service "$old_unit"; then
-        say "WARNING: $old_unit overrides the installed unit. Move the options in it and in its drop-ins"
-        say "to /etc/swarm/daemon.json, delete those files, and run:"
-        if old_binary_shadows; then say "  rm $old_binary"; fi
-        say "  systemctl daemon-reload && systemctl reenable swarm && systemctl restart swarm"
-    elif old_binary_shadows; then
-        say "WARNING: $old_binary hides $swarm; remove it"
-    fi
+    # shellcheck disable=SC3013 # -ef is in every sh, and in POSIX since 2024
+    if [ -f "$local_binary" ] && ! [ "$local_binary" -ef "$swarm" ]; then say "WARNING: $local_binary hides $swarm; remove it"; fi
+}
+
+# Releases before feature level 4 report no level. A daemon that does not respond is not known to be too old.
+runs_too_old_release() {
+    level=$(timeout 10 "$swarm" -H "unix://$root/run/swarm/swarm.sock" version \
+        --format '{{range .Server.Components}}{{with index .Details "FeatureLevel"}}{{.}}{{end}}{{end}}' 2>/dev/null) || return 1
+    [ "${level:-0}" -lt "$level_min" ]
 }
 
 installed() {
@@ -69,11 +61,16 @@ installed() {
     fi
     mkdir -p "$root/etc/swarm"
     replace_other_prefix
-    retire_first_release
+    warn_of_overrides
     systemd_runs || return 0
     systemctl daemon-reload
     if ! "$swarm" daemon --validate >/dev/null; then
         say "WARNING: the daemon was not restarted. Correct the configuration, then run: systemctl restart swarm"
+        return
+    fi
+    if runs_too_old_release; then
+        say "WARNING: the daemon was not restarted, because it runs a release before $release_min. To upgrade without downtime,"
+        say "install $release_min on every host first. Otherwise install this release on every host, and then reboot them all."
         return
     fi
     # Never restart swarm-containers.service: that stops every container.

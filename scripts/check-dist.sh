@@ -81,8 +81,8 @@ grep -q '^ExecStart=/opt/swarm/bin/swarm daemon' "$DESTDIR/etc/systemd/system/sw
 say "package-hook"
 mkdir "$work/bin"
 printf '#!/bin/sh\necho "systemctl $*"\n' > "$work/bin/systemctl"; printf '#!/bin/sh\n' > "$work/bin/getent"; chmod +x "$work"/bin/*
-unit=$DESTDIR/etc/systemd/system/swarm.service old_binary=$DESTDIR/usr/local/bin/swarm
-mkdir -p "$DESTDIR/run/systemd/system" "$unit.d" "${unit%/*}/multi-user.target.wants"
+unit=$DESTDIR/etc/systemd/system/swarm.service
+mkdir -p "$DESTDIR/run/systemd/system" "${unit%/*}/multi-user.target.wants"
 # hook PATTERN: runs it as a package does on a host where swarm is enabled. Its output must match.
 hook() {
     ln -sf "$unit" "${unit%/*}/multi-user.target.wants/"
@@ -94,12 +94,25 @@ echo '{}' > "$work/daemon.json"
 hook 'enable swarm.service.*removed the installation.*try-restart swarm.service$'
 [[ $(files) != *usr/local/* && $(files) = *needrestart* ]] || die "the hook removed the wrong files: $(files)"
 
-git -C "$top" show 85e9bac:vagrant/swarm.service > "$unit"; touch "$old_binary"
-printf '[Service]\nExecStart=\nExecStart=/usr/local/bin/swarm daemon --data-dir /srv\n' > "$unit.d/options.conf"
-hook 'overrides the installed unit'
-[[ -f $unit && -f $old_binary ]] || die "the hook retired a modified installation"
-rm "$unit.d/options.conf"
-hook 'swarm.service.old.*enable swarm.service.*swarm.old.*try-restart swarm.service$'
+echo '[Service]' > "$unit"; touch "$DESTDIR/usr/local/bin/swarm"
+hook 'overrides the installed unit.*hides'
+
+# daemon DETAILS: answers as a running daemon whose version has these details.
+daemon() {
+    mkdir -p "$DESTDIR/run/swarm"; rm -f "$DESTDIR/run/swarm/swarm.sock"
+    python3 - "$DESTDIR/run/swarm/swarm.sock" "$1" <<'PYTHON' &
+import http.server, socketserver, sys
+
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self) -> None:
+        self.wfile.write(b'HTTP/1.0 200 OK\r\n\r\n{"Components": [{"Name": "swarm", "Details": %s}]}' % sys.argv[2].encode())
+
+socketserver.UnixStreamServer(sys.argv[1], Handler).serve_forever()
+PYTHON
+    until [ -S "$DESTDIR/run/swarm/swarm.sock" ]; do sleep 0.1; done
+}
+daemon '{}'; hook 'release before 0.4.0.*reboot them all.$'; kill $!
+daemon '{"FeatureLevel": "4"}'; hook 'try-restart swarm.service$'; kill $!
 
 echo '{"unknown": 1}' > "$work/daemon.json"
 hook 'was not restarted.*restart swarm$'

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs a scenario in virtual machines with Debian 13, which cannot reach any outside network.
-# usage: scripts/vm-debian.sh systemd DIST RELEASE [PART]...   DIST: output of dist.sh; RELEASE: the binary of 0.1.0
+# usage: scripts/vm-debian.sh systemd DIST [PART]...   DIST: output of dist.sh
 #        scripts/vm-debian.sh arm64 BINARY
 #        scripts/vm-debian.sh cluster DEB COMMAND...           runs COMMAND under tests/guides/world.sh
 # Needs root, to build the root file systems. They are cached in target/vm; delete them to get newer packages.
@@ -47,18 +47,16 @@ run() {
 }
 
 systemd() {
-    local dist=$1 release=$2 tests=$work/root/tests part; shift 2
+    local dist=$1 tests=$work/root/tests part; shift
     [ "$(uname -m)" = x86_64 ] || die "this scenario needs an x86_64 machine"
-    [ $# -gt 0 ] || set -- package operations release tarball rpm
-    for part; do [[ $part =~ ^(package|operations|release|tarball|rpm)$ ]] || die "unknown part '$part'; known: package operations release tarball rpm"; done
+    [ $# -gt 0 ] || set -- package operations tarball rpm
+    for part; do [[ $part =~ ^(package|operations|tarball|rpm)$ ]] || die "unknown part '$part'; known: package operations tarball rpm"; done
     bootstrap --variant=apt --include=systemd-sysv,udev,dbus,linux-image-cloud-amd64,initramfs-tools,kmod,iproute2,procps,netbase \
         --include=apparmor,firewalld,nftables,nfs-kernel-server,docker-registry,postgresql-client,curl,busybox-static,ca-certificates,rpm
     cp -al "$root" "$work/root"
     mkdir "$tests"
     cp -r "$guest"/* "$dist" "$tests/"; mv "$tests/$(basename "$dist")" "$tests/dist"
     echo "$*" > "$tests/parts"
-    strip -o "$tests/release-swarm" "$release"
-    git -C "$top" show 85e9bac:vagrant/swarm.service > "$tests/release-swarm.service"
     "$top/scripts/demo-images.sh" postgres "$top/target/tools/postgres" "$tests/postgres.tar"
     "$top/scripts/demo-images.sh" restic "$tests/restic.tar"
     # The same files under a higher version, to upgrade to.

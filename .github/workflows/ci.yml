@@ -28,7 +28,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
-          # The upgrade tests build the releases from history.
+          # The upgrade tests build the last release from history.
           fetch-depth: 0
       # scripts/setup.sh gets nextest, cosign, Traefik and the linters with it.
       - uses: mamba-org/setup-micromamba@v2

@@ -163,29 +163,6 @@ operations_rebooted() {
     purge
 }
 
-# The last release, installed as its documentation said.
-start_release() {
-    install release-swarm /usr/local/bin/swarm && cp release-swarm.service /etc/systemd/system/swarm.service &&
-        systemctl enable --now swarm && eventually swarm version && swarm init && swarm stack deploy -c stack.yml shop &&
-        swarm run -d --name old $image sh -c 'trap "exit 7" TERM; echo hello; while :; do sleep 1; done' && fill_database
-}
-
-release() {
-    step "the last release runs the database" start_release || return
-    survives "installing the package replaces its daemon" restarts_daemon dpkg -i dist/*_amd64.deb
-    step "the packaged binary runs" prints '^/usr/bin/swarm$' readlink "/proc/$(daemon_pid)/exe"
-    step "the packaged unit is in use and enabled" eval 'prints ^/usr/lib/ systemctl show -P FragmentPath swarm && systemctl is-enabled swarm'
-    step "an old container has its log" prints '^hello$' swarm logs old
-    step "it stops, and its exit status is known" eval 'swarm stop old && prints ^7$ swarm wait old'
-    reboot_into release_rebooted
-}
-
-release_rebooted() {
-    step "the database is back with its data" eventually prints '^42$' sql 'select n from kept'
-    step "the old container had shut down cleanly" shut_down_cleanly
-    purge
-}
-
 tarball() {
     local url
     url=http://127.0.0.1:8000/$(basename dist/*x86_64.tar.gz)

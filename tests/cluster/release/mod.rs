@@ -1,4 +1,5 @@
-//! Compatibility with every release: its stored data opens, its backups restore, and a running cluster upgrades to this build.
+//! Compatibility with every release: its stored data opens, its backups restore, and a running cluster of the last one
+//! upgrades to this build.
 
 mod backups;
 mod fixture;
@@ -13,7 +14,6 @@ use crate::harness::{Cluster, assert_success};
 
 #[derive(Clone, Copy)]
 struct Release {
-    /// Also in the Makefile's `RELEASES`.
     commit: &'static str,
     feature_level: u32,
 }
@@ -22,6 +22,7 @@ const V0_1: Release = Release { commit: "85e9bac", feature_level: 1 };
 const V0_2: Release = Release { commit: "110a421", feature_level: 2 };
 const V0_3: Release = Release { commit: "7992c45", feature_level: 3 };
 const V0_4: Release = Release { commit: "7be6b3da", feature_level: 4 };
+/// Also the Makefile's `LAST_RELEASE`.
 const LATEST: Release = V0_4;
 
 pub fn latest_binary() -> PathBuf {

@@ -1,4 +1,4 @@
-//! Three managers with autolock and two workers are upgraded from a release to this build, under load. No request may
+//! Three managers with autolock and two workers are upgraded from the last release to this build, under load. No request may
 //! fail and no container may restart.
 
 use std::collections::BTreeMap;
@@ -10,7 +10,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::objects::{self, PAGE, PROGRAMS};
-use super::{Release, V0_1, V0_2, V0_3, V0_4, state};
+use super::{LATEST, Release, state};
 use crate::harness::background::Background;
 use crate::harness::daemon::start_time;
 use crate::harness::http::get;
@@ -28,44 +28,14 @@ struct Requests {
 
 #[test]
 #[ignore = "needs the released binary: `make test-upgrade` runs it"]
-fn from_0_1_host_by_host() {
-    host_by_host(V0_1);
+fn the_last_release_is_upgraded_host_by_host() {
+    host_by_host(LATEST);
 }
 
 #[test]
 #[ignore = "needs the released binary: `make test-upgrade` runs it"]
-fn from_0_2_host_by_host() {
-    host_by_host(V0_2);
-}
-
-#[test]
-#[ignore = "needs the released binary: `make test-upgrade` runs it"]
-fn from_0_2_with_swarm_upgrade() {
-    with_swarm_upgrade(V0_2);
-}
-
-#[test]
-#[ignore = "needs the released binary: `make test-upgrade` runs it"]
-fn from_0_3_host_by_host() {
-    host_by_host(V0_3);
-}
-
-#[test]
-#[ignore = "needs the released binary: `make test-upgrade` runs it"]
-fn from_0_3_with_swarm_upgrade() {
-    with_swarm_upgrade(V0_3);
-}
-
-#[test]
-#[ignore = "needs the released binary: `make test-upgrade` runs it"]
-fn from_0_4_host_by_host() {
-    host_by_host(V0_4);
-}
-
-#[test]
-#[ignore = "needs the released binary: `make test-upgrade` runs it"]
-fn from_0_4_with_swarm_upgrade() {
-    with_swarm_upgrade(V0_4);
+fn the_last_release_is_upgraded_with_swarm_upgrade() {
+    with_swarm_upgrade(LATEST);
 }
 
 /// The release deploys them and backs them up. After each event, an unchanged deploy must restart nothing.
@@ -107,14 +77,14 @@ volumes: {rows: {}, uploads: {name: uploads}}
 fn what_the_last_release_allowed_blocks_no_deploy_and_shows_in_the_status() {
     let bin = tempfile::tempdir().expect("a temporary directory");
     let installed = bin.path().join("swarm");
-    std::os::unix::fs::symlink(V0_4.binary(), &installed).expect("the directory is writable");
+    std::os::unix::fs::symlink(LATEST.binary(), &installed).expect("the directory is writable");
     let cluster = Cluster::make(Cluster::name_of("unsafe"), 1, &["--swarm", installed.to_str().expect("a UTF-8 path")]);
     objects::build_image(&cluster);
-    V0_4.cli(&cluster, 1, "image load -i tiny.tar");
+    LATEST.cli(&cluster, 1, "image load -i tiny.tar");
     let file_of = |stack: &str| cluster.dir.path().join(format!("{stack}.yml")).display().to_string();
     for (stack, port) in [("shop", "5432"), ("staging", "5433")] {
         std::fs::write(file_of(stack), UNSAFE_PROJECT.replace("@PORT@", port)).expect("a writable file");
-        V0_4.cli(&cluster, 1, &format!("deploy -f {stack}.yml -p {stack}"));
+        LATEST.cli(&cluster, 1, &format!("deploy -f {stack}.yml -p {stack}"));
     }
     let processes = container_processes(&cluster);
     let deploy_unchanged = || {
@@ -168,15 +138,11 @@ fn host_by_host(release: Release) {
     let key = json!({ "UnlockKey": release.cli(cluster, 1, "unlock-key -q").trim() });
 
     install(&installed);
-    // A follower, the leader, the other follower: leaders of either version meet followers of the other.
+    // Leaders of either version meet followers and workers of the other.
     let leader = wait_for("a leader", SOON, || cluster.leader(1));
     let follower = leader % 3 + 1;
-    let mut order = [follower, leader, follower % 3 + 1, WORKERS[0], WORKERS[1]];
-    // Only an upgrade from 0.1.0 must start with the managers.
-    if release.feature_level >= 2 {
-        order.rotate_right(1);
-    }
-    for (step, host) in order.into_iter().enumerate() {
+    let order = [WORKERS[1], follower, leader, follower % 3 + 1, WORKERS[0]];
+    for host in order {
         println!("upgrading host {host}; host {:?} leads", cluster.leader(1));
         assert_eq!(daemon_binary(cluster, host), release.binary());
         cluster.stop_daemon(host);
@@ -188,9 +154,6 @@ fn host_by_host(release: Release) {
         }
         assert_eq!(daemon_binary(cluster, host), std::fs::canonicalize(SWARM).expect("this build exists"));
         scene.assert_undisturbed(host);
-        if release.feature_level == 1 {
-            new_features_wait_for(cluster, if MANAGERS.contains(&host) { host } else { leader }, &order[step + 1..]);
-        }
     }
     scene.finish();
 }
@@ -257,30 +220,11 @@ impl Scene {
             "sesame 1"
         );
         cluster.swarm(1, &["rm", "--force", "bridged", "attached"]);
-        cluster.swarm(3, &["stack", "rm", "shop"]);
-        if release.feature_level >= 2 {
-            cluster.swarm(3, &["stack", "rm", "site"]);
-        }
-        if release.feature_level >= 3 {
-            cluster.swarm(3, &["stack", "rm", "wiki"]);
-        }
-        if release.feature_level >= 4 {
-            cluster.swarm(3, &["stack", "rm", "desk"]);
+        for stack in ["shop", "site", "wiki", "desk"] {
+            cluster.swarm(3, &["stack", "rm", stack]);
         }
         wait_until("all containers exit", SOON, || processes.values().all(|(pid, _)| start_time(*pid).is_none()));
     }
-}
-
-/// While `outdated` hosts remain, a request that needs the new feature level is rejected and names exactly those.
-fn new_features_wait_for(cluster: &Cluster, upgraded: u8, outdated: &[u8]) {
-    if outdated.is_empty() {
-        return;
-    }
-    let mut names: Vec<String> = outdated.iter().map(|host| format!("{}-{host}", cluster.name)).collect();
-    names.sort();
-    let output = cluster.try_swarm(upgraded, &["volume", "move", "shop_data"]);
-    let error = String::from_utf8_lossy(&output.stderr);
-    assert!(!output.status.success() && error.contains(&format!("these nodes: {}\n", names.join(", "))), "{error}");
 }
 
 fn the_existing_volume_is_adopted_and_moves(cluster: &Cluster) {
