@@ -1001,7 +1001,7 @@ paths:
             type: object
             properties:
               Dialect: {type: string, enum: [stack, compose]}
-              CanKeep: {type: boolean, description: False until all nodes are upgraded}
+              CanKeep: {type: boolean, description: Always true}
               File: {type: string}
               Variables: {type: array, items: {type: string}, description: The names that must be set again}
               Changed: {type: boolean, description: The stack has changed since this file was deployed}

@@ -89,19 +89,14 @@ impl CliError {
         matches!(self, Self::Daemon { status: 404, .. })
     }
 
-    /// Replaces the response of an earlier release to a route that it does not have.
-    #[must_use]
-    pub fn if_unknown_route(self, message: &str, hint: &str) -> Self {
-        match self {
-            Self::Daemon { status: 404, message: found } if found == "page not found" => Self::hinted(message, hint),
-            other => other,
-        }
-    }
-
     /// What the user can do, where it is known.
     pub fn hint(&self) -> Option<String> {
         match self {
             Self::Hinted { hint, .. } => Some(hint.clone()),
+            // The API's response to a route that it does not have.
+            Self::Daemon { status: 404, message } if message == "page not found" => {
+                Some("the daemon does not have this command; compare the releases in \"swarm version\"".to_owned())
+            }
             Self::Connect { host, .. } if host.starts_with("tcp://") => Some(
                 "check that the host is up and that its daemon listens on that port, or name another with -H"
                     .to_owned(),

@@ -8,13 +8,12 @@ use swarm_model::model::*;
 use swarm_model::spec::writes_host_directory;
 use swarm_model::warning::{Warning, WarningCode};
 
-/// Applies the defaults, and attaches the backups and standbys. Returns the warnings. Managers of earlier releases cannot
-/// back up the volumes that images declare.
-pub fn complete(stack: &mut Stack, has_image_volumes: bool) -> Result<Vec<Warning>, String> {
+/// Applies the defaults, and attaches the backups and standbys. Returns the warnings.
+pub fn complete(stack: &mut Stack) -> Result<Vec<Warning>, String> {
     apply(stack);
     let mut warnings = attach_backups(stack)?;
     if let Some(backup) = stack.project_backup.take() {
-        backup.attach(&mut stack.services, has_image_volumes);
+        backup.attach(&mut stack.services, true);
     }
     let of_standbys = std::mem::take(&mut stack.standbys).attach(&mut stack.services);
     let of_standbys = of_standbys.map_err(|why| format!("x-standby: {why}"))?;

@@ -23,7 +23,7 @@ const LEADER_PAUSE: Duration = Duration::from_millis(250);
 /// Why there is no stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NoTracker {
-    /// A manager runs an older version, or is not running its manager yet.
+    /// The node that was asked has not started its manager yet.
     #[error("the managers do not track images")]
     Unsupported,
     #[error("the leader cannot be reached")]
@@ -86,8 +86,6 @@ impl TrackerClient {
                 );
                 let (stream, frame) = match opened.await {
                     Ok(opened) => opened,
-                    // The handshake fails on the unknown protocol name.
-                    Err(TransportError::NotASwarmNode { .. }) => return Err(NoTracker::Unsupported),
                     Err(TransportError::Refused { refusal: Refusal::NotServed, .. }) => {
                         error = NoTracker::Unsupported;
                         break;

@@ -135,7 +135,10 @@ pub fn description(asks: Asks, host: HostId) -> NodeDescription {
     if asks.maintenance {
         description.engine_labels.insert(swarm_core::maintenance::LABEL_COMMAND.into(), "true".into());
     }
-    if asks.old_node && host == OLD_HOST { description } else { feature::advertise(description) }
+    if asks.old_node && host == OLD_HOST {
+        description.engine_labels.insert(feature::LABEL.into(), feature::LEVEL_MIN.to_string());
+    }
+    feature::advertise(description)
 }
 
 /// Counted and named resources: most nodes have some, one kind is not on all of them.
@@ -168,7 +171,7 @@ fn cluster(asks: Asks) -> Cluster {
         removed_projects: Vec::new(),
         restores: Vec::new(),
         held: Vec::new(),
-        feature_level: if asks.volumes || asks.elected { feature::LEVEL } else { 0 },
+        feature_level: if asks.volumes || asks.elected { feature::LEVEL } else { feature::LEVEL_MIN },
     }
 }
 

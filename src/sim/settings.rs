@@ -86,7 +86,7 @@ pub struct Asks {
     pub volumes: bool,
     /// Services whose tasks stay for a while, or for good, on a node that is down.
     pub replace_after: bool,
-    /// One node runs an older binary, which keeps the cluster at feature level 1 until it is removed.
+    /// One node runs the last release, which keeps the cluster at its feature level until it is removed.
     pub old_node: bool,
     /// CA rotations.
     pub ca_rotation: bool,

@@ -64,7 +64,7 @@ pub fn service(rng: &mut StdRng, asks: Asks, view: &View, hosts: usize) -> Servi
     let fate = if mode.is_job() && rng.random_bool(0.8) { Fate::Completes } else { fate(rng, asks) };
     let container = ContainerSpec { image: fate.image(rng.random_range(1..100)), ..ContainerSpec::default() };
     let mut spec = ServiceSpec::new(name, mode, container);
-    if spec.name.ends_with(['0', '2', '4', '6', '8']) && swarm_core::feature::level(view) >= 4 {
+    if spec.name.ends_with(['0', '2', '4', '6', '8']) {
         spec.compose = Some(ComposeService { name: spec.name.clone(), ..ComposeService::default() }.into());
     }
     if asks.volumes {

@@ -228,11 +228,7 @@ impl World {
         let rng = &mut self.rng;
         let services = || view.services().filter(|service| !service.removing);
         match action {
-            Action::Label | Action::Update
-                if asks.alerts
-                    && view.cluster()?.alerting.channels.is_empty()
-                    && swarm_core::feature::level(view) >= 3 =>
-            {
+            Action::Label | Action::Update if asks.alerts && view.cluster()?.alerting.channels.is_empty() => {
                 Some(control::alerting::add_channel(
                     view,
                     Channel::new("ops", ChannelKind::Webhook, "http://localhost/"),

@@ -12,7 +12,7 @@ use swarm_model::model::*;
 use swarm_model::spec::unheeded_log_options;
 use swarm_model::store::View;
 use swarm_model::warning::{Warning, WarningCode};
-use swarm_model::{ConfigId, SecretId, feature};
+use swarm_model::{ConfigId, SecretId};
 
 type Read<T> = Result<T, ApiError>;
 
@@ -27,7 +27,7 @@ const SECCOMP: [(&str, Option<Seccomp>); 3] =
 
 /// Reads a container spec. `Privileged` and `ShmSize` are ours, beyond the API.
 pub(super) fn read_container(mut object: Object, view: &View, warnings: &mut Vec<Warning>) -> Read<ContainerSpec> {
-    let privileges = read_privileges(&mut object, view, warnings)?;
+    let privileges = read_privileges(&mut object)?;
     object.word("Isolation", &[("", ()), ("default", ())])?;
     let spec = ContainerSpec {
         image: object.string("Image")?,
@@ -75,7 +75,7 @@ fn docker_socket(mount: &Mount) -> Option<Warning> {
 
 /// An otherwise empty spec with the settings of `Privileges`. No SELinux label is ever applied, so labelling may be
 /// disabled but not configured.
-fn read_privileges(object: &mut Object, view: &View, warnings: &mut Vec<Warning>) -> Read<ContainerSpec> {
+fn read_privileges(object: &mut Object) -> Read<ContainerSpec> {
     let mut spec = ContainerSpec::default();
     let Some(mut privileges) = object.object("Privileges")? else { return Ok(spec) };
     if let Some(mut seccomp) = privileges.object("Seccomp")? {
@@ -91,13 +91,7 @@ fn read_privileges(object: &mut Object, view: &View, warnings: &mut Vec<Warning>
     }
     if let Some(mut armor) = privileges.object("AppArmor")? {
         if armor.word("Mode", &[("default", false), ("disabled", true)])? {
-            // The first release accepted this without storing it, so it must not fail during an upgrade.
-            match feature::require(view, "disabling AppArmor") {
-                Ok(()) => APPARMOR_UNCONFINED.clone_into(&mut spec.apparmor_profile),
-                Err(why) => {
-                    warnings.push(WarningCode::SettingIgnored.with(format!("{} is ignored: {why}", armor.path("Mode"))))
-                }
-            }
+            APPARMOR_UNCONFINED.clone_into(&mut spec.apparmor_profile);
         }
         armor.finish()?;
     }

@@ -10,9 +10,9 @@ use axum::response::IntoResponse as _;
 use futures_util::stream;
 use std::convert::Infallible;
 use std::time::Duration;
+use swarm_core::WallTime;
 use swarm_core::access::Scope;
 use swarm_core::audit_log::{self, Log, Record, UserKind};
-use swarm_core::{WallTime, feature};
 
 const LIMIT_DEFAULT: u64 = 100;
 const LIMIT_MAX: u64 = 10_000;
@@ -155,7 +155,6 @@ pub async fn list(call: Call) -> Outcome {
         Ok(view) => (view, false),
         Err(error) => (cluster.known().ok_or(error)?, true),
     };
-    feature::require(&view, "the audit log")?;
     let (page, has_more) = filter.page(view.audit(), after, before.unwrap_or(u64::MAX), limit as usize);
     if !follows {
         let records: Vec<Fields> = page.into_iter().map(write).collect();

@@ -87,10 +87,8 @@ async fn entries_of(
         return Err(Failure::Unavailable(format!("it {absence}")));
     }
     let peer = Peer::new(&call.ports, node, Elsewhere::access_log);
-    match peer.request(Method::POST, String::new(), Body::from(to_json(query)?.to_string())).await {
-        Err(Failure::Conflict(_)) => Err(Failure::Conflict("it runs an earlier release; upgrade it".to_owned())),
-        response => peer.json(response?).await,
-    }
+    let response = peer.request(Method::POST, String::new(), Body::from(to_json(query)?.to_string())).await?;
+    peer.json(response).await
 }
 
 /// `POST /access-log`, for managers.

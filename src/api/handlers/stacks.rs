@@ -179,9 +179,6 @@ impl Wish {
             specs.push(spec);
         }
         let level = swarm_core::feature::level(&view);
-        if specs.iter().any(|spec| spec.compose.is_some()) && level < 4 {
-            warnings.push(swarm_core::model::ComposeService::unsupported());
-        }
         specs.iter_mut().for_each(|spec| spec.limit_compose_to(level));
         deployment.services(specs, id)?;
         Ok((deployment.finish(&self.author, StackId(id()))?, warnings))

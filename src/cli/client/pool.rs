@@ -31,7 +31,7 @@ enum Ssh {
     #[default]
     LoggedOut,
     Multiplexed(Session),
-    /// The host runs an older version, so each connection is a login.
+    /// The other end is Docker's `dial-stdio`, which cannot multiplex, so each connection is a login.
     Plain,
 }
 

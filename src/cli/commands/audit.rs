@@ -115,7 +115,7 @@ pub async fn run(context: &Context, args: AuditArgs) -> Result<()> {
     let page = loop {
         let after = is_all.then(|| records.last().map_or(0, |last| int(last, "/ID")).to_string());
         let query = [query.as_slice(), &[("after", after.as_deref())]].concat();
-        let page = client.get_with("/audit", &query).await.map_err(super::backup::hint_upgrade)?;
+        let page = client.get_with("/audit", &query).await?;
         records.extend_from_slice(list(&page, "/Records"));
         if !(is_all && flag(&page, "/More")) {
             break page;
@@ -139,7 +139,7 @@ async fn follow(
     has_end: bool,
 ) -> Result<()> {
     let records = client.objects(Method::GET, "/audit", query, &[], None).await;
-    let mut records = records.map_err(super::backup::hint_upgrade)?;
+    let mut records = records?;
     write_out(&if format.is_some() { header.to_owned() } else { line(&|field| field.to_uppercase()) });
     while let Some(record) = records.next().await {
         let record = record?;

@@ -60,11 +60,7 @@ async fn watch(client: &Client, id: &str, name: &str, timeout: Duration, board: 
         }
         let tasks = client.list("/tasks", &[]).await?;
         let left = left(id, &tasks);
-        let data = match client.get("/cluster-volumes").await {
-            // A daemon of an earlier version records no volumes.
-            Err(error) if error.is_not_found() => Value::Null,
-            data => data?,
-        };
+        let data = client.get("/cluster-volumes").await?;
         let volumes = cluster::listed_on(&data, id);
         let has_directory = |task: &Value| data["HostDirectoryTasks"][text(task, "/ID")] == id;
         let (moving, held): (Vec<&Value>, Vec<&Value>) =

@@ -1,6 +1,5 @@
 //! `swarm notify`: the channels that are told of problems and deploys.
 
-use super::backup::hint_upgrade;
 use super::common::each;
 use crate::Context;
 use crate::client::{decode, segment};
@@ -127,8 +126,7 @@ pub async fn run(context: &Context, command: NotifyCommand) -> Result<()> {
                 );
                 return Err(CliError::hinted(message, "use TLS or ssh://, or run the command on the host"));
             }
-            let created =
-                client.post(&path(&args.name, "/create"), &[], Some(&args.request()?)).await.map_err(hint_upgrade)?;
+            let created = client.post(&path(&args.name, "/create"), &[], Some(&args.request()?)).await?;
             write_out(&format!("{}\n", args.name));
             if let Some(secret) = created["Secret"].as_str() {
                 eprintln!("Requests are signed with this key, which is not shown again: {secret}");
@@ -136,7 +134,7 @@ pub async fn run(context: &Context, command: NotifyCommand) -> Result<()> {
             Ok(())
         }
         NotifyCommand::Ls(args) => {
-            let channels = client.list("/notifications", &[]).await.map_err(hint_upgrade)?;
+            let channels = client.list("/notifications", &[]).await?;
             CHANNELS.print(
                 &channels.iter().map(row).collect::<Vec<_>>(),
                 &Output { quiet: args.quiet, format: args.format.as_deref() },
@@ -144,13 +142,9 @@ pub async fn run(context: &Context, command: NotifyCommand) -> Result<()> {
         }
         NotifyCommand::Settings { cluster_name, link, outdated_images } => {
             if cluster_name.is_some() || link.is_some() || outdated_images.is_some() {
-                client
-                    .post(SETTINGS, &[], Some(&json!(Settings { cluster_name, link, outdated_images })))
-                    .await
-                    .map_err(hint_upgrade)?;
+                client.post(SETTINGS, &[], Some(&json!(Settings { cluster_name, link, outdated_images }))).await?;
             }
-            let Settings { cluster_name, link, outdated_images } =
-                decode(client.get(SETTINGS).await.map_err(hint_upgrade)?)?;
+            let Settings { cluster_name, link, outdated_images } = decode(client.get(SETTINGS).await?)?;
             let [name, link] =
                 [cluster_name, link].map(|it| it.filter(|it| !it.is_empty()).unwrap_or_else(|| "(not set)".into()));
             let images = if outdated_images == Some(true) { "checked daily" } else { "not checked" };

@@ -37,11 +37,7 @@ pub async fn run(client: &Client, args: &PlanLossArgs) -> Result<()> {
         Some("self") => Some(text(&client.get("/info").await?, "/Swarm/NodeID").to_owned()),
         _ => args.node.clone(),
     };
-    let response = client.get_with("/loss-plan", &[("node", node.as_deref())]).await;
-    let all: Vec<Forecast> = decode(
-        response
-            .map_err(|error| error.if_unknown_route("this manager cannot forecast a loss", "upgrade swarm on it"))?,
-    )?;
+    let all: Vec<Forecast> = decode(client.get_with("/loss-plan", &[("node", node.as_deref())]).await?)?;
     if args.format.is_some() {
         return EFFECTS.print(
             &Vec::from_iter(all.iter().flat_map(rows)),

@@ -91,7 +91,7 @@ pub async fn run(context: &Context, args: StatusArgs) -> Result<()> {
     if let Some(StatusCommand::Muting(command)) = args.command {
         return mute(&client, command).await;
     }
-    let status = client.get("/swarm/status").await.map_err(super::backup::hint_upgrade)?;
+    let status = client.get("/swarm/status").await?;
     write_out(&match args.format {
         Format::Text => render(&status)?,
         Format::Json => format!("{status}\n"),
@@ -179,12 +179,10 @@ fn object(problem: &Value) -> String {
     format!("{} {}", text(problem, "/Kind"), text(problem, "/Name"))
 }
 
-/// Managers of earlier releases send only the kind, the name and the message.
 fn row(problem: &Value) -> Value {
     let mut row = problem.clone();
     let lasted = parse_time(text(problem, "/Since")).map(|since| (OffsetDateTime::now_utc() - since).try_into());
     row["For"] = lasted.map(|lasted| rough_duration(lasted.unwrap_or_default())).unwrap_or_default().into();
-    row["Severity"] = text(problem, "/Severity").into();
     if flag(problem, "/Recovering") {
         row["Message"] = format!("recovering; was: {}", text(problem, "/Message")).into();
     }

@@ -108,8 +108,11 @@ fn a_project_s_backups_and_standbys_do_not_depend_on_its_replicas() {
              services: {{web: {{image: web, volumes: ['uploads:/a'], deploy: {{replicas: {replicas}}}}}}}\n"
         );
         let mut stack = COMPOSE.load(&[&text]).stack;
-        assert_eq!(crate::defaults::complete(&mut stack, false), Ok(Vec::new()));
+        assert_eq!(crate::defaults::complete(&mut stack), Ok(Vec::new()));
         let spec = &stack.services[0].spec;
-        assert!(spec.backups == [BackupPolicy::new("uploads", "s3")] && spec.task.standby.is_some(), "{replicas}");
+        assert!(
+            spec.backups.contains(&BackupPolicy::new("uploads", "s3")) && spec.task.standby.is_some(),
+            "{replicas}"
+        );
     }
 }

@@ -14,7 +14,6 @@ fn sidecars<'a>(view: &'a View, task: &'a Task) -> impl Iterator<Item = &'a Arc<
             && task.spec.network_of.is_empty()
             && stack_of(&sidecar.spec.labels) == stack_of(&task.service_labels)
             && sidecar.wanted_replicas().map_or(task.slot == 0, |replicas| replicas > 0)
-            && crate::feature::level(view) >= 3
     })
 }
 

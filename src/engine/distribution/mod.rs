@@ -1,6 +1,6 @@
 //! Gets the images of tasks from other nodes or from the registry, and serves this node's images to others.
 //!
-//! The leader's tracker ([`swarm_core::distribution`]) names the sources. Without it, as with older managers, every node
+//! The leader's tracker ([`swarm_core::distribution`]) names the sources. Without it, every node
 //! pulls from the registry by itself.
 
 mod job;

@@ -42,7 +42,6 @@ codes! {
         NotRunAgain = "not-run-again",
         /// Files of the project are not uploaded.
         NotUploaded = "not-uploaded",
-        OlderNodes = "older-nodes",
         /// From a server that sends no code, or one that this release does not know.
         Other = "other",
         /// Something has another meaning here than it has for another tool.

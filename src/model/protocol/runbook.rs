@@ -72,7 +72,7 @@ pub const CODES: &[(Kind, &[&str])] = &[
     (Kind::Route, &["errors", "task", "check", "auth", "nodes"]),
     (Kind::Stack, &["network-open", "quota"]),
     (Kind::Certificate, &["expiry", "route"]),
-    (Kind::Store, &["quota"]),
+    (Kind::Store, &["quota", "level"]),
     (Kind::Notification, &["delivery"]),
 ];
 

@@ -4,24 +4,26 @@
 //! while an older binary is a member. Each node advertises the highest level it supports. The leader raises the
 //! cluster's level once all nodes do, and from then on older binaries cannot join. The level never falls.
 //!
-//! Level 1 is the first release. Level 2 adds volume records, revivable tasks, image pulls ahead of an update, the
-//! settings `ReplaceAfter` and `RestartGrace`, and services' seccomp and AppArmor profiles. Level 3 adds a version to
-//! the lists of reserved volumes, the nodes' reports of their volumes, backups, the record of problems, notification
-//! channels, quotas, project files, one-off jobs, stacks that expire, the options of routes and of the proxy, DNS-01, the
-//! canary analysis, paths through NAT, autonomous services, the balance `nearest`, routed, ipvlan and CNI networks,
-//! volume plugins, other runtimes, pods and external schedulers. Level 4 adds the rule that an automatic rollback keeps
-//! the stronger value of every guard, a volume record's note that its copy is empty, and Compose's meaning for tasks.
-//! Level 5 adds a stack's source and kept guards, the records of removed projects,
-//! a stack's last build of an image, replicas that stay with their
-//! volume or host directory, scripts that are not repeated, the default backup target, changed passphrases, and the IDs
-//! of volume imports.
+//! This binary runs a cluster only at [`LEVEL_MIN`] or above, so code outside the store tests for no lower level. The data
+//! of an earlier release still opens: its cluster [is paused](is_paused) until every node is upgraded or removed, and a
+//! restore raises the level at once. The store keeps the rules of all levels, because it replays old logs.
+//!
+//! Level 5 adds a stack's source and kept guards, the records of removed projects, a stack's last build of an image,
+//! replicas that stay with their volume or host directory, scripts that are not repeated, the default backup target,
+//! changed passphrases, and the IDs of volume imports.
 
-use crate::model::{Node, NodeDescription, NodeRole};
+use crate::model::{Node, NodeDescription};
 use crate::spec::Refusal;
-use crate::store::{Change, View};
+use crate::store::{Change, Object, ObjectRef, Txn, View};
 
 /// The highest level this binary supports.
 pub const LEVEL: u32 = 5;
+
+/// The level of the last release. Nodes that support less are refused.
+pub const LEVEL_MIN: u32 = 4;
+
+/// The release that introduced [`LEVEL_MIN`].
+pub const RELEASE_MIN: &str = "0.4.0";
 
 /// The engine label in which a node advertises its level. A new field would not do: older managers would drop it, and
 /// their stores would then differ from the others'.
@@ -37,17 +39,18 @@ pub fn advertise(mut description: NodeDescription) -> NodeDescription {
     description
 }
 
-/// The highest level that the node supported when it last opened a session.
-pub fn supported_by(node: &Node) -> u32 {
-    let advertised = node.description.as_ref().and_then(|description| description.engine_labels.get(LABEL));
-    advertised.and_then(|level| level.parse().ok()).unwrap_or(1)
+fn advertised(description: &NodeDescription) -> u32 {
+    description.engine_labels.get(LABEL).and_then(|level| level.parse().ok()).unwrap_or(1)
 }
 
-/// Whether the node would ignore a field that isolates the task or sets its password. A worker can be downgraded after
-/// the level has risen.
-pub fn would_ignore_isolation(node: &Node, task: &crate::model::Task) -> bool {
-    !task.spec.container.host.userns.is_host() && supported_by(node) < 2
-        || !task.spec.container.secret_env.is_empty() && supported_by(node) < 4
+/// The highest level that the node supported when it last asked for a session.
+pub fn supported_by(node: &Node) -> u32 {
+    node.description.as_ref().map_or(1, advertised)
+}
+
+/// Whether the node was last seen with a release that is refused.
+pub fn is_too_old(node: &Node) -> bool {
+    node.description.as_ref().is_some_and(|description| advertised(description) < LEVEL_MIN)
 }
 
 /// The cluster's level.
@@ -60,9 +63,58 @@ pub fn active(view: &View) -> bool {
     level(view) >= 2
 }
 
-/// Nodes that keep the cluster below [`LEVEL`].
-pub fn outdated(view: &View) -> impl Iterator<Item = &Node> {
-    view.nodes().map(|node| &**node).filter(|node| supported_by(node) < LEVEL)
+/// Whether the cluster is below [`LEVEL_MIN`]. Its leader then opens no session and decides nothing, so the containers stay
+/// as they are, and managers of an earlier release can still read the log.
+pub fn is_paused(view: &View) -> bool {
+    view.cluster().is_some() && level(view) < LEVEL_MIN
+}
+
+/// The nodes that keep the cluster below the level `needed`, as a list for a message. `None` if there are none.
+fn names_below(view: &View, needed: u32) -> Option<String> {
+    let outdated = view.nodes().filter(|node| supported_by(node) < needed);
+    let mut names: Vec<String> = outdated.map(|node| node.display_name()).collect();
+    names.sort();
+    match names.len() {
+        0 => None,
+        1..=NAMED_MAX => Some(names.join(", ")),
+        all => Some(format!("{} and {} more", names[..NAMED_MAX].join(", "), all - NAMED_MAX)),
+    }
+}
+
+/// Why the cluster [is paused](is_paused), with the nodes that it waits for. `None` if it is not.
+pub fn pause_reason(view: &View) -> Option<String> {
+    if !is_paused(view) {
+        return None;
+    }
+    Some(match names_below(view, LEVEL_MIN) {
+        Some(names) => {
+            format!("the cluster is paused, because these nodes last ran a release before {RELEASE_MIN}: {names}")
+        }
+        None => "the cluster is paused for a moment, while its feature level is raised".to_owned(),
+    })
+}
+
+/// Rejects a user's write while the cluster is paused, unless it changes or removes a node, which may end the pause.
+pub fn admit_write(view: &View, txn: &Txn) -> Result<(), Refusal> {
+    let concerns_node =
+        |change: &Change| matches!(change, Change::Replace(Object::Node(_)) | Change::Delete(ObjectRef::Node(_)));
+    match pause_reason(view) {
+        Some(reason) if !txn.changes.is_empty() && !txn.changes.iter().any(concerns_node) => Err(Refusal::NotNow(
+            format!("{reason}; upgrade swarm on those hosts, or remove the lost ones with \"swarm node rm --force\""),
+        )),
+        Some(_) | None => Ok(()),
+    }
+}
+
+/// Rejects the session of a node that is too old, and every session while the cluster is paused.
+pub fn admit_session(view: &View, description: &NodeDescription) -> Result<(), Refusal> {
+    if advertised(description) < LEVEL_MIN {
+        return Err(Refusal::Forbidden(format!(
+            "node {} runs a release before {RELEASE_MIN}: install the leader's release on it, and reboot it",
+            description.hostname
+        )));
+    }
+    pause_reason(view).map_or(Ok(()), |reason| Err(Refusal::NotNow(reason)))
 }
 
 /// Rejects the request for `what` unless level 2 is [`active`], and names the nodes to upgrade.
@@ -76,13 +128,9 @@ pub fn require_level(view: &View, needed: u32, what: &str) -> Result<(), Refusal
     if level(view) >= needed || view.cluster().is_none() {
         return Ok(());
     }
-    let mut names: Vec<String> =
-        outdated(view).filter(|node| supported_by(node) < needed).map(Node::display_name).collect();
-    names.sort();
-    let remedy = match names.len() {
-        0 => "all nodes are upgraded and the feature level is about to be raised: try again".to_owned(),
-        1..=NAMED_MAX => format!("upgrade or remove these nodes: {}", names.join(", ")),
-        all => format!("upgrade or remove these nodes: {} and {} more", names[..NAMED_MAX].join(", "), all - NAMED_MAX),
+    let remedy = match names_below(view, needed) {
+        Some(names) => format!("upgrade or remove these nodes: {names}"),
+        None => "all nodes are upgraded and the feature level is about to be raised: try again".to_owned(),
     };
     Err(Refusal::NotNow(format!(
         "{what} needs cluster feature level {needed}, and the level is {}; {remedy}",
@@ -90,21 +138,14 @@ pub fn require_level(view: &View, needed: u32, what: &str) -> Result<(), Refusal
     )))
 }
 
-/// As [`require_level`], for a field that only managers act on and that an older one would drop without harm. A cluster
-/// that was restored from an earlier release's backup stays at that level until its lost nodes are removed.
-pub fn require_of_managers(view: &View, needed: u32, what: &str) -> Result<(), Refusal> {
-    let mut managers = view.nodes().filter(|node| node.raft.is_some() || node.spec.role == NodeRole::Manager);
-    if managers.all(|node| supported_by(node) >= needed) { Ok(()) } else { require_level(view, needed, what) }
-}
-
 /// Rejects a joining node whose binary supports only level `supported`; binaries of level 1 send 0.
 pub fn admit(view: &View, supported: u32) -> Result<(), Refusal> {
-    let (supported, needed) = (supported.max(1), level(view));
+    let (supported, needed) = (supported.max(1), level(view).max(LEVEL_MIN));
     if supported >= needed {
         return Ok(());
     }
     Err(Refusal::Forbidden(format!(
-        "this host supports feature level {supported} and the cluster is at level {needed}: upgrade swarm on this host, \
+        "this host supports feature level {supported} and the cluster needs level {needed}: upgrade swarm on this host, \
          then join again"
     )))
 }

@@ -77,8 +77,7 @@ pub struct ClusterInfo {
     pub gossip_keys: Vec<GossipKey>,
     /// The role this node should have.
     pub role: NodeRole,
-    /// Certificates (DER) of the authorities to trust, first that of the one to have a certificate of. None from a
-    /// manager of an earlier version.
+    /// Certificates (DER) of the authorities to trust, first that of the one to have a certificate of.
     pub authorities: Vec<Vec<u8>>,
     pub image_policy: std::sync::Arc<swarm_core::model::ImagePolicy>,
 }
@@ -319,8 +318,6 @@ struct Opened {
     /// The network state whose digests were sent.
     held: FabricState,
     period: Duration,
-    accepts_restart: bool,
-    confirms_removals: bool,
     accepts_slow_heartbeats: bool,
     /// Its connection is a [`SLOW_DISPATCH`].
     is_slow: bool,
@@ -358,7 +355,6 @@ async fn try_one(
     match reply.message {
         Some(pb::dispatch::to_node::Message::Opened(opened)) => {
             let period = Duration::from_nanos(opened.heartbeat_period).max(Duration::from_millis(100));
-            let confirms_removals = opened.confirms_removals;
             let is_slow = *conversation == SLOW_DISPATCH;
             if is_slow {
                 // In the pool, an earlier connection would go on with its keep-alives, and this one would outlast a dead peer.
@@ -369,8 +365,6 @@ async fn try_one(
                 receiver,
                 held,
                 period,
-                confirms_removals,
-                accepts_restart: opened.accepts_restart,
                 accepts_slow_heartbeats: opened.accepts_slow_heartbeats,
                 is_slow,
             })))
@@ -414,7 +408,7 @@ impl std::fmt::Display for Over {
 }
 
 async fn converse(
-    Opened { mut sender, receiver, held, accepts_restart, confirms_removals, accepts_slow_heartbeats, is_slow, .. }: Opened,
+    Opened { mut sender, receiver, held, accepts_slow_heartbeats, is_slow, .. }: Opened,
     pulse: &mut Pulse,
     outgoing: &mut Outgoing,
     inbox: &mpsc::Sender<FromSession>,
@@ -463,14 +457,10 @@ async fn converse(
                 }
             }
             Ok(()) = outgoing.draining.changed() => {
-                let tasks: Vec<TaskId> = outgoing.draining.borrow_and_update().iter().copied().collect();
-                if confirms_removals {
-                    let draining = pb::dispatch::Draining { tasks: tasks.iter().map(Wire::to_wire).collect() };
-                    if let Err(error) = send(&mut sender, pb::dispatch::from_node::Message::Draining(draining)).await {
-                        break Over::Peer(error.to_string());
-                    }
-                } else if inbox.send(FromSession::TasksRemoved { tasks, confirmed: false }).await.is_err() {
-                    break Over::Agent;
+                let tasks = outgoing.draining.borrow_and_update().iter().map(Wire::to_wire).collect();
+                let message = pb::dispatch::from_node::Message::Draining(pb::dispatch::Draining { tasks });
+                if let Err(error) = send(&mut sender, message).await {
+                    break Over::Peer(error.to_string());
                 }
             }
             Ok(()) = outgoing.network_applied.changed() => {
@@ -533,9 +523,7 @@ async fn converse(
             () = control.restart_requested(), if !announced => {
                 announced = true;
                 let message = pb::dispatch::from_node::Message::Restarting(pb::dispatch::Restarting {});
-                if !accepts_restart {
-                    control.restart.send_replace(Restart::Unsupported);
-                } else if let Err(error) = send(&mut sender, message).await {
+                if let Err(error) = send(&mut sender, message).await {
                     break Over::Peer(error.to_string());
                 }
             }

@@ -72,10 +72,6 @@ async fn still_pending(
     target: (NodeId, SocketAddr),
 ) -> Option<(NodeId, SocketAddr)> {
     let own = *addresses.own.1.borrow();
-    let is_back = match call(endpoint, target, Some(own)).await {
-        Ok((reply, _)) => reply.has_leader,
-        // An older version does not know this protocol, and learns of this manager by gossip.
-        Err(_) => addresses.gossip.borrow().members.get(&target.0).is_some_and(|member| member.alive),
-    };
+    let is_back = call(endpoint, target, Some(own)).await.is_ok_and(|(reply, _)| reply.has_leader);
     (!is_back).then_some(target)
 }

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use swarm_core::certificate::HostTls;
 use swarm_core::model::NodeState;
 use swarm_core::store::View;
-use swarm_core::{CertificateId, NodeId, feature};
+use swarm_core::{CertificateId, NodeId};
 use tokio::sync::watch;
 use wire::{Message, Wire, pb};
 
@@ -49,7 +49,7 @@ impl Distribution {
             }
         }
         new.entries.extend(HostTls::of_passwords(view).map(|passwords| entry(&passwords)));
-        new.may_store = feature::level(view) >= 3 && view.cluster().is_some_and(|cluster| !cluster.spec.autolock);
+        new.may_store = view.cluster().is_some_and(|cluster| !cluster.spec.autolock);
         new.digests = Arc::new(new.entries.keys().copied().collect());
         let is_new = old.sequence == 0 || new.digests != old.digests || new.may_store != old.may_store;
         let sequence = if is_new { view.index() } else { old.sequence };

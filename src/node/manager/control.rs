@@ -96,7 +96,7 @@ impl Answering {
     }
 
     async fn submit(&self, txn: &Txn) -> Reply {
-        // The sender may be of a version without a quota, and does not see what other managers have in flight.
+        // The sender does not see what other managers have in flight.
         let feed = &self.writer.feed;
         let _reserved = match feed.quota.admit(&feed.view(), txn, wire::encode_entry(txn).len()) {
             Ok(reserved) => reserved,
@@ -139,7 +139,7 @@ impl Answering {
         Reply::Failure(pb::control::Failure { kind: kind as i32, message, leader })
     }
 
-    fn leads(&self) -> bool {
+    pub(super) fn leads(&self) -> bool {
         self.writer.raft.leader() == Some((self.node, true))
     }
 

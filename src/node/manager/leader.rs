@@ -10,6 +10,7 @@ use super::write::Writer;
 use crate::certificates::Distribution;
 use crate::clock::TermClock;
 use std::sync::Arc;
+use swarm_core::feature;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
@@ -49,11 +50,14 @@ impl LeaderTerm {
         let (loads, told) = mpsc::channel(LOADS);
         let (sampling, sampling_seen) = watch::channel(Arc::default());
         let load = sessions::LoadParts { loads, sampling: sampling_seen };
+        let dispatch = unless_paused(&parts, sessions::run(term, parts.clone(), offered, load));
+        let autoscale = unless_paused(&parts, autoscale::run(term, parts.clone(), told, sampling));
+        let controllers = unless_paused(&parts, controllers::start_all(term, parts.clone(), stop.clone()));
         let tasks: [(&str, tokio::task::JoinHandle<()>); 5] = [
             ("orchestration", spawn_on_thread(&parts.threads, &stop, orchestrate::run(term, parts.clone()))),
-            ("dispatch", spawn_on_thread(&parts.threads, &stop, sessions::run(term, parts.clone(), offered, load))),
-            ("autoscale", spawn(&stop, autoscale::run(term, parts.clone(), told, sampling))),
-            ("controllers", spawn(&stop, controllers::start_all(term, parts.clone(), stop.clone()))),
+            ("dispatch", spawn_on_thread(&parts.threads, &stop, dispatch)),
+            ("autoscale", spawn(&stop, autoscale)),
+            ("controllers", spawn(&stop, controllers)),
             ("members", spawn(&stop, members::run(term, parts.clone()))),
         ];
         for (name, task) in tasks {
@@ -77,6 +81,17 @@ impl LeaderTerm {
     /// Resolves when the term is over from inside.
     pub fn ended(&self) -> CancellationToken {
         self.stop.clone()
+    }
+}
+
+/// Starts `work` once the cluster is not [paused](feature::is_paused). The orchestrator raises the level that ends a pause,
+/// and the membership loop lets a lost manager be removed, so those two do not wait.
+fn unless_paused<F: Future<Output = ()>>(parts: &LeaderParts, work: F) -> impl Future<Output = ()> + use<F> {
+    let mut views = parts.writer.feed.views.clone();
+    async move {
+        if views.wait_for(|view| view.cluster().is_some() && !feature::is_paused(view)).await.is_ok() {
+            work.await;
+        }
     }
 }
 

@@ -73,7 +73,7 @@ pub struct StoreFeed {
 impl StoreFeed {
     /// How much of its quota the store uses.
     pub fn usage(&self) -> Usage {
-        self.quota.usage(&self.view())
+        self.quota.usage()
     }
 
     /// From now on.
@@ -225,17 +225,13 @@ impl StateMachine for StoreMachine {
 
     fn snapshot(&self) -> Box<dyn FnOnce() -> Bytes + Send> {
         // A copy of persistent maps: quick to take, and encoded elsewhere.
-        let (store, quota) = (self.store.clone(), self.quota.clone());
-        Box::new(move || {
-            let (packed, plain) = snapshot::pack(&store);
-            quota.compressed(plain, packed.len());
-            packed
-        })
+        let store = self.store.clone();
+        Box::new(move || snapshot::pack(&store))
     }
 
     fn restore(&mut self, index: u64, state: &Bytes) -> Result<(), ApplyError> {
         self.store = snapshot::unpack(state)?;
-        self.quota.compressed(self.quota.measure(&self.store), state.len());
+        self.quota.measure(&self.store);
         (self.applied, self.restored, self.is_changed) = (index, index, true);
         // What was not told yet is in the state that is read again.
         self.fresh = vec![Arc::new(News::Restored)];

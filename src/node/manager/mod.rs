@@ -54,8 +54,10 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use swarm_core::consensus::Stop;
+use swarm_core::control::Refusal;
 use swarm_core::model::NodeDescription;
-use swarm_core::{NodeId, Sensitive};
+use swarm_core::store::{Change, Txn};
+use swarm_core::{NodeId, Sensitive, feature};
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
@@ -310,6 +312,13 @@ async fn session(answering: Answering, current: CurrentTerm, peer: Peer, mut str
         );
         return;
     };
+    if answering.leads()
+        && let Err(refusal) = feature::admit_session(&answering.writer.feed.view(), &description)
+    {
+        record_refused(&answering, identity.node, description, &refusal).await;
+        let kind = pb::control::FailureKind::Denied as i32;
+        return refuse(stream, pb::control::Failure { kind, message: refusal.to_string(), leader: None }).await;
+    }
     let offer = Box::new(SessionOffer {
         node: identity.node,
         addr: addr.unwrap_or(peer.address.ip().to_canonical()),
@@ -325,11 +334,31 @@ async fn session(answering: Answering, current: CurrentTerm, peer: Peer, mut str
             None => Some(offer),
         }
     };
-    let Some(mut offer) = rejected else { return };
+    let Some(offer) = rejected else { return };
     let wire::pb::control::reply::Reply::Failure(failure) = answering.not_leader() else { return };
+    refuse(offer.stream, failure).await;
+}
+
+async fn refuse(mut stream: Stream, failure: pb::control::Failure) {
     let message = pb::dispatch::ToNode { message: Some(pb::dispatch::to_node::Message::Failure(failure)) };
-    if offer.stream.send(message.encode_to_vec()).await.is_ok() {
-        offer.stream.finish();
+    if stream.send(message.encode_to_vec()).await.is_ok() {
+        stream.finish();
+    }
+}
+
+/// Stores the description of a node that gets no session. Its feature level decides when a pause ends, and lets the status
+/// name a node that is too old.
+async fn record_refused(answering: &Answering, node: NodeId, description: NodeDescription, refusal: &Refusal) {
+    let view = answering.writer.feed.view();
+    if view.node(node).is_none_or(|stored| stored.description.as_ref() == Some(&description)) {
+        return;
+    }
+    tracing::warn!(node = description.hostname, reason = %refusal, "refused a session");
+    let changes = vec![Change::NodeDescription { node, description }];
+    // The node asks again within seconds, which repeats a write that failed.
+    if let Err(error) = answering.writer.propose(&Txn { wall: answering.clock.wall(), changes, ..Txn::default() }).await
+    {
+        tracing::debug!(%error, "failed to store the node's description");
     }
 }
 

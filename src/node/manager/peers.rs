@@ -4,7 +4,7 @@
 use super::addresses::Addresses;
 use super::machine::StoreFeed;
 use super::raft::LogHandle;
-use super::transfer::{self, TransferError};
+use super::transfer::{self};
 use crate::raft::Outgoing;
 use crate::transport::{Endpoint, Expect, Peer, RAFT, Stream};
 use std::collections::BTreeMap;
@@ -24,8 +24,6 @@ const QUEUE: usize = 256;
 const DIAL: Duration = Duration::from_secs(2);
 /// Before a peer that could not be reached is dialled again.
 const PAUSE: Duration = Duration::from_millis(250);
-/// Before a snapshot is offered again to a manager that must be upgraded to accept it.
-const UPGRADE_PAUSE: Duration = Duration::from_secs(10);
 
 /// Sends what comes out of the log to whom it is for, until `stop`.
 pub async fn send_all(way: Way, mut outgoing: mpsc::Receiver<Outgoing>, log: LogHandle, stop: CancellationToken) {
@@ -106,8 +104,7 @@ impl Sender {
                 return log.report_snapshot(message.raft_id, true);
             };
             tracing::warn!(%node, %error, "failed to send a snapshot");
-            let is_lasting = matches!(error, TransferError::TooLargeForPeer { .. });
-            tokio::time::sleep(if is_lasting { UPGRADE_PAUSE } else { PAUSE }).await;
+            tokio::time::sleep(PAUSE).await;
             lost(&log, &message);
         }
     }

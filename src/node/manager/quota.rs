@@ -5,7 +5,6 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use swarm_core::feature;
 use swarm_core::store::{Change, Event, Object, Store, Txn, View};
 use wire::object_bytes;
 
@@ -14,10 +13,6 @@ const MIB: u64 = 1024 * 1024;
 /// Size of the store, as uncompressed protobuf, up to which users may add to it. A typical task takes 1 to 2 KiB.
 pub const QUOTA_BYTES: u64 = 256 * MIB;
 
-/// The quota at feature level 1, where a manager of the first release may be present, applied to the estimated compressed size: such a
-/// manager cannot store or receive a snapshot over 64 MiB.
-const LEGACY_QUOTA_BYTES: u64 = 56 * MIB;
-
 /// An edit or a new task up to this size is routine operation (a drain, a scale-down, a restart). It may use half the
 /// quota again, so that a full store does not stop the services that it already holds.
 const ROUTINE_BYTES_MAX: u64 = 64 * 1024;
@@ -25,17 +20,14 @@ const ROUTINE_BYTES_MAX: u64 = 64 * 1024;
 /// A write would grow the store past its quota. Nothing was changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "the cluster's store is full: {} MiB of {} MiB are used and this change needs {needed} bytes; remove services, stacks, configs or secrets{}",
+    "the cluster's store is full: {} MiB of {} MiB are used and this change needs {needed} bytes; remove services, stacks, configs or secrets",
     used / MIB,
-    limit / MIB,
-    if *legacy { ", or upgrade all nodes to raise the quota" } else { "" }
+    limit / MIB
 )]
 pub struct StoreFull {
     pub used: u64,
     pub limit: u64,
     pub needed: u64,
-    /// The lower quota of a cluster with older nodes applied.
-    pub legacy: bool,
 }
 
 /// How much of its quota the store uses, in bytes.
@@ -43,7 +35,6 @@ pub struct StoreFull {
 pub struct Usage {
     pub used: u64,
     pub limit: u64,
-    legacy: bool,
 }
 
 /// Size accounting of one manager's store, shared by its state machine and its writers.
@@ -51,8 +42,6 @@ pub struct Usage {
 pub struct Quota {
     /// Sum of [`object_bytes`] over the store.
     stored: AtomicU64,
-    /// What compression saved in the latest snapshot.
-    saved: AtomicU64,
     /// Admitted writes that are not applied yet.
     reserved: AtomicU64,
 }
@@ -72,10 +61,8 @@ impl Drop for Reservation {
 
 impl Quota {
     /// The whole store was replaced.
-    pub fn measure(&self, store: &Store) -> u64 {
-        let bytes = store.objects().iter().map(object_bytes).sum();
-        self.stored.store(bytes, Relaxed);
-        bytes
+    pub fn measure(&self, store: &Store) {
+        self.stored.store(store.objects().iter().map(object_bytes).sum(), Relaxed);
     }
 
     /// A transaction was applied. Only the state machine calls this and [`Self::measure`].
@@ -83,18 +70,8 @@ impl Quota {
         self.stored.store(self.stored.load(Relaxed).saturating_add_signed(growth(events)), Relaxed);
     }
 
-    /// A snapshot of `plain` bytes was compressed to `packed` bytes.
-    pub fn compressed(&self, plain: u64, packed: usize) {
-        self.saved.store(plain.saturating_sub(packed as u64), Relaxed);
-    }
-
-    /// The usage now, under the quota that applies to the cluster of `view`.
-    pub fn usage(&self, view: &View) -> Usage {
-        let stored = self.stored.load(Relaxed);
-        if feature::active(view) {
-            return Usage { used: stored, limit: QUOTA_BYTES, legacy: false };
-        }
-        Usage { used: stored.saturating_sub(self.saved.load(Relaxed)), limit: LEGACY_QUOTA_BYTES, legacy: true }
+    pub fn usage(&self) -> Usage {
+        Usage { used: self.stored.load(Relaxed), limit: QUOTA_BYTES }
     }
 
     /// Admits `txn`, whose log entry has `entry_bytes`, or rejects it.
@@ -102,13 +79,13 @@ impl Quota {
         let bytes = entry_bytes as u64;
         let in_flight = self.reserved.fetch_add(bytes, Relaxed);
         let reservation = Reservation { quota: Arc::clone(self), bytes };
-        let usage = self.usage(view);
+        let usage = self.usage();
         check(view, txn, bytes, Usage { used: usage.used + in_flight, ..usage })?;
         Ok(reservation)
     }
 }
 
-fn check(view: &View, txn: &Txn, entry_bytes: u64, Usage { used, limit, legacy }: Usage) -> Result<(), StoreFull> {
+fn check(view: &View, txn: &Txn, entry_bytes: u64, Usage { used, limit }: Usage) -> Result<(), StoreFull> {
     if used + entry_bytes <= limit || is_removal(txn) {
         return Ok(());
     }
@@ -123,7 +100,7 @@ fn check(view: &View, txn: &Txn, entry_bytes: u64, Usage { used, limit, legacy }
         (None, _) => needed <= ROUTINE_BYTES_MAX && !txn.changes.iter().any(creates_workload),
     };
     let limit = if is_routine { limit + limit / 2 } else { limit };
-    if needed == 0 || used + needed <= limit { Ok(()) } else { Err(StoreFull { used, limit, needed, legacy }) }
+    if needed == 0 || used + needed <= limit { Ok(()) } else { Err(StoreFull { used, limit, needed }) }
 }
 
 /// Whether `txn` deletes something, or marks it for deletion, and creates nothing.

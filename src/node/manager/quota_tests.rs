@@ -33,7 +33,7 @@ fn by_leader(change: Change) -> Txn {
 /// Whether a store with one service of 1000 bytes admits `txn` when it is `percent` full.
 fn admits(percent: u64, txn: &Txn) -> bool {
     let view = Store::restore(1, [service(WEB.0, 1000)]).view();
-    let usage = Usage { used: QUOTA_BYTES * percent / 100, limit: QUOTA_BYTES, legacy: false };
+    let usage = Usage { used: QUOTA_BYTES * percent / 100, limit: QUOTA_BYTES };
     check(&view, txn, encode_entry(txn).len() as u64, usage).is_ok()
 }
 
@@ -65,7 +65,7 @@ fn a_delete_does_not_carry_a_create_past_the_quota() {
 #[test]
 fn concurrent_writes_cannot_share_the_last_free_bytes() {
     let (quota, view) = (Arc::new(Quota::default()), View::default());
-    quota.stored.store(quota.usage(&view).limit - 150_000, Relaxed);
+    quota.stored.store(quota.usage().limit - 150_000, Relaxed);
     let txn = by_user(Change::Create(service(2, 100_000)));
     let admit = || quota.admit(&view, &txn, encode_entry(&txn).len());
     let first = admit().unwrap();
@@ -89,18 +89,4 @@ fn the_tracked_size_is_the_size_of_the_snapshot() {
         quota.applied(&store.apply(index, 1, &by_user(change)).unwrap());
         assert_eq!(quota.stored.load(Relaxed), wire::write_snapshot(&store, std::io::sink()).unwrap(), "{index}");
     }
-}
-
-#[test]
-fn below_feature_level_2_the_compressed_size_must_fit_an_older_manager() {
-    let quota = Quota::default();
-    quota.stored.store(100 * MIB, Relaxed);
-    quota.compressed(100 * MIB, 10 << 20);
-    let usage_at = |feature_level| {
-        let cluster = Cluster::new(swarm_core::ClusterId(1), ClusterSpec::default(), ClusterCa::default());
-        let usage =
-            quota.usage(&Store::restore(1, [Object::Cluster(Cluster { feature_level, ..cluster }.into())]).view());
-        (usage.used / MIB, usage.limit / MIB)
-    };
-    assert_eq!([usage_at(0), usage_at(2)], [(10, 56), (100, 256)]);
 }

@@ -25,8 +25,8 @@ impl Writer {
         join_all(asked).await.into_iter().flatten().collect()
     }
 
-    /// The managers whose Raft log keeps up with the leader's, as the leader sees it. Without a leader that can tell
-    /// (there is none, or it is of an older version): those whose Raft task answers.
+    /// The managers whose Raft log keeps up with the leader's, as the leader sees it. Without a leader that can tell:
+    /// those whose Raft task answers.
     pub async fn replicating(&self, addresses: &Addresses) -> BTreeSet<NodeId> {
         let told = match self.raft.leader() {
             Some((_, true)) => self.replicating_here().await,

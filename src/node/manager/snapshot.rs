@@ -10,11 +10,11 @@ use wire::{read_snapshot, write_snapshot};
 /// The fastest: it takes the repetition out, and that is what there is.
 const LEVEL: i32 = 1;
 
-/// Compresses a store, and also returns the uncompressed size of its objects. Takes some milliseconds per megabyte.
-pub fn pack(store: &Store) -> (Bytes, u64) {
+/// Compresses a store. Takes some milliseconds per megabyte.
+pub fn pack(store: &Store) -> Bytes {
     let packed = zstd::stream::write::Encoder::new(Vec::new(), LEVEL).and_then(|mut encoder| {
-        let plain = write_snapshot(store, &mut encoder)?;
-        Ok((encoder.finish()?.into(), plain))
+        write_snapshot(store, &mut encoder)?;
+        Ok(encoder.finish()?.into())
     });
     // Memory to memory at a fixed level: the only error is a lack of memory, which ends the process anyway.
     packed.expect("compression in memory does not fail")
@@ -56,7 +56,7 @@ mod tests {
     #[test]
     fn a_store_survives_and_its_repetition_takes_no_room() {
         let store = Store::restore(7, (1..2000).map(config));
-        let (packed, _) = pack(&store);
+        let packed = pack(&store);
         let copy = unpack(&packed).expect("unpacks");
         assert_eq!(copy.view().index(), 7);
         assert_eq!(copy.objects(), store.objects());
@@ -71,7 +71,7 @@ mod tests {
     fn the_streamed_format_is_one_compressed_protobuf_message() {
         for store in [Store::new(), Store::restore(0, [config(1)]), Store::restore(1 << 40, (1..50).map(config))] {
             let whole = encode_snapshot(&store);
-            assert_eq!(zstd::decode_all(&pack(&store).0[..]).expect("decompresses"), whole);
+            assert_eq!(zstd::decode_all(&pack(&store)[..]).expect("decompresses"), whole);
             let copy = unpack(&zstd::bulk::compress(&whole, LEVEL).expect("compresses")).expect("unpacks");
             assert_eq!((copy.view().index(), copy.objects()), (store.view().index(), store.objects()));
         }

@@ -2,24 +2,20 @@
 //! behind it.
 //!
 //! The sender writes the length of the Raft message (8 bytes, big-endian) and then the message in chunks. The receiver
-//! hands the whole message to Raft and acknowledges with an empty frame. Older managers do not serve this protocol;
-//! they get the message as one frame of the Raft protocol, which limits it to 64 MiB.
+//! hands the whole message to Raft and acknowledges with an empty frame.
 
 use super::raft::LogHandle;
-use crate::transport::{Endpoint, Expect, Peer, RAFT, Refusal, SNAPSHOT, Stream, TransportError};
+use crate::transport::{Endpoint, Expect, Peer, SNAPSHOT, Stream, TransportError};
 use bytes::Bytes;
 use std::net::SocketAddr;
 use std::time::Duration;
 use swarm_core::NodeId;
 use swarm_core::consensus::limits::MESSAGE_BYTES_MAX;
 use tokio::time::timeout;
-use wire::{Message, pb};
 
 const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
 /// For each chunk, so that a transfer takes as long as it needs while it makes progress.
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
-/// The largest snapshot message that an older manager can store and read back.
-const LEGACY_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// Why a snapshot was not transferred. Raft sends it again.
 #[derive(Debug, thiserror::Error)]
@@ -30,42 +26,17 @@ pub enum TransferError {
     Stalled(#[from] tokio::time::error::Elapsed),
     #[error("the stream does not have the announced length")]
     Length,
-    #[error("the snapshot has {bytes} bytes and this manager's version accepts 64 MiB; upgrade it")]
-    TooLargeForPeer { bytes: usize },
 }
 
 /// Sends a Raft message that carries a snapshot.
 pub async fn send(endpoint: &Endpoint, node: NodeId, address: SocketAddr, message: Bytes) -> Result<(), TransferError> {
-    let mut stream = match endpoint.open(address, Expect::Node(node), &SNAPSHOT, DIAL_TIMEOUT).await {
-        Ok((_, stream)) => stream,
-        Err(TransportError::Refused { refusal: Refusal::NotServed, .. }) => {
-            return send_as_one_frame(endpoint, node, address, message).await;
-        }
-        Err(error) => return Err(error.into()),
-    };
+    let (_, mut stream) = endpoint.open(address, Expect::Node(node), &SNAPSHOT, DIAL_TIMEOUT).await?;
     stream.send((message.len() as u64).to_be_bytes().to_vec()).await?;
     for chunk in message.chunks(SNAPSHOT.frame_bytes_max as usize) {
         timeout(CHUNK_TIMEOUT, stream.send(message.slice_ref(chunk))).await??;
     }
     stream.finish();
     timeout(CHUNK_TIMEOUT, stream.receive()).await??.map(drop).ok_or(TransferError::Length)
-}
-
-async fn send_as_one_frame(
-    endpoint: &Endpoint,
-    node: NodeId,
-    address: SocketAddr,
-    message: Bytes,
-) -> Result<(), TransferError> {
-    let (_, stream) = endpoint.open(address, Expect::Node(node), &RAFT, DIAL_TIMEOUT).await?;
-    if message.len() > LEGACY_BYTES_MAX {
-        return Err(TransferError::TooLargeForPeer { bytes: message.len() });
-    }
-    let (mut sender, _receiver) = stream.split();
-    sender.send(pb::raft::Envelope { message }.encode_to_vec()).await?;
-    sender.finish();
-    sender.delivered().await;
-    Ok(())
 }
 
 /// Receives one snapshot. The transport admits only current managers to this protocol.

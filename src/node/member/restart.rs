@@ -20,8 +20,6 @@ impl Member {
             match self.session.announce_restart(COMMIT + allowance.unwrap_or_default()).await {
                 Restart::Committed => {}
                 Restart::NotRequested | Restart::Requested => tracing::warn!("no leader confirmed this node's restart"),
-                // After a goodbye, such a leader would replace the tasks at once instead of a few seconds later.
-                Restart::Unsupported => return,
             }
         }
         self.gossip.leave().await;

@@ -98,7 +98,6 @@ impl Member {
         dir.save_state(&state)?;
 
         let member = Self::start_first_manager(options, dir, vault, state, endpoint.clone()).await?;
-        // Nodes of an older version find this manager only by gossip.
         member.gossip.handle().join(addresses.values().map(|at| SocketAddr::new(at.ip(), GOSSIP_PORT)).collect()).await;
         tracing::warn!(index = old.index(), adopted = report.adopted, "the cluster was restored from a backup");
         Ok((member, report))

@@ -55,9 +55,6 @@ pub struct Reachability {
 pub enum CheckError {
     #[error("no response from the control port")]
     NoResponse,
-    /// The control port responds, but the daemon does not know the protocol.
-    #[error("it runs an older version of swarm")]
-    OlderVersion,
     #[error("the check timed out")]
     Timeout,
     #[error("cannot open a raw socket: {0}")]
@@ -148,7 +145,7 @@ impl PortChecker {
 
     /// Checks the ports between this node and `node`, whose control port is `control`.
     pub async fn check(&self, node: NodeId, control: SocketAddr) -> Result<Reachability, CheckError> {
-        use TransportError::{Deadline, Lost, NotASwarmNode, Unreachable};
+        use TransportError::{Deadline, Lost, Unreachable};
         let own = self.hello();
         let expect = Expect::Node(node);
         let mut opened = self.endpoint.open_answered(control, expect, &PORTS, encode(&own), DIAL_TIMEOUT).await;
@@ -160,7 +157,6 @@ impl PortChecker {
         }
         let (mut stream, frame) = opened.map_err(|error| match error {
             Unreachable { .. } => CheckError::NoResponse,
-            NotASwarmNode { .. } => CheckError::OlderVersion,
             error => error.into(),
         })?;
         let peer = decode(&frame)?;

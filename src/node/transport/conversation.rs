@@ -41,7 +41,7 @@ const SMALL_BYTES_MAX: u32 = 64 * 1024;
 /// Parts of something long (an image layer, a snapshot, a log): large enough to be efficient,
 /// small enough that a slow reader holds little.
 const CHUNK_BYTES_MAX: u32 = 1024 * 1024;
-/// Raft messages: mostly small, but older managers send and receive a snapshot of up to 64 MiB as one message.
+/// Raft messages are mostly small. An append can carry many entries of several MiB.
 const RAFT_BYTES_MAX: u32 = 66 * 1024 * 1024;
 
 /// How long a connection without traffic is kept for the next call.

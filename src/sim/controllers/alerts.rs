@@ -6,7 +6,6 @@ use crate::net::HostId;
 use crate::world::World;
 use std::collections::BTreeSet;
 use swarm_core::controller::CallError;
-use swarm_core::feature;
 use swarm_core::health::Measurements;
 use swarm_core::model::{NodeState, NoticeEvent};
 use swarm_core::monitor::{CheckResult, DiskCheck, Monitor, Observation, Request, Response};
@@ -105,7 +104,7 @@ impl World {
 
     /// Where the record differs from the hosts, or the receiver from the record.
     pub fn untold(&self, view: &View) -> Vec<String> {
-        if !self.settings.asks.alerts || feature::level(view) < 3 {
+        if !self.settings.asks.alerts {
             return Vec::new();
         }
         let (record, mut found) = (view.monitor().cloned().unwrap_or_default(), Vec::new());

@@ -5,7 +5,7 @@ use crate::binding::SCHEDULER;
 use crate::script::*;
 use swarm_core::model::*;
 use swarm_core::store::View;
-use swarm_core::{control, feature, scheduler};
+use swarm_core::{control, scheduler};
 
 fn reserving(name: &str, replicas: u64, cpus: i64) -> ServiceSpec {
     let mut spec = ServiceSpec { name: name.to_owned(), ..web(ServiceMode::Replicated { replicas }, "runs:1") };
@@ -30,9 +30,7 @@ pub const ROOM_FOR_SIDECARS: Scenario = Scenario {
         let mut app = reserving("app", 1, 1);
         app.task.container.image = "warms:1".to_owned();
         vec![
-            until("all nodes are ready", |view| {
-                feature::level(view) >= 3 && view.nodes().all(|node| node.status.state == NodeState::Ready)
-            }),
+            until("all nodes are ready", |view| view.nodes().all(|node| node.status.state == NodeState::Ready)),
             create(sidecar),
             create(app),
             until("it has the largest node", |view| all(view, "app", |task| task.node == host(2)(view))),
@@ -62,7 +60,6 @@ pub const GROUP_OUTLASTS_LEADER: Scenario = Scenario {
         let mut gang = reserving("gang", 4, 1);
         SCHEDULER.clone_into(&mut gang.task.placement.scheduler);
         vec![
-            until("the cluster has level 3", |view| feature::level(view) >= 3),
             create(gang),
             until("they wait", |view| all(view, "gang", |task| task.status.err.contains(SCHEDULER))),
             bind([3, 3, 3, 4]),
@@ -93,7 +90,6 @@ pub const POD_IS_UPDATED_WHOLE: Scenario = Scenario {
         app.update = Some(UpdateConfig { order: UpdateOrder::StartFirst, ..UpdateConfig::default() });
         "app".clone_into(&mut sidecar.task.network_of);
         vec![
-            until("the cluster has level 4", |view| feature::level(view) >= 4),
             create(sidecar),
             create(app),
             until("the pods are up", |view| all(view, "app", Task::is_up)),
@@ -129,7 +125,6 @@ pub const GROUP_WAITS_FOR_ITS_HOST: Scenario = Scenario {
             ["writer", "reader"].iter().all(|name| all(view, name, |task| task.is_up() && task.node == home(view)))
         };
         vec![
-            until("the cluster has level 4", |view| feature::level(view) >= 4),
             create(writer),
             create(reader),
             until("they run together", is_together),

@@ -100,6 +100,7 @@ fn start(
         cli::output::table::write_out(&report);
         return Ok(0);
     }
+    handover.role.check_predecessor()?;
     let launcher = Launcher::new(notifier.clone(), &sockets).map_err(|error| line("-H fd://", &error))?;
     if let Role::Guard(plan) = handover.role {
         return upgrade::guard::run(&args, plan, handover.unlock_key, &launcher).map(|()| 0);

@@ -151,9 +151,6 @@ fn port_problems(peer: &Peer, result: &Result<Reachability, CheckError>) -> Vec<
              the data of its volumes is lost unless it has a backup",
             )];
         }
-        Err(CheckError::OlderVersion) => {
-            return vec![PORTS.skipped(format!("{name} runs an older version of swarm; its control port responds"))];
-        }
         Err(CheckError::Transport(error)) if error_is_certificate(error) => {
             let remedy = "compare the clocks of both hosts; a node whose certificate has expired must join again";
             return vec![PORTS.failed(format!("{name}: {error}"), remedy)];

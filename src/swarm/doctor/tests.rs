@@ -117,7 +117,6 @@ fn all_open() -> Reachability {
 
 #[test]
 fn a_peer_that_cannot_be_tested_fails_only_if_it_does_not_respond() {
-    assert_checks(&judge_peer(true, Err(CheckError::OlderVersion)), &[(Skipped, "older version")]);
     assert_checks(&judge_peer(true, Err(CheckError::Timeout)), &[(Skipped, "timed out")]);
     assert_checks(&judge_peer(false, Err(CheckError::NoResponse)), &[(Failed, "start its daemon")]);
     for text in ["2377/udp (control) is blocked from this host to b", "or that host is too busy"] {

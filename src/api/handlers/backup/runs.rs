@@ -17,7 +17,7 @@ use swarm_core::health::readiness;
 use swarm_core::model::{Outbound, RestoreOrder, RestoreRun, RestoreScope, RestoreStep, StackRestore, VolumeRestore};
 use swarm_core::store::{Conflict, Txn, View};
 use swarm_core::warning::WarningCode;
-use swarm_core::{WallTime, copies, feature};
+use swarm_core::{WallTime, copies};
 
 /// Other writers of the cluster's record may get in between.
 const WRITE_ATTEMPTS: usize = 8;
@@ -39,9 +39,6 @@ async fn read_order(call: &mut Call) -> Result<(RestoreOrder, Outbound), ApiErro
     if from.len() > 64 || !from.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'@') {
         return Err(ApiError::bad("FromCluster: must be a cluster's ID, as \"swarm stack snapshots\" shows it"));
     }
-    // By this status a client knows to use the routes of earlier releases.
-    let supported = feature::require_of_managers(&call.view().await?, 4, "restoring a stack");
-    supported.map_err(|refusal| ApiError::new(StatusCode::NOT_IMPLEMENTED, refusal.to_string()))?;
     let at = parse_moment_ns("At", &at, call.ports.cluster.now())?.map(|ns| WallTime(ns / 1_000_000));
     Ok((RestoreOrder { scope, stack, copy, target, at, from }, Outbound::allowed_if(allow_outbound)))
 }

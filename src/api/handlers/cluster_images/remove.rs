@@ -14,7 +14,7 @@ use swarm_core::image::collect::Collector;
 use swarm_core::image::protocol::Garbage;
 use swarm_core::store::{Store, View};
 use swarm_core::warning::WarningCode;
-use swarm_core::{NodeId, feature, image};
+use swarm_core::{NodeId, image};
 
 fn ids(view: &View) -> BTreeSet<String> {
     view.images().flat_map(|record| record.contents()).map(|image| image.id.clone()).collect()
@@ -70,7 +70,6 @@ pub async fn remove(call: Call, name: &str) -> Outcome {
 /// Drops the unused earlier versions of cluster images, then collects garbage on all nodes, whatever their disks.
 pub async fn prune(call: Call) -> Outcome {
     let (before, dry_run) = (call.view().await?, call.query.strict_flag("dryRun")?);
-    feature::require(&before, "pruning the cluster's images")?;
     let (mut trial, mut warnings) = (Store::from_view(before.clone()), Vec::new());
     for txn in image::drop_unused(&before, true, call.ports.cluster.now()) {
         let written = if dry_run { Ok(()) } else { call.try_submit(txn.clone()).await };

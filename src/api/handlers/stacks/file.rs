@@ -17,7 +17,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hasher as _};
 use std::time::Duration;
 use swarm_core::control::Deployment;
-use swarm_core::feature;
 use swarm_core::image_policy::repository;
 use swarm_core::model::{NetworkSpec, PastedFile, PullPolicy, StackRevision};
 use swarm_core::store::View;
@@ -105,9 +104,6 @@ impl Input {
         if !call.scope.has(Some(name)) {
             return Err(call.scope.outside(&format!("stack {name}")).into());
         }
-        if self.dialect == Dialect::Compose {
-            feature::require_level(&call.view().await?, 4, "Compose's meaning for a pasted file")?;
-        }
         let (name, permit) = (name.to_owned(), PARSERS.acquire().await);
         let parsed = tokio::task::spawn_blocking(move || {
             let _permit = permit;
@@ -136,7 +132,7 @@ impl Input {
             return Err(errors);
         }
         if self.dialect == Dialect::Compose {
-            let warnings = defaults::complete(&mut loaded.stack, true).map_err(|error| vec![unplaced(error)])?;
+            let warnings = defaults::complete(&mut loaded.stack).map_err(|error| vec![unplaced(error)])?;
             loaded.warnings.extend(warnings);
         }
         let mut request = stack_request(&loaded.stack).map_err(|error| vec![unplaced(error.to_string())])?;
@@ -196,12 +192,12 @@ pub async fn kept(call: Call, name: &str) -> Outcome {
     }
     let view = call.view().await?;
     let present = Deployment::begin(&view, name, None, call.ports.cluster.now())?;
-    let (services, is_supported) = (&present.before().services, feature::level(&view) >= 4);
-    let is_compose = is_supported && (services.is_empty() || services.iter().any(|spec| spec.compose.is_some()));
+    let services = &present.before().services;
+    let is_compose = services.is_empty() || services.iter().any(|spec| spec.compose.is_some());
     let file = view.stack_by_name(name).and_then(|stack| stack.pasted.as_ref());
     ok(Fields::new()
         .set("Dialect", if is_compose { "compose" } else { "stack" })
-        .set("CanKeep", is_supported)
+        .set("CanKeep", true)
         .opt("File", file.map(|file| file.text.expose().as_str()))
         .opt("Variables", file.map(|file| file.variables.clone()))
         .opt("Changed", file.map(|_| !present.is_as_pasted())))

@@ -50,7 +50,6 @@ async fn verdict(ports: &Ports, view: &View, node: NodeId, offer: &BinaryOffer) 
 
 /// Asks the nodes of the parameter `node`, or else all, what they would do. Sorted by name.
 async fn survey(call: &Call, view: &View, offer: &BinaryOffer) -> Result<Vec<Surveyed>, ApiError> {
-    feature::require(view, "swarm upgrade")?;
     let named = call.query.all("node");
     let named = named.iter().map(|name| Ok(crate::server::lookup::node(view, name)?.id));
     let named: Vec<NodeId> = named.collect::<Result<_, ApiError>>()?;

@@ -76,7 +76,7 @@ pub async fn import(mut call: Call, name: &str) -> Outcome {
         if let Some(stamp) = stamp.as_ref().filter(|stamp| current.is_some_and(|it| it.check(Some(stamp)).is_err())) {
             return Ok(adopt(view, name, node, stamp, now)?);
         }
-        if view.volume_by_name(name).is_some() || !feature::active(view) {
+        if view.volume_by_name(name).is_some() {
             return Ok(Txn::default());
         }
         Ok(register(view, name, node, now)?)

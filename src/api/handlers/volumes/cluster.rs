@@ -188,7 +188,6 @@ pub async fn inspect(call: Call, name: &str) -> Outcome {
 /// move fail rejects the request.
 pub async fn start_move(call: Call, name: &str) -> Outcome {
     let view = call.view().await?;
-    feature::require(&view, "moving a volume")?;
     let volume = control::find(&view, name)?;
     let names = plan::with_companions(&view, volume);
     let rejected = |why: String| ApiError::new(StatusCode::CONFLICT, format!("cannot move volume {name}: {why}"));
@@ -271,7 +270,6 @@ pub async fn cancel_move(call: Call, name: &str) -> Outcome {
 /// Makes the copy on `node` the current one.
 pub async fn adopt(call: Call, name: &str) -> Outcome {
     let view = call.view().await?;
-    feature::require_level(&view, 3, "adopting a volume")?;
     let node = lookup::node(&view, call.query.text("node"))?.id;
     let stamp = stamp_on(&call, &view, node, name).await?;
     decide_and_submit(&call, |view, now| Ok(control::adopt(view, name, node, &stamp, now)?)).await?;
@@ -296,7 +294,7 @@ pub async fn remove_copy(call: Call, name: &str) -> Outcome {
     let node = lookup::node(&view, call.query.text("node"))?;
     let import_id = super::archive::import_id(&call);
     // An earlier release would ignore the condition.
-    if feature::supported_by(node) < if import_id.is_some() { 5 } else { 3 } {
+    if import_id.is_some() && feature::supported_by(node) < 5 {
         let message = format!("node {} cannot remove volumes for a manager: upgrade it first", node.display_name());
         return Err(ApiError::new(StatusCode::CONFLICT, message));
     }

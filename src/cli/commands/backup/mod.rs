@@ -108,7 +108,7 @@ pub async fn run(context: &Context, command: BackupCommand) -> Result<()> {
             return scheduled::snapshots(&context.client().await?, &path, &[], &args.format).await;
         }
         BackupCommand::EndDrill => {
-            context.client().await?.delete("/swarm/drill", &[]).await.map_err(hint_upgrade)?;
+            context.client().await?.delete("/swarm/drill", &[]).await?;
             write_out("The drill has ended. Backups, notifications and schedules are running.\n");
             return Ok(());
         }
@@ -133,7 +133,7 @@ async fn create(context: &Context, BackupArgs { passphrase, file: path }: &Backu
     check_private(context)?;
     let client = context.client().await?;
     let key = FileKey::derive(passphrase.chosen()?.expose(), rand::random()).map_err(|error| unusable(path, error))?;
-    let state = client.post_bytes("/swarm/backup", &[], Vec::new()).await.map_err(hint_upgrade)?;
+    let state = client.post_bytes("/swarm/backup", &[], Vec::new()).await?;
     let backup = checked(path, &state)?;
     let sealed = key.seal(state.into()).map_err(|error| unusable(path, error))?;
     // An earlier backup is replaced only by a complete one that is on disk.
@@ -247,7 +247,7 @@ pub async fn restore(
 
 /// Returns whether managers are locked. `note` follows the backup's summary.
 async fn restore_state(client: &Client, backup: &Backup, state: Vec<u8>, query: Query<'_>, note: &str) -> Result<bool> {
-    let answer = client.post_bytes("/swarm/restore", query, state).await.map_err(hint_upgrade)?;
+    let answer = client.post_bytes("/swarm/restore", query, state).await?;
     let answer: Value = serde_json::from_slice(&answer)
         .map_err(|error| CliError::usage(format!("the cluster was restored, but the report is not JSON: {error}")))?;
     write_out(&format!("{}{note}\n{}\n", summary(backup), report(&answer)));
@@ -275,17 +275,6 @@ fn report(answer: &Value) -> String {
         out += &format!("Containers newer than the backup: {kept} kept, {stopped} stopped\n");
     }
     out
-}
-
-/// A daemon of an older version answers 404 to a route that it does not have.
-pub fn hint_upgrade(error: CliError) -> CliError {
-    match error.is_not_found() {
-        true => CliError::hinted(
-            "this daemon does not support the command",
-            "upgrade it, or connect to an upgraded manager",
-        ),
-        false => error,
-    }
 }
 
 #[cfg(test)]

@@ -8,13 +8,13 @@ use crate::Context;
 use crate::client::{Client, Query, autostart, segment};
 use crate::commands::common::tell;
 use crate::error::{CliError, Result};
-use crate::json::{list, set, text, texts};
+use crate::json::{list, set, text};
 use crate::output::table::write_out;
 use crate::output::warnings::relay;
 use crate::units::parse_moment;
 use api_types::backups::{RestoreRequest, RestoredVolume};
 use clap::Args;
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::path::Path;
 use swarm_model::Sensitive;
 use swarm_model::model::RestoreScope;
@@ -131,48 +131,10 @@ fn restored(volume: &Value) -> String {
     })
 }
 
-/// Whether the cluster may lack stored restores, because a manager runs an earlier release.
-fn is_unsupported(error: &CliError) -> bool {
-    matches!(error, CliError::Daemon { status: 404 | 501, .. })
-}
-
 /// `swarm backup restore`. `target` may be empty.
 pub async fn missing(client: &Client, target: String, options: &Options) -> Result<()> {
     let request = RestoreRequest { target, ..options.request(RestoreScope::Lost)? };
-    match options.run(client, &request, false).await {
-        Err(error) if is_unsupported(&error) && options.is_plain() => {
-            let mut names = vec![request.target];
-            if names[0].is_empty() {
-                names =
-                    client.list("/backup-targets", &[]).await?.iter().map(|it| text(it, "/Name").to_owned()).collect();
-            }
-            let (at, mut failures) = (Some(request.at.as_str()).filter(|at| !at.is_empty()), Vec::new());
-            for name in &names {
-                failures.extend(restore_lost(client, name, at).await?);
-            }
-            if names.is_empty() { Err(error) } else { tell(failures) }
-        }
-        result => result,
-    }
-}
-
-/// The restore of earlier releases, which the client drives. It does not wait for services.
-async fn restore_lost(client: &Client, name: &str, at: Option<&str>) -> Result<Vec<CliError>> {
-    let (path, query) = (format!("{}/restore", target::path(name)), [("at", at)]);
-    let mut watch = Watch::new("swarm status");
-    watch.progress(name, "looking for lost images and volumes");
-    let started = loop {
-        if let Some(started) = watch.poll(client.post(&path, &query, None)).await? {
-            break started;
-        }
-    };
-    let (images, volumes) = (texts(&started, "/Images"), list(&started, "/Volumes"));
-    watch.end(name, Some(&format!("cluster images restored: {}; volumes to restore: {}", images.len(), volumes.len())));
-    drop(watch);
-    let mut failures = follow(client, volumes).await?;
-    relay(&started);
-    failures.extend(texts(&started, "/Errors").into_iter().map(CliError::usage));
-    Ok(failures)
+    options.run(client, &request, false).await
 }
 
 /// Restores the state on this host. Returns what [`Recovery::finish`] needs for the rest.
@@ -255,18 +217,7 @@ impl Recovery {
         }
         let (target, at) = (name.clone(), self.at.clone().unwrap_or_default());
         let request = RestoreRequest { scope: RestoreScope::Cluster, target, at, ..RestoreRequest::default() };
-        match runs::post(client, "/restores", &request).await {
-            Err(error) if is_unsupported(&error) => {}
-            started => return runs::follow(client, started.map_err(unfinished)?.id, false).await,
-        }
-        let failures = restore_lost(client, name, self.at.as_deref()).await.map_err(unfinished)?;
-        if self.is_trial {
-            return tell(failures);
-        }
-        for target in client.list("/backup-targets", &[]).await? {
-            let update = format!("{}/update", target::path(text(&target, "/Name")));
-            client.post(&update, &[], Some(&json!({ "Paused": false }))).await?;
-        }
-        tell(failures)
+        let started = runs::post(client, "/restores", &request).await.map_err(unfinished)?;
+        runs::follow(client, started.id, false).await
     }
 }

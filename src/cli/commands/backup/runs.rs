@@ -1,6 +1,5 @@
 //! Starts, follows and lists the restores that the leader carries out: `swarm stack restore` and its kin.
 
-use super::hint_upgrade;
 use super::recover::moment;
 use super::scheduled::seconds;
 use super::target::FormatArgs;
@@ -79,11 +78,6 @@ impl Options {
         let (at, from_cluster) =
             (moment(self.at.as_deref())?.unwrap_or_default(), self.from_cluster.clone().unwrap_or_default());
         Ok(RestoreRequest { scope, at, from_cluster, ..RestoreRequest::default() })
-    }
-
-    /// Whether a daemon of an earlier release can do the same.
-    pub(super) fn is_plain(&self) -> bool {
-        self.from_cluster.is_none() && !self.dry_run && !self.detach
     }
 
     pub(super) async fn run(&self, client: &Client, request: &RestoreRequest, is_shown: bool) -> Result<()> {
@@ -236,7 +230,7 @@ pub async fn ls(client: &Client, args: &FormatArgs) -> Result<()> {
         let (started, error) = (ago(&restore.started, OffsetDateTime::now_utc()), restore.errors.join("; "));
         json!({ "ID": restore.id.to_string(), "Subject": subject, "Started": started, "State": state, "Error": error })
     };
-    let all: Vec<Restore> = decode(client.get("/restores").await.map_err(hint_upgrade)?)?;
+    let all: Vec<Restore> = decode(client.get("/restores").await?)?;
     RESTORES.print(&all.iter().map(row).collect::<Vec<_>>(), &args.output())
 }
 

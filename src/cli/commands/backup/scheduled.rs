@@ -1,6 +1,5 @@
 //! Listing scheduled backups and their snapshots, and running them now.
 
-use super::hint_upgrade;
 use super::target::FormatArgs;
 use super::watch::{Watch, describe};
 use crate::client::decode;
@@ -70,16 +69,12 @@ pub async fn ls(client: &Client, args: &FormatArgs) -> Result<()> {
             "Status": status,
         })
     };
-    let backups = client.list("/backups", &[]).await.map_err(hint_upgrade)?;
+    let backups = client.list("/backups", &[]).await?;
     BACKUPS.print(&backups.iter().map(row).collect::<Vec<_>>(), &args.output())?;
     if !args.is_default() {
         return Ok(());
     }
-    let missing: Vec<Unprotected> = match client.get("/backups/missing").await {
-        // A daemon of an earlier release.
-        Err(error) if error.is_not_found() => Vec::new(),
-        response => decode(response?)?,
-    };
+    let missing: Vec<Unprotected> = decode(client.get("/backups/missing").await?)?;
     if !missing.is_empty() {
         let line =
             |one: &Unprotected| format!("  {}\n", escape::line(&format!("{} (service {})", one.name, one.service)));

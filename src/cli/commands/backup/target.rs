@@ -1,6 +1,6 @@
 //! `swarm backup target`, and the flags that say how to reach a target.
 
-use super::{PassphraseArgs, check_private, hint_upgrade};
+use super::{PassphraseArgs, check_private};
 use crate::Context;
 use crate::client::{Client, segment};
 use crate::commands::common::each;
@@ -213,7 +213,7 @@ pub async fn run(context: &Context, command: TargetCommand) -> Result<()> {
     let client = context.client().await?;
     let (name, verb, request) = match command {
         TargetCommand::Ls(args) => {
-            let targets = client.list("/backup-targets", &[]).await.map_err(hint_upgrade)?;
+            let targets = client.list("/backup-targets", &[]).await?;
             return TARGETS.print(&targets.into_iter().map(row).collect::<Vec<_>>(), &args.output());
         }
         TargetCommand::Rm(args) => {

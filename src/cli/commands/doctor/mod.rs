@@ -49,11 +49,6 @@ pub async fn run(context: &Context, args: DoctorArgs) -> Result<()> {
             let (node, reason) = match (&error, local) {
                 (CliError::Connect { .. }, Some(node)) => (node, "no daemon is running"),
                 (CliError::Denied { .. }, Some(node)) => (node, "this user may not use the daemon's socket"),
-                (_, Some(node)) if error.is_not_found() => (node, "the daemon runs an older version"),
-                _ if error.is_not_found() => {
-                    let hint = "upgrade it, or run \"swarm doctor\" on its host";
-                    return Err(CliError::hinted("this daemon does not support the command", hint));
-                }
                 _ => return Err(error),
             };
             let mut checks = (node.examine)(request).await?.checks;

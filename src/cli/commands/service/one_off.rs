@@ -166,9 +166,7 @@ impl<'a> Job<'a> {
         timeout: TimeoutOption,
     ) -> Result<Self> {
         let route = format!("{}/one-off", path(service));
-        let created = client.post_with_headers(&route, &[], headers, request).await.map_err(|error| {
-            error.if_unknown_route("this cluster does not support one-off tasks", "upgrade swarm on all nodes")
-        })?;
+        let created = client.post_with_headers(&route, &[], headers, request).await?;
         relay(&created);
         let [id, name] = ["/ID", "/Name"].map(|field| text(&created, field).to_owned());
         Ok(Self { client, id, name, timeout, is_started: Cell::new(false) })

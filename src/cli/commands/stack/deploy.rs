@@ -243,8 +243,6 @@ pub(super) async fn wait(client: &Client, args: &DeployArgs, stack: &Stack, resp
     if args.with_registry_auth {
         match client.post(&path(&stack.name, "/fetch-images"), &[], None).await.and_then(decode) {
             Ok(Fetched { warnings }) => show(&warnings.0),
-            // An earlier release keeps no copies.
-            Err(CliError::Daemon { status: 403 | 404, .. }) => {}
             Err(error) => warn(
                 WarningCode::Incomplete,
                 format!("cannot tell whether the cluster has the private images: {error}"),

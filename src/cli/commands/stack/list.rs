@@ -145,7 +145,7 @@ pub(super) async fn remove_one(client: &Client, stack: &str, detach: bool) -> Re
     }
     let mut failures = Vec::new();
     for (part, objects) in PARTS.iter().zip(&mut found).filter(|(_, objects)| !objects.is_empty()) {
-        // What is left gets a request of its own: everything with an older manager, a host's own networks, and failures.
+        // What is left gets a request of its own: a host's own networks, and failures.
         let left = client.list(part.path, &[("filters", filters.as_deref())]).await?;
         let left: BTreeSet<&str> = left.iter().map(|object| text(object, part.id)).collect();
         objects.sort_by(|a, b| natural(text(a, part.name), text(b, part.name)));

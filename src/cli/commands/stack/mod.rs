@@ -26,7 +26,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use swarm_model::model::LABEL_NAMESPACE;
 
-/// Asks for a stack without the objects of its revisions. Managers of 0.1.0 ignore it.
+/// Asks for a stack without the objects of its revisions.
 const BRIEF: Query<'static> = &[("brief", Some("1"))];
 
 #[derive(Debug, Subcommand)]

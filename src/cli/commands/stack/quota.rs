@@ -1,7 +1,6 @@
 //! `swarm stack quota`.
 
 use crate::client::{Client, segment};
-use crate::commands::backup::hint_upgrade;
 use crate::commands::common::each;
 use crate::error::Result;
 use crate::json::{int, set_some, text};
@@ -73,7 +72,7 @@ pub async fn run(client: &Client, command: QuotaCommand) -> Result<()> {
             Ok(())
         }
         QuotaCommand::Ls(args) => {
-            let quotas = client.list("/quotas", &[]).await.map_err(hint_upgrade)?;
+            let quotas = client.list("/quotas", &[]).await?;
             QUOTAS.print(
                 &quotas.iter().map(row).collect::<Vec<_>>(),
                 &Output { quiet: false, format: args.format.as_deref() },

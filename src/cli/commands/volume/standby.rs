@@ -49,16 +49,12 @@ pub struct PromoteArgs {
     name: String,
 }
 
-fn hint_upgrade(error: CliError) -> CliError {
-    error.if_unknown_route("this manager has no standby volumes", "upgrade swarm on it")
-}
-
 fn age(copy: &StandbyCopy) -> String {
     rough_duration(Duration::from_millis(copy.age_ms))
 }
 
 pub async fn ls(client: &Client, args: ListArgs) -> Result<()> {
-    let groups: Vec<StandbyGroup> = decode(client.get("/standbys").await.map_err(hint_upgrade)?)?;
+    let groups: Vec<StandbyGroup> = decode(client.get("/standbys").await?)?;
     STANDBYS.print(&Vec::from_iter(groups.iter().map(row)), &Output { quiet: false, format: args.format.as_deref() })
 }
 
@@ -86,8 +82,7 @@ fn row(group: &StandbyGroup) -> Value {
 pub async fn promote(client: &Client, args: PromoteArgs) -> Result<()> {
     let route = format!("{}/promote", path(&args.name));
     let host_is_off = ("hostIsOff", args.host_is_off.then_some("1"));
-    let group: StandbyGroup =
-        decode(client.post(&route, &[("check", Some("1")), host_is_off], None).await.map_err(hint_upgrade)?)?;
+    let group: StandbyGroup = decode(client.post(&route, &[("check", Some("1")), host_is_off], None).await?)?;
     let copy = group.copy.as_ref().ok_or_else(|| CliError::usage(format!("volume {} has no standby", args.name)))?;
     let (names, source, target) = (group.volumes.join(", "), escape::line(&group.node), escape::line(&copy.node));
     eprintln!("The standby of {names} on {target} is {} old. The writes since then are given up.", age(copy));

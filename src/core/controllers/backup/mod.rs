@@ -26,7 +26,7 @@ use crate::group::replicas;
 use crate::model::{BackupPolicy, BackupTarget, Repository, Service, Task, stack_of};
 use crate::spec::{self, Refusal};
 use crate::store::View;
-use crate::{RepositoryId, TargetId, copies, feature, template};
+use crate::{RepositoryId, TargetId, copies, template};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -145,11 +145,6 @@ impl<'a> Subject<'a> {
     /// See [`unit_of`]. `None` for the cluster.
     pub fn unit(&self) -> Option<&'a str> {
         self.owner.map(|(service, _)| unit_of(service))
-    }
-
-    /// The stack whose manifests name its snapshots. `None` for the cluster, and below feature level 4.
-    pub fn stack(&self, view: &View) -> Option<&'a str> {
-        self.unit().filter(|_| feature::level(view) >= 4)
     }
 
     /// The newest task of the owner that mounts the volume, preferably one that runs.

@@ -165,7 +165,7 @@ impl Subject<'_> {
                 let (keep, epochs) = (self.keep(), ancestry.epochs.clone());
                 let location = Location { owner: Some(owner), ..location };
                 let forget = Operation::Forget { location, cluster, keep, epochs, named: Vec::new() };
-                let Some(stack) = self.stack(view) else { return Ok(Request::Run(node, forget)) };
+                let Some(stack) = self.unit() else { return Ok(Request::Run(node, forget)) };
                 let keep = self.siblings(view).iter().map(|it| (it.volume.clone(), it.keep())).collect();
                 let manifests = Location::of_manifests(&self.target.access, stack);
                 return Ok(Request::Expire { manifests, expiry: Expiry { own: ancestry, keep }, node, forget });
@@ -190,7 +190,7 @@ impl Subject<'_> {
                 let volumes = together.iter().map(|one| Ok((one.volume.clone(), one.copy(view)?.1)));
                 let volumes = volumes.collect::<Result<_, Obstacle>>()?;
                 let tags_of = |one: &&Self| {
-                    let of_stack = one.stack(view).map(|stack| stack_tags(stack, revision_of(view, stack)));
+                    let of_stack = one.unit().map(|stack| stack_tags(stack, revision_of(view, stack)));
                     let incidental = (of_stack.is_some() && !is_due(one)).then(|| INCIDENTAL.to_owned());
                     let copy = node.and_then(|node| view.disk(node)?.copies.get(&one.volume)).map(copy_tags);
                     let own = of_stack.into_iter().flatten().chain(incidental).chain(copy.unwrap_or_default());
@@ -233,13 +233,13 @@ impl Subject<'_> {
 
     /// The volumes of its stack that go to its target, this one among them.
     fn siblings<'v>(&self, view: &'v View) -> Vec<Subject<'v>> {
-        let is_sibling = |it: &Subject<'_>| it.target.id == self.target.id && it.stack(view) == self.stack(view);
+        let is_sibling = |it: &Subject<'_>| it.target.id == self.target.id && it.unit() == self.unit();
         subjects(view).into_values().filter(is_sibling).collect()
     }
 
     /// The request for the manifest that completes the backups of its stack, which have made these `new` snapshots.
     pub(super) fn manifest(&self, view: &View, mut new: BTreeMap<RepositoryId, Snapshot>) -> Option<Request> {
-        let (own, stack) = (Ancestry::of(view.cluster()?), self.stack(view)?);
+        let (own, stack) = (Ancestry::of(view.cluster()?), self.unit()?);
         let revision = new.values().filter_map(Snapshot::revision).max().unwrap_or_else(|| revision_of(view, stack));
         let tags = own.all_tags(view.index()).into_iter().chain(stack_tags(stack, revision)).collect();
         let volumes = self.siblings(view).into_iter().map(|it| (it.volume.clone(), new.remove(&it.id()))).collect();

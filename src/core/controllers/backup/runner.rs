@@ -160,7 +160,7 @@ impl Runner {
             let together: Vec<&Subject<'_>> = subjects.values().filter(is_with).collect();
             let attempt = |one: &&Subject<'_>| {
                 let serves = one.record(view).filter(|record| !busy.contains(&record.id))?.attempts(duty).requested;
-                let stack = one.stack(view).filter(|_| duty == Duty::Backup).map(|it| (one.target.id, it.to_owned()));
+                let stack = one.unit().filter(|_| duty == Duty::Backup).map(|it| (one.target.id, it.to_owned()));
                 let lineage =
                     view.volume_by_name(&one.volume).and_then(|it| it.current.as_ref()).map_or(0, |it| it.lineage);
                 Some(Attempt {
@@ -287,7 +287,6 @@ impl Attempt {
         match result {
             Ok(Stored { snapshot, frozen, repository }) => {
                 (attempts.succeeded, attempts.failures, attempts.error) = (Some(self.started), 0, String::new());
-                // Managers of earlier releases would drop the field.
                 if let Some(id) = repository.as_ref().filter(|_| self.stack.is_some()) {
                     new.content = super::status::content_after(old, id, self.lineage, snapshot);
                 }

@@ -7,7 +7,7 @@ use super::sources::{Candidate, Search};
 use super::{Answer, Grant, NodeImage, Query, Source};
 use crate::model::NodeState;
 use crate::store::View;
-use crate::{Mono, NodeId, feature};
+use crate::{Mono, NodeId};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -69,9 +69,6 @@ impl Tracker {
 
     /// Decides the next step of the download `ticket` of `node`. This ends its previous step.
     pub fn query(&mut self, now: Mono, view: &View, ticket: u64, node: NodeId, query: &Query) -> Answer {
-        if !feature::active(view) {
-            return Answer::Registry(String::new());
-        }
         self.expire(now);
         let previous = self.downloads.remove(&ticket);
         let (started, image) = previous.map_or((now, None), |previous| (previous.started, previous.image));

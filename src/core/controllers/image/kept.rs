@@ -8,7 +8,7 @@ use crate::distribution::Need;
 use crate::model::*;
 use crate::store::{Change, Object, Txn, View};
 use crate::volume_move::NeededImage;
-use crate::{ImageNameId, NodeId, ServiceId, WallTime, constraint, feature};
+use crate::{ImageNameId, NodeId, ServiceId, WallTime, constraint};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -83,7 +83,7 @@ pub fn unkeepable<'a>(view: &'a View, service: &'a Service) -> impl Iterator<Ite
 pub fn missing(view: &View, now: WallTime) -> Vec<Missing> {
     let private: Vec<_> =
         view.services().filter_map(|service| Some((service, private_image(view, service)?))).collect();
-    if private.is_empty() || feature::level(view) < 4 {
+    if private.is_empty() {
         return Vec::new();
     }
     let (by_architecture, mut all) = (ready_nodes(view), Vec::new());

@@ -9,7 +9,7 @@ use super::protocol::{Garbage, Holdings, ImageReport};
 use super::{Stored, copies};
 use crate::controller::{CallError, Controller, Effects, Input, Now, OpId};
 use crate::store::{Txn, View};
-use crate::{Mono, NodeId, feature};
+use crate::{Mono, NodeId};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
@@ -56,10 +56,10 @@ impl Controller for Survey {
     fn input(&mut self, now: Now, replica: &View, input: Input<Self::Response>, effects: &mut Effects<Request>) {
         let next = match (std::mem::take(&mut self.state), input) {
             (State::New, _) | (_, Input::Read(_, None)) => None,
-            (State::Sleeping(until), _) if effects.is_due(until, now) => feature::active(replica).then(|| {
+            (State::Sleeping(until), _) if effects.is_due(until, now) => {
                 effects.read();
-                State::Reading
-            }),
+                Some(State::Reading)
+            }
             (State::Reading, Input::Read(_, Some(view))) => self.sync(view, effects),
             (State::Syncing(view), Input::Response(op, response)) => {
                 let report =

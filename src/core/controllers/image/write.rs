@@ -43,7 +43,6 @@ pub(super) fn replace(old: &Image, new: Image, now: WallTime) -> Txn {
 
 /// Adds an upload as a version of its name, which does not move yet.
 pub fn stage(view: &View, upload: Upload, now: WallTime) -> Result<Txn, Refusal> {
-    feature::require(view, "a cluster image")?;
     let Upload { name, stack, mut restricted, mut platforms } = upload;
     stack.as_deref().map(spec::stack_name).transpose()?;
     platforms.sort_by(|a, b| (&a.platform, &a.variant).cmp(&(&b.platform, &b.variant)));

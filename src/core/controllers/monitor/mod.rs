@@ -27,7 +27,7 @@ use crate::dispatch::overload_grace;
 use crate::health::{self, Measurements};
 use crate::model::{MonitorRecord, NodeState};
 use crate::store::{Change, ObjectRef, Precondition, Txn, View};
-use crate::{Mono, NodeId, ServiceId, feature};
+use crate::{Mono, NodeId, ServiceId};
 use incidents::Tracker;
 use observer::Observer;
 use route_checks::RouteChecks;
@@ -102,9 +102,6 @@ impl Controller for Monitor {
             Input::Written(..) => self.is_writing = false,
             Input::Wake | Input::Read(..) => {}
         }
-        if feature::level(view) < 3 {
-            return;
-        }
         // A poll takes a handshake with every node, so the first one lets their sessions go first.
         let poll_at = *self.poll_at.get_or_insert_with(|| now.mono + overload_grace(view.nodes().count()));
         if self.asked.is_empty() && effects.is_due(poll_at, now) {
@@ -148,10 +145,6 @@ impl Monitor {
         found.problems.extend(self.observer.problems(view, now.leader));
         found.problems.extend(self.checks.problems(view, now.leader));
         found.problems.iter().filter(|problem| problem.is_observed).for_each(crate::runbook::debug_check);
-        if feature::level(view) < 4 {
-            // An older manager would drop these fields, and its store would then differ.
-            found.problems.iter_mut().for_each(|problem| (problem.commands, problem.part) = Default::default());
-        }
         let old = view.monitor().map_or_else(MonitorRecord::default, |record| (**record).clone());
         let mut new = old.clone();
         let has_ended = |problem: &health::Problem| match problem.code.as_str() {

@@ -5,7 +5,7 @@ use crate::health::{Kind, Problem};
 use crate::model::{Advice, MovePhase, advise};
 use crate::store::View;
 use crate::volume_move::plan::{self, Move};
-use crate::{NodeId, WallTime, backup, feature, volume};
+use crate::{NodeId, WallTime, backup, volume};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -73,14 +73,13 @@ impl Moves {
     }
 }
 
-/// A downloaded volume waits for the others of its stack, and a node of an earlier release reports no bytes.
+/// A downloaded volume waits for the others of its stack.
 fn expected_to_advance(view: &View) -> impl Iterator<Item = Move> {
     let waits = |name: &String| {
         let stacks = backup::restore::gate(view, name).into_iter().flat_map(|run| &run.stacks);
         stacks.flat_map(|stack| &stack.volumes).any(|it| it.name == *name && it.is_downloaded)
     };
-    let reports = |node: NodeId| view.node(node).is_some_and(|node| feature::supported_by(node) >= 4);
-    plan::moves(view).into_iter().filter(move |plan| reports(plan.to) && !plan.names.iter().any(waits))
+    plan::moves(view).into_iter().filter(move |plan| !plan.names.iter().any(waits))
 }
 
 fn position(view: &View, plan: &Move, target: &Observation) -> Position {

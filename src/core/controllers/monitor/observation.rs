@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub struct Observation {
     /// The requests that this node's proxy has finished. `None` if it did not respond.
     pub routes: Option<BTreeMap<ServiceId, Traffic>>,
-    /// The same for each route of a service. A node of an earlier release has only the sums.
+    /// The same for each route of a service.
     pub by_route: BTreeMap<ServiceId, BTreeMap<String, Traffic>>,
     /// The tasks to which its proxy sends only trial requests, because they fail while their siblings succeed.
     pub ejected: Vec<TaskId>,

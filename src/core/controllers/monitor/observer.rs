@@ -3,7 +3,7 @@
 use super::moves::{self, Moves};
 use super::routes::Routes;
 use super::{Observation, hosts, listeners};
-use crate::controller::{CallError, CallErrorKind};
+use crate::controller::CallError;
 use crate::fabric::NameServers;
 use crate::health::{self, Certificate, Kind, OOM_SHOWN, Problem};
 use crate::model::{Advice, Node, NodeState, Remedy, Severity, advise};
@@ -94,12 +94,10 @@ impl Observer {
                     let outliers = seen.ejected.iter().filter_map(|task| super::routes::outlier(view, *task, now));
                     checked.extend(outliers.map(|problem| (problem, OUTLIER_ROUNDS)));
                     checked.extend(hosts::problems(view, node, &seen, now));
-                    self.count(view, id, seen, now);
+                    self.count(id, seen, now);
                     found.extend(self.of_node(view, node, now));
                     responding.extend((now.since(node.status.since) >= SETTLE_TIME).then_some(&**node));
                 }
-                // A release before 0.3.0 cannot be asked.
-                Err(error) if error.kind != CallErrorKind::Unavailable && crate::feature::supported_by(node) < 3 => {}
                 Err(error) => {
                     let message = format!("its state is unknown, because it does not respond to the leader: {error}");
                     let problem = of_node(
@@ -138,10 +136,10 @@ impl Observer {
     }
 
     /// Compares the node's counters with their last values. The first ones are only a baseline.
-    fn count(&mut self, view: &View, node: NodeId, mut seen: Observation, now: WallTime) {
+    fn count(&mut self, node: NodeId, mut seen: Observation, now: WallTime) {
         if let Some(before) = self.nodes.remove(&node) {
             if before.routes.is_some() {
-                self.routes.count(view, &before, &seen);
+                self.routes.count(&before, &seen);
             }
             let killed = seen.oom_kills.iter().filter(|(task, kills)| Some(*kills) > before.oom_kills.get(task));
             self.oom_kills.extend(killed.map(|(task, _)| (*task, now)));

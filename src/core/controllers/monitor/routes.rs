@@ -36,20 +36,15 @@ pub(super) fn is_forwarded(route: &Route) -> bool {
     route.options.redirect.is_empty() && route.options.maintenance.is_empty()
 }
 
-/// The sum that a node of an earlier release reports counts for the service's first route.
-fn counters(view: &View, seen: &Observation) -> BTreeMap<Key, Traffic> {
-    let sums = seen.routes.iter().flatten().filter(|(id, _)| seen.by_route.get(id).is_none_or(BTreeMap::is_empty));
-    let first = |id: ServiceId| view.service(id)?.spec.endpoint.routes.iter().find(|route| is_forwarded(route));
-    let sums = sums.filter_map(|(id, sum)| Some(((*id, first(*id)?.to_string()), *sum)));
-    let each = seen.by_route.iter().flat_map(|(id, routes)| routes.iter().map(|(name, it)| ((*id, name.clone()), *it)));
-    sums.chain(each).collect()
+fn counters(seen: &Observation) -> BTreeMap<Key, Traffic> {
+    seen.by_route.iter().flat_map(|(id, routes)| routes.iter().map(|(name, it)| ((*id, name.clone()), *it))).collect()
 }
 
 impl Routes {
     /// Adds what one node's proxy has counted between two observations.
-    pub fn count(&mut self, view: &View, before: &Observation, seen: &Observation) {
-        let earlier = counters(view, before);
-        for (key, traffic) in counters(view, seen) {
+    pub fn count(&mut self, before: &Observation, seen: &Observation) {
+        let earlier = counters(before);
+        for (key, traffic) in counters(seen) {
             let new = traffic.since(earlier.get(&key).copied().unwrap_or_default());
             self.counted.entry(key).and_modify(|sum| *sum = sum.plus(new)).or_insert(new);
         }

@@ -247,7 +247,6 @@ fn a_muted_problem_is_in_no_notice_and_does_not_keep_its_group_open() {
 #[test]
 fn a_node_that_cannot_say_is_unknown_and_its_problems_stay_open() {
     let mut world = World::new();
-    world.edit(2, |node| node.description = Some(feature::advertise(NodeDescription::default())));
     world.run(40, |node, seen| seen.as_mut().unwrap().is_network_unknown = node == 2);
     world.run(120, |node, seen| {
         if node == 2 {
@@ -398,7 +397,6 @@ fn a_resolver_that_does_not_respond_resolves_no_problem_of_name_servers() {
 fn a_move_is_a_problem_until_more_data_arrives() {
     for (phase, harmless, severity) in [(MovePhase::Copy, 580, "warning"), (MovePhase::Cutover, 20, "critical")] {
         let mut world = World::new();
-        world.edit(3, |node| node.description = Some(feature::advertise(NodeDescription::default())));
         let moving = Some(VolumeMove { to: NodeId(3), phase, started: WallTime(1), restore: None });
         let volume = Volume { moving, ..Volume::new("data", NodeId(1)) };
         world.harness.commit(&Txn { changes: vec![Change::Create(volume.into())], ..Txn::default() });

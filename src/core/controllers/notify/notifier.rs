@@ -5,7 +5,7 @@ use super::sender::Sender;
 use crate::controller::{Controller, Effects, Input, Now};
 use crate::model::{MonitorRecord, NodeState};
 use crate::store::View;
-use crate::{Mono, feature, monitor};
+use crate::{Mono, monitor};
 use std::time::Duration;
 
 #[derive(Debug, Default)]
@@ -27,7 +27,7 @@ impl Controller for Notifier {
     fn input(&mut self, now: Now, view: &View, input: Input<Self::Response>, effects: &mut Effects<Message>) {
         let Some(cluster) = view.cluster() else { return };
         let managers = view.nodes().filter(|node| node.raft.is_some() && node.status.state == NodeState::Ready);
-        self.sender.relays = managers.filter(|node| feature::supported_by(node) >= 4).map(|node| node.id).collect();
+        self.sender.relays = managers.map(|node| node.id).collect();
         match input {
             Input::Response(op, result) => {
                 if result.is_ok() {

@@ -10,7 +10,7 @@ use crate::model::{Standby, TaskStatus, Volume};
 use crate::store::{Txn, View};
 use crate::volume_move::NeededImage;
 use crate::volume_move::plan::images;
-use crate::{Mono, NodeId, feature};
+use crate::{Mono, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -92,7 +92,7 @@ impl Controller for Replicator {
 impl Replicator {
     fn wake(&mut self, now: Now, view: &View, effects: &mut Effects<Request>) {
         // A drill's store names the nodes of the original cluster.
-        if feature::level(view) < 4 || view.is_drill() {
+        if view.is_drill() {
             return;
         }
         let mut old: BTreeMap<_, _> =

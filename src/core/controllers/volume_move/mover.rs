@@ -17,7 +17,7 @@ use crate::control::{Refusal, volume as control};
 use crate::controller::{CallError, CallErrorKind, Controller, Effects, Input, Now, OpId, WriteOutcome};
 use crate::model::{Availability, MovePhase, NodeState, Promotion};
 use crate::store::{Txn, View};
-use crate::{Mono, NodeId, feature, volume};
+use crate::{Mono, NodeId, volume};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
@@ -358,7 +358,7 @@ impl Job {
                 }
                 // Without a current copy in the record, the source would not be sealed.
                 let is_unreported = |name: &String| view.volume_by_name(name).is_some_and(|it| it.current.is_none());
-                let reports = view.disk(from).and(view.node(from)).is_some_and(|it| feature::supported_by(it) >= 3);
+                let reports = view.disk(from).is_some();
                 if reports && !is_restore && names.iter().any(is_unreported) {
                     return Err(Interruption::Retry("the source has not reported its copy yet".to_owned()));
                 }

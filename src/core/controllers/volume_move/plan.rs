@@ -7,7 +7,7 @@ use crate::distribution::Need;
 use crate::model::{CopyOrigin, CopyStamp, Handover, MovePhase, NodeState, PullPolicy, Task, Volume, VolumeMove};
 use crate::scheduler::{self, NodeTable};
 use crate::store::{Change, Object, ObjectRef, Txn, View};
-use crate::{NodeId, VolumeId, WallTime, copies, feature, spec, volume};
+use crate::{NodeId, VolumeId, WallTime, copies, spec, volume};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -59,14 +59,11 @@ impl Move {
         VolumeMove { to: self.to, phase: MovePhase::Copy, started: self.started, restore: None }.id(self.from)
     }
 
-    /// The seal for the source's `copy` of a volume. Fails if that is not the recorded copy. `None` if the record or one
-    /// of the nodes knows no stamps.
+    /// The seal for the source's `copy` of a volume. Fails if that is not the recorded copy. `None` if the record has no
+    /// stamp.
     pub fn seal(&self, view: &View, name: &str, copy: &VolumeCopy) -> Result<Option<Seal>, String> {
         let current = view.volume_by_name(name).and_then(|record| record.current.clone());
-        let knows_stamps = |id: NodeId| view.node(id).is_some_and(|node| feature::supported_by(node) >= 3);
-        let Some(mut current) = current.filter(|_| knows_stamps(self.from) && knows_stamps(self.to)) else {
-            return Ok(None);
-        };
+        let Some(mut current) = current else { return Ok(None) };
         // An earlier attempt may have sealed it.
         current.cancelled.push(self.id());
         let found = copy.held.as_ref().map(|held| &held.stamp);
@@ -94,9 +91,7 @@ impl Move {
     pub fn restored(&self, view: &View, name: &str) -> CopyStamp {
         let parent = view.volume_by_name(name).and_then(|it| it.current.as_ref()).map_or(0, |current| current.lineage);
         let lineage = VolumeId::of(&format!("{name} {}", self.id())).0 as u64;
-        // Managers of earlier releases would drop the field.
-        let is_restored = feature::level(view) >= 4;
-        CopyStamp { parent, generation: 1, is_restored, ..CopyStamp::new(lineage, CopyOrigin::Move) }
+        CopyStamp { parent, generation: 1, is_restored: true, ..CopyStamp::new(lineage, CopyOrigin::Move) }
     }
 
     pub fn arrival(&self, view: &View, name: &str) -> Arrival {

@@ -9,7 +9,7 @@ use crate::controller::{CallError, Controller, Effects, Input, Now, OpId};
 use crate::dispatch::overload_grace;
 use crate::model::{Node, NodeState};
 use crate::store::View;
-use crate::{Mono, NodeId, feature};
+use crate::{Mono, NodeId};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -63,7 +63,7 @@ impl Controller for Reserver {
             Input::Wake => {
                 // A node that returns gets its list anew.
                 self.sent.retain(|node, _| view.node(*node).is_some_and(|node| node.status.state == NodeState::Ready));
-                if !self.is_reading && feature::active(view) && !self.due(now, view, effects).is_empty() {
+                if !self.is_reading && !self.due(now, view, effects).is_empty() {
                     self.is_reading = true;
                     effects.read();
                 }
@@ -112,8 +112,7 @@ impl Reserver {
         let mut lists = plan::expected(view);
         let ready = view.nodes().filter(|node| node.status.state == NodeState::Ready);
         // After a recovery or a rejoin, a node keeps its earlier list until the store knows what it has.
-        let reports = |node: &Node| feature::level(view).min(feature::supported_by(node)) >= 3;
-        let is_known = |node: &Node| !reports(node) || view.disk(node.id).is_some_and(|disk| !disk.is_outdated);
+        let is_known = |node: &Node| view.disk(node.id).is_some_and(|disk| !disk.is_outdated);
         let idle = ready.filter(|node| is_known(node) && !self.calls.contains_key(&node.id));
         let is_due = |(node, list): &(NodeId, Option<Expected>)| match self.sent.get(node) {
             Some(sent) => sent.list != *list || sent.again.is_some_and(|at| effects.is_due(at, now)),

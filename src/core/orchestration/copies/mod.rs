@@ -17,7 +17,7 @@ pub use verdict::{Doubt, Fault, Verdict, awaited, judge};
 use crate::model::*;
 use crate::spec::{self, LocalVolume};
 use crate::store::{Change, ObjectRef, View};
-use crate::{NodeId, feature, volume};
+use crate::{NodeId, volume};
 use standing::{Located, given_up, has_recorded_disk, is_from_snapshot, report, share_address};
 use std::sync::Arc;
 
@@ -84,7 +84,7 @@ pub fn follow(view: &View, record: &Volume) -> Vec<Change> {
     if let Some((current, copy)) = new.current.as_mut().zip(held)
         && current.check(Some(&copy.stamp)).is_ok()
     {
-        current.is_empty = copy.content == CopyContent::Empty && feature::level(view) >= 4;
+        current.is_empty = copy.content == CopyContent::Empty;
         new.disk = view.disk(new.node).and_then(|disk| disk.id);
     }
     changes.extend((new != *record).then(|| Change::Replace(new.into())));
@@ -338,7 +338,7 @@ pub fn after_recovery(view: &View, record: &Volume, cause: &str) -> Volume {
 
 /// The changes that make a recovered store wait for a new report from every node.
 pub fn outdate_reports(view: &View) -> impl Iterator<Item = Change> {
-    view.nodes().filter(|_| feature::level(view) >= 3).map(|node| match view.disk(node.id) {
+    view.nodes().map(|node| match view.disk(node.id) {
         Some(disk) => Change::Replace(Disk { is_outdated: true, ..(**disk).clone() }.into()),
         None => Change::Create(Disk { is_outdated: true, ..Disk::new(node.id) }.into()),
     })

@@ -75,7 +75,7 @@ fn store_at(nodes: [(Option<NodeState>, Has); 3], host: fn(NodeId) -> u8) -> Sto
         let at = objects.iter().position(|it| it.object_ref() == ObjectRef::Node(id)).unwrap();
         let (Object::Node(node), Some(state)) = (objects.remove(at), state) else { continue };
         let status = NodeStatus { state, addr: Some([10, 0, 0, host(id)].into()), ..NodeStatus::default() };
-        let description = node.description.clone().map(feature::advertise);
+        let description = node.description.clone().map(crate::feature::advertise);
         objects.extend([Node { status, description, ..(*node).clone() }.into(), disk(id, has).into()]);
         let given_up = GivenUpCopy { disk: DiskId(id.0), lineage: 7, reason: GiveUpReason::Released };
         record.given_up.extend((has == Released).then_some(given_up));

@@ -5,7 +5,7 @@ use super::standing::{Located, Seen, Standing, report, seen, share_address, stan
 use super::unreadable_on;
 use crate::model::*;
 use crate::store::View;
-use crate::{NodeId, feature, volume};
+use crate::{NodeId, volume};
 use std::sync::Arc;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -72,7 +72,7 @@ pub fn awaited(view: &View) -> Option<NodeId> {
 }
 
 fn is_awaited(view: &View, node: NodeId) -> bool {
-    let can_report = |node: &Arc<Node>| node.status.state != NodeState::Down && feature::supported_by(node) >= 3;
+    let can_report = |node: &Arc<Node>| node.status.state != NodeState::Down;
     view.disk(node).is_some_and(|disk| disk.is_outdated) && view.node(node).is_some_and(can_report)
 }
 

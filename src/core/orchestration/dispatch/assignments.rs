@@ -49,13 +49,6 @@ impl Touched {
     }
 }
 
-/// A node that was downgraded since the task was assigned would start it without its user namespace.
-fn is_withheld(view: &View, task: &Task) -> bool {
-    let is_to_start = task.status.state < TaskState::Running && task.desired <= TaskState::Running;
-    let node = || task.node.and_then(|node| view.node(node));
-    is_to_start && node().is_some_and(|node| crate::feature::would_ignore_isolation(node, task))
-}
-
 impl NodeWork {
     /// Nothing sent yet.
     pub fn new(node: NodeId) -> Self {
@@ -100,7 +93,6 @@ impl SentTasks {
         let wanted: BTreeMap<TaskId, Arc<Task>> = view
             .tasks_of_node(self.node)
             .filter(|task| task.status.state >= TaskState::Assigned && task.status.state != TaskState::Orphaned)
-            .filter(|task| !is_withheld(view, task))
             .map(|task| (task.id, task.clone()))
             .collect();
         for (id, task) in &wanted {

@@ -15,7 +15,7 @@ use super::{Dispatch, Effects, Message, Session, SessionId};
 use crate::fabric::FabricDelta;
 use crate::model::{Health, NodeState, Task};
 use crate::store::View;
-use crate::{NodeId, TaskId, WallTime, feature};
+use crate::{NodeId, TaskId, WallTime};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -90,7 +90,7 @@ enum Answer {
     Pending,
     /// The node has long been down.
     Gone,
-    /// The node cannot say: it runs an older release, has just gone down, or failed to apply the state.
+    /// The node cannot say: it has just gone down, or failed to apply the state.
     Unknown,
 }
 
@@ -260,9 +260,6 @@ impl Dispatch {
         let Some(stored) = self.view.node(node) else { return Answer::Applied };
         if self.is_absent(node) {
             return if wall.since(stored.status.since) >= LONG_DOWN { Answer::Gone } else { Answer::Unknown };
-        }
-        if feature::supported_by(stored) < 2 {
-            return Answer::Unknown;
         }
         let Some((session, open)) = session.and_then(|id| Some((id, self.sessions.get_mut(&id)?))) else {
             return Answer::Pending;

@@ -3,7 +3,7 @@
 use super::{Dispatch, REPORT_DELAY, SessionId};
 use crate::model::{Task, TaskState, TaskStatus};
 use crate::store::View;
-use crate::{Mono, TaskId, feature};
+use crate::{Mono, TaskId};
 
 impl Dispatch {
     pub(super) fn reported(
@@ -19,10 +19,6 @@ impl Dispatch {
         let node = open.node;
         for (task, mut status) in reports {
             status.bound();
-            if feature::level(&self.view) < 3 {
-                status.image_volumes.clear();
-                status.conflicts.clear();
-            }
             // An agent speaks for the tasks of its own node only.
             let own = self.view.task(task).is_some_and(|known| known.node == Some(node));
             let newer = self.reports.get(&task).is_none_or(|pending| pending.state <= status.state);

@@ -3,7 +3,7 @@
 use super::{Dispatch, SessionId};
 use crate::model::{COPIES_MAX, Copies, CopyContent, HeldCopy, VolumeScan};
 use crate::store::{Change, View};
-use crate::{NodeId, VolumeId, feature};
+use crate::{NodeId, VolumeId};
 
 /// As Docker's limit.
 const NAME_BYTES_MAX: usize = 255;
@@ -44,16 +44,13 @@ pub(super) fn changes(view: &View, node: NodeId, scan: &VolumeScan) -> Option<(V
 
 fn identity(view: &View, node: NodeId, scan: &VolumeScan) -> Option<(Change, usize)> {
     let stored = view.disk(node).map_or((None, &[][..]), |disk| (disk.id, &disk.unreadable));
-    (feature::level(view) >= 4 && stored != (scan.disk, &scan.unreadable)).then(|| {
+    (stored != (scan.disk, &scan.unreadable)).then(|| {
         let bytes = COPY_BYTES + scan.unreadable.iter().map(String::len).sum::<usize>();
         (Change::NodeDisk { node, id: scan.disk, unreadable: scan.unreadable.clone() }, bytes)
     })
 }
 
 fn change(view: &View, node: NodeId, scan: &VolumeScan) -> Option<(Change, usize)> {
-    if feature::level(view) < 3 {
-        return None;
-    }
     let disk = view.disk(node);
     let stored = |name: &str| disk.and_then(|disk| disk.copies.get(name));
     // An unreadable copy keeps its last stamp. It may have been written since, so it no longer counts as empty.

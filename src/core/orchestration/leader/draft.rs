@@ -4,7 +4,7 @@ use super::STEP_CHANGES_MAX;
 use super::oversize::Oversize;
 use crate::model::{ResourceNames, Task, TaskAttachment, TaskOrigin, TaskState, TaskStatus};
 use crate::store::{Change, Object, ObjectRef, Precondition, Store, Txn, View};
-use crate::{WallTime, feature, volume};
+use crate::{WallTime, volume};
 use std::sync::Arc;
 
 /// Estimated bytes of one transaction at most, unless a single group of changes is larger: a third of
@@ -56,7 +56,7 @@ fn decided_on(view: &View, change: &Change) -> Vec<ObjectRef> {
             volumes.chain([ObjectRef::Task(*id)]).chain(node.map(ObjectRef::Node)).collect()
         }
         // It must not start on the source of a move whose last pass has begun.
-        Change::TaskAssigned { task, node: Some(_), .. } if feature::active(view) => {
+        Change::TaskAssigned { task, node: Some(_), .. } => {
             let claims = view.task(*task).map(|task| volume::claims(view, task)).unwrap_or_default();
             claims.iter().map(|claim| ObjectRef::Volume(claim.id)).collect()
         }

@@ -235,6 +235,9 @@ impl Ledger {
             draft.take(vec![vec![raise]]);
             return true;
         }
+        if feature::is_paused(&draft.view) {
+            return true;
+        }
         let followed = plan::follow_disks(&draft.view, &mut self.volumes);
         if !followed.is_empty() {
             draft.take(followed.groups);

@@ -11,7 +11,7 @@ use super::task::desire;
 use super::version::is_current;
 use crate::model::*;
 use crate::store::{Change, View};
-use crate::{WallTime, feature, volume};
+use crate::{WallTime, volume};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -70,13 +70,13 @@ fn is_shared_storage(mount: &Mount) -> bool {
 }
 
 /// The change that takes a task on a down node out of its slot.
-pub(super) fn supersede(view: &View, slot: &Slot, task: &Task) -> Change {
+pub(super) fn supersede(slot: &Slot, task: &Task) -> Change {
     // A lease ends by itself, a static address goes to the replacement, and a job must not be counted twice.
     let can_return = task.spec.lease().is_none()
         && !task.spec.has_own_address()
         && task.job_iteration.is_none()
         && task.network_of.is_none();
-    match feature::active(view) && can_return && task.is_container_up() && slot.wanted().count() == 1 {
+    match can_return && task.is_container_up() && slot.wanted().count() == 1 {
         true => Change::TaskSuperseded { task: task.id },
         false => desire(task, TaskState::Shutdown),
     }

@@ -6,7 +6,7 @@
 use super::{Plan, sidecars};
 use crate::model::{ImagePull, Node, NodeState, PullPolicy, Service, Task, TaskState};
 use crate::store::{Change, View};
-use crate::{feature, group, spec, volume};
+use crate::{group, spec, volume};
 use std::sync::Arc;
 
 /// Slots beyond the next batch whose nodes pull already. Enough to hide a pull behind the slots before it, and few
@@ -74,15 +74,14 @@ fn misfit(view: &View, service: &Service, old: &Task, node: &Node) -> Option<&'s
 /// The state of the pull on the node of `old`; asks for it if nobody has yet.
 pub(super) fn pull(view: &View, service: &Service, old: &Task, plan: &mut Plan) -> Pull {
     let new = &service.spec.task;
-    let is_new =
-        |image: &&String| feature::level(view) >= 4 && !old.spec.container.init_images().any(|it| it == *image);
+    let is_new = |image: &&String| !old.spec.container.init_images().any(|it| it == *image);
     let init_images: Vec<String> = new.container.init_images().filter(is_new).cloned().collect();
     let may_be_missing = !init_images.is_empty()
         || new.container.image != old.spec.container.image
         || new.container.pull_policy == PullPolicy::Always;
     let node = old.node.and_then(|id| view.node(id)).filter(|node| {
         // A node that the replacement cannot run on may have no image for its platform.
-        feature::active(view) && feature::supported_by(node) >= 2 && crate::constraint::fits(&new.placement, node)
+        crate::constraint::fits(&new.placement, node)
     });
     let Some(node) = node.filter(|_| may_be_missing && old.status.state == TaskState::Running) else {
         return Pull::NotNeeded;

@@ -7,7 +7,7 @@ use super::{Plan, serving};
 use crate::model::{GiveUpReason, LABEL_PLACEMENT, MountSource, PLACEMENT_REPLACEABLE, ReplaceAfter, Service, Task};
 use crate::store::View;
 use crate::volume_move::plan::candidates;
-use crate::{WallTime, control, feature, volume};
+use crate::{WallTime, control, volume};
 use std::time::Duration;
 
 /// Without `replace_after`. A reboot should take less.
@@ -21,7 +21,7 @@ pub(super) fn release_lost(view: &View, service: &Service, now: WallTime, plan: 
         MountSource::Bind { .. } | MountSource::Tmpfs { .. } => false,
     };
     let mounts = &service.spec.task.container.mounts;
-    if feature::level(view) < 3 || service.paused.is_some() || !mounts.iter().any(|it| is_replaceable(&it.source)) {
+    if service.paused.is_some() || !mounts.iter().any(|it| is_replaceable(&it.source)) {
         return;
     }
     let is_replaceable = |name: &str| {

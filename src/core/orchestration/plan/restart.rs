@@ -191,7 +191,7 @@ fn restart_slot<R: RngCore>(
             changes.push(end(task, TaskState::Orphaned, "orphaned", "its node was removed", now));
         }
         changes.push(match loss {
-            Loss::Node(Ground::Down) => absence::supersede(view, slot, task),
+            Loss::Node(Ground::Down) => absence::supersede(slot, task),
             Loss::Ended | Loss::Node(_) => desire(task, TaskState::Shutdown),
         });
         if *loss == Loss::Ended {

@@ -10,13 +10,10 @@ use crate::group::replicas;
 use crate::model::{CurrentCopy, Service, Task, TaskState, Volume};
 use crate::store::{Change, Delta, ObjectRef, View};
 use crate::volume::{self, Claim};
-use crate::{NodeId, VolumeId, feature, spec};
+use crate::{NodeId, VolumeId, spec};
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) fn record(view: &View, service: &Service, plan: &mut Plan) {
-    if !feature::active(view) {
-        return;
-    }
     let mut written = BTreeSet::new();
     for task in plan.memo.tasks(view, service).iter().filter(|task| !task.spec.container.mounts.is_empty()) {
         let unrecorded = |claim: &Claim| claim.is_owner && view.volume(claim.id).is_none();

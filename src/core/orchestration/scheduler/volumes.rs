@@ -5,7 +5,7 @@ use crate::copies::{self, Discovery};
 use crate::model::{CopyContent, CopyOrigin, HeldCopy, Task};
 use crate::store::{ObjectRef, View};
 use crate::volume::{self, Claim};
-use crate::{NodeId, ServiceId, VolumeId, feature};
+use crate::{NodeId, ServiceId, VolumeId};
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -112,7 +112,6 @@ impl NewHomes {
         if let Some(host) =
             volume::host_node(view, task).filter(|host| *host != node && volume::waits_for_host(view, task))
             && let Some(obstacle) = volume::obstacle(view, host).filter(|_| view.is_node_lost(host))
-            && feature::level(view) >= 4
         {
             return Binding::Wait(waiting_for_host(view, task, host, obstacle));
         }
@@ -163,7 +162,7 @@ impl NewHomes {
 }
 
 fn waiting_for_host(view: &View, task: &Task, node: NodeId, obstacle: &str) -> String {
-    let remedy = match view.is_node_lost(node) && feature::level(view) >= 4 {
+    let remedy = match view.is_node_lost(node) {
         true => volume::host_remedy(&task.service_name),
         false => "to start on another node without that data, add the constraint node.hostname==NAME".to_owned(),
     };

@@ -2,15 +2,15 @@
 //! [`crate::distribution::Need`].
 
 use super::{Scope, stack_of_service};
+use crate::image;
 use crate::model::Service;
 use crate::store::{Change, Object, Txn, View};
-use crate::{feature, image};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// Sets [`Service::token_images`] of the services that a caller with this scope writes. `view` is the whole state.
 pub fn mark_images(view: &View, scope: &Scope, txn: &mut Txn) {
-    if scope.stacks().is_none() || !feature::active(view) {
+    if scope.stacks().is_none() {
         return;
     }
     for change in &mut txn.changes {

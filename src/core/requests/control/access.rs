@@ -33,7 +33,6 @@ pub fn create_access_token(
         ));
     }
     if !scope.scheduler.is_empty() {
-        crate::feature::require_level(view, 3, "a token for an external scheduler")?;
         if !crate::spec::is_plug_name(&scope.scheduler) || scope.read_only || !scope.stacks.is_empty() {
             return invalid("Scheduler: must be a scheduler's name, without ReadOnly or Stacks");
         }
@@ -52,7 +51,6 @@ pub fn create_access_token(
         return invalid("Stacks: a stack name cannot be empty");
     }
     for pattern in scope.stacks.iter().filter(|name| name.contains('*')) {
-        crate::feature::require_level(view, 4, "a pattern of stack names")?;
         if pattern.strip_suffix('*').is_none_or(|start| crate::spec::stack_name(start).is_err()) {
             return invalid("Stacks: a pattern must be the start of a stack's name and one *, such as shop-pr-*");
         }

@@ -4,7 +4,7 @@ use super::cluster::replace;
 use super::{Refusal, invalid};
 use crate::model::{Alerting, Channel, ChannelKind, Cluster, Mute};
 use crate::store::{Txn, View};
-use crate::{WallTime, feature, spec};
+use crate::{WallTime, spec};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,7 +20,6 @@ const HEARTBEAT_INTERVALS: std::ops::RangeInclusive<Duration> = Duration::from_s
 
 fn change(view: &View, now: WallTime, edit: impl FnOnce(&mut Alerting) -> Result<(), Refusal>) -> Result<Txn, Refusal> {
     let old = view.cluster().ok_or_else(|| Refusal::NotFound("cluster not found".to_owned()))?;
-    feature::require_level(view, 3, "a notification channel or a mute")?;
     let mut alerting = Alerting::clone(&old.alerting);
     alerting.mutes.retain(|mute| mute.until > now);
     edit(&mut alerting)?;
@@ -91,7 +90,6 @@ pub fn set_settings(
     outdated_images: Option<bool>,
     now: WallTime,
 ) -> Result<Txn, Refusal> {
-    feature::require_level(view, 4, "a notification setting")?;
     if name.is_some_and(|name| name.len() > NAME_BYTES_MAX || name.contains(char::is_control)) {
         return invalid(format!("ClusterName: must be one line of at most {NAME_BYTES_MAX} bytes"));
     }

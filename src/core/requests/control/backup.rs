@@ -14,7 +14,6 @@ const IS_DRILL: &str = "this cluster is a restore drill, which writes no backups
 
 /// A cluster's first target becomes its default.
 pub fn create_target(view: &View, mut target: BackupTarget, now: WallTime) -> Result<Txn, Refusal> {
-    feature::require_level(view, 3, "a backup target")?;
     if view.backup_target(target.id).is_some() {
         return Err(Refusal::Exists(format!("backup target {} already exists", target.name)));
     }
@@ -64,9 +63,6 @@ fn check(view: &View, target: &BackupTarget) -> Result<(), Refusal> {
     spec::backup_target(target)?;
     if target.default_policy.is_some() {
         feature::require_level(view, 5, "a default backup target")?;
-    }
-    if !target.access.session_token.expose().is_empty() {
-        feature::require_of_managers(view, 4, "a session token")?;
     }
     let schedule = Schedule { cron: target.schedule.clone(), ..Schedule::default() };
     Calendar::check(&schedule).map_err(|error| Refusal::Invalid(format!("backup target {}: {error}", target.name)))?;
@@ -164,7 +160,6 @@ pub(crate) fn start_held_restore(
     held: &[ServiceId],
     now: WallTime,
 ) -> Result<Txn, Refusal> {
-    feature::require_level(view, 3, "restoring a volume")?;
     let mut all = txn(now, vec![Precondition::Present(ObjectRef::Node(to))], Vec::new());
     for (name, source) in volumes {
         let cannot =

@@ -2,10 +2,10 @@
 
 use super::cluster::replace;
 use super::{Refusal, txn};
+use crate::WallTime;
 use crate::image_policy::PolicyError;
 use crate::model::{Cluster, ImagePolicy};
 use crate::store::{Txn, View};
-use crate::{WallTime, feature};
 use std::sync::Arc;
 
 /// Applies `change` to the policy. The transaction is empty if that changes nothing.
@@ -15,7 +15,6 @@ pub fn change_image_policy(
     change: impl FnOnce(&mut ImagePolicy) -> Result<(), PolicyError>,
 ) -> Result<Txn, Refusal> {
     let old = view.cluster().ok_or_else(|| Refusal::NotFound("cluster not found".to_owned()))?;
-    feature::require(view, "the image policy")?;
     let mut policy = ImagePolicy::clone(&old.image_policy);
     change(&mut policy).map_err(|error| match error {
         PolicyError::NoSuchRule { .. } | PolicyError::NoHook => Refusal::NotFound(error.to_string()),

@@ -6,7 +6,7 @@ use crate::model::*;
 use crate::scheduler::NodeTable;
 use crate::store::{Change, Object, ObjectRef, Precondition, Txn, View};
 use crate::warning::{Warning, WarningCode};
-use crate::{NodeId, ServiceId, WallTime, feature};
+use crate::{NodeId, ServiceId, WallTime};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,7 +25,6 @@ pub fn start(
     nodes: &[NodeId],
     now: WallTime,
 ) -> Result<(Txn, Vec<Warning>), Refusal> {
-    feature::require(view, "a maintenance run")?;
     validate(&spec)?;
     if let Some(run) = maintenance::active(view) {
         return Err(Refusal::Exists(format!(

@@ -9,7 +9,7 @@ use crate::model::*;
 use crate::plan::is_current;
 use crate::spec::{self, invalid};
 use crate::store::{Change, Object, Txn, View};
-use crate::{ServiceId, TaskId, WallTime, feature, volume};
+use crate::{ServiceId, TaskId, WallTime, volume};
 use std::sync::Arc;
 
 /// Leaves room for the suffix in a service's name.
@@ -38,7 +38,6 @@ pub fn one_off_spec(
     request: OneOffRequest,
     id: ServiceId,
 ) -> Result<ServiceSpec, Refusal> {
-    feature::require_level(view, 3, "a one-off task")?;
     let name = &service.spec.name;
     if service.spec.task.one_off.is_some() {
         return invalid(format!("{name} is a one-off task itself: name the service that it was made from"));

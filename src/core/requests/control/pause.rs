@@ -2,7 +2,7 @@
 
 use super::{Refusal, txn};
 use crate::store::{Change, ObjectRef, Precondition, Txn, View};
-use crate::{ServiceId, WallTime, feature};
+use crate::{ServiceId, WallTime};
 
 /// Has all tasks of a service frozen or thawed. The transaction is empty if that has been asked for already.
 pub fn pause_service(view: &View, id: ServiceId, paused: bool, now: WallTime) -> Result<Txn, Refusal> {
@@ -11,7 +11,6 @@ pub fn pause_service(view: &View, id: ServiceId, paused: bool, now: WallTime) ->
     if service.paused.is_some() == paused {
         return Ok(txn(now, Vec::new(), Vec::new()));
     }
-    feature::require(view, "pausing a service")?;
     let exists = Precondition::Present(ObjectRef::Service(id));
     Ok(txn(now, vec![exists], vec![Change::ServicePaused { service: id, paused }]))
 }

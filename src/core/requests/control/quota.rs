@@ -4,14 +4,13 @@ use super::cluster::replace;
 use super::{Refusal, invalid};
 use crate::model::{Cluster, StackQuota};
 use crate::store::{Txn, View};
-use crate::{WallTime, feature, spec};
+use crate::{WallTime, spec};
 
 const QUOTAS_MAX: usize = 1000;
 
 /// The stack need not exist. A quota without any limit removes the stack's quota.
 pub fn set_quota(view: &View, quota: StackQuota, now: WallTime) -> Result<Txn, Refusal> {
     let old = view.cluster().ok_or_else(|| Refusal::NotFound("cluster not found".to_owned()))?;
-    feature::require_level(view, 3, "a stack's quota")?;
     spec::stack_name(&quota.stack)?;
     let mut quotas = old.quotas.clone();
     let is_removal = (quota.tasks, quota.nano_cpus, quota.memory_bytes) == (0, 0, 0);

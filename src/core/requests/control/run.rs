@@ -53,7 +53,6 @@ pub fn run_job(view: &View, id: ServiceId, now: WallTime) -> Result<(Txn, u64), 
 
 /// Stops the unfinished tasks of a job or a one-shot. They fail, so that nothing that depends on them starts.
 pub fn cancel_run(view: &View, service: &Service, now: WallTime) -> Result<Txn, Refusal> {
-    crate::feature::require_level(view, 4, "cancelling a run")?;
     let name = &service.spec.name;
     if !service.spec.can_complete() || service.spec.role() == Some(ServiceRole::Server) {
         return invalid(format!("service {name} is not a job or a one-shot: to stop it, scale it to 0 or remove it"));

@@ -113,7 +113,7 @@ pub fn update_service(
     if task_changed {
         new.one_shot = crate::dependency::release::next_record(view, old);
     }
-    new.repeated_revision = (new.spec == old.spec && crate::feature::level(view) >= 3).then_some(new.revision);
+    new.repeated_revision = (new.spec == old.spec).then_some(new.revision);
     bound_history(&mut new);
     Ok(replace(old, new, now))
 }

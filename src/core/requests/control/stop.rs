@@ -1,10 +1,10 @@
 //! Stops and starts a service. Unlike scaling to 0, that works in every mode and is no new version.
 
 use super::{Refusal, txn};
+use crate::WallTime;
 use crate::dependency::release;
 use crate::model::Service;
 use crate::store::{Change, Object, ObjectRef, Precondition, Txn, View};
-use crate::{WallTime, feature};
 
 /// The transaction is empty if there is nothing to do.
 pub fn stop_service(view: &View, service: &Service, stopped: bool, now: WallTime) -> Result<Txn, Refusal> {
@@ -15,7 +15,6 @@ pub fn stop_service(view: &View, service: &Service, stopped: bool, now: WallTime
     if service.stopped.is_some() == stopped || service.removing || stopped && has_completed() {
         return Ok(txn(now, Vec::new(), Vec::new()));
     }
-    feature::require_level(view, 4, "stopping a service")?;
     if stopped && service.canaries().is_some() {
         let name = &service.spec.name;
         return Err(Refusal::NotNow(format!(

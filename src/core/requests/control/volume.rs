@@ -6,7 +6,7 @@
 use super::{Refusal, txn};
 use crate::model::*;
 use crate::store::{Change, ObjectRef, Precondition, Txn, View};
-use crate::{NodeId, ServiceId, TaskId, VolumeId, WallTime, copies, feature, group, volume};
+use crate::{NodeId, ServiceId, TaskId, VolumeId, WallTime, copies, group, volume};
 use std::collections::BTreeSet;
 
 /// The length of [`CurrentCopy::cancelled`].
@@ -36,7 +36,6 @@ fn not_now<T>(message: String) -> Result<T, Refusal> {
 
 /// Records that `node` holds the volume's data. Rejected if the volume has a record.
 pub fn register(view: &View, name: &str, node: NodeId, now: WallTime) -> Result<Txn, Refusal> {
-    feature::require(view, "recording a volume")?;
     if let Some(known) = view.volume_by_name(name) {
         return Err(Refusal::Exists(format!("volume {name} is already on node {}", view.node_name(known.node))));
     }
@@ -49,7 +48,6 @@ pub fn register(view: &View, name: &str, node: NodeId, now: WallTime) -> Result<
 
 /// Begins to move the volume to node `to`.
 pub fn start_move(view: &View, name: &str, to: NodeId, now: WallTime) -> Result<Txn, Refusal> {
-    feature::require(view, "moving a volume")?;
     let old = find(view, name)?;
     let (source, target) = (view.node_name(old.node), view.node_name(to));
     let cannot = |why: String| not_now(format!("cannot move volume {name} to {target}: {why}"));
@@ -187,8 +185,7 @@ pub fn cancel_move(view: &View, name: &str, error: &str, now: WallTime) -> Resul
 
 /// As [`cancel_move`], when nobody has asked for that. A restore that fails means that a backup may be useless.
 pub fn fail_move(view: &View, name: &str, error: &str, now: WallTime) -> Result<Txn, Refusal> {
-    let restore_failed =
-        find(view, name)?.restore().filter(|it| it.standby.is_none() && feature::level(view) >= 4).map(|_| now);
+    let restore_failed = find(view, name)?.restore().filter(|it| it.standby.is_none()).map(|_| now);
     Ok(replace(Volume { restore_failed, ..without_move(view, name, error)? }, now))
 }
 
@@ -218,7 +215,6 @@ pub fn forget_stale(view: &View, name: &str, node: NodeId, now: WallTime) -> Res
 
 /// Makes the copy with this stamp on `node` the current one, whatever its age. All others become separate copies.
 pub fn adopt(view: &View, name: &str, node: NodeId, stamp: &CopyStamp, now: WallTime) -> Result<Txn, Refusal> {
-    feature::require_level(view, 3, "adopting a volume")?;
     let old = view.volume_by_name(name);
     if old.is_some_and(|old| old.moving.is_some()) {
         return not_now(format!("cannot adopt volume {name}: it is being moved; cancel the move first"));
@@ -266,7 +262,6 @@ pub fn release(view: &View, name: &str, now: WallTime) -> Result<Txn, Refusal> {
 
 /// As [`release`], for any reason.
 pub(crate) fn release_as(view: &View, name: &str, reason: GiveUpReason, now: WallTime) -> Result<Txn, Refusal> {
-    feature::require(view, "releasing a volume")?;
     let old = find(view, name)?;
     if old.moving.is_some() {
         return not_now(format!("cannot release volume {name}: it is being moved; cancel the move first"));
@@ -298,7 +293,6 @@ pub(crate) fn release_as(view: &View, name: &str, reason: GiveUpReason, now: Wal
 /// Gives up the host directories that a service has on a lost node. The rest of its project gives up that node too,
 /// because they may share a directory.
 pub fn release_host(view: &View, id: ServiceId, now: WallTime) -> Result<Txn, Refusal> {
-    feature::require_level(view, 4, "releasing a host directory")?;
     let service = view.service(id).ok_or_else(|| Refusal::NotFound(format!("service {id} not found")))?;
     let name = &service.spec.name;
     let Some(node) = volume::lost_host(view, service) else {

@@ -7,7 +7,7 @@ use crate::model::{Advice, Availability, Node, NodeState, Remedy, RouteTls, Seve
 use crate::store::View;
 use crate::store::quota::Usage;
 use crate::trust::{BACKDATE, Validity};
-use crate::{NodeId, WallTime, copies, maintenance, spec};
+use crate::{NodeId, WallTime, copies, feature, maintenance, spec};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -81,6 +81,10 @@ pub(super) fn examine(view: &View, confirmed: bool, measured: &Measurements, now
     let mut report = |problem: Problem| found.problems.push(problem);
     if let Some(message) = crate::managers::problem(view, &measured.replicating).filter(|_| confirmed) {
         report(new(Kind::Manager, CLUSTER, "elected", message, advise!("see {}", Advice::node_ls())));
+    }
+    if let Some(message) = feature::pause_reason(view) {
+        let remedy = "upgrade swarm on those hosts, and remove the nodes that are gone for good";
+        report(new(Kind::Store, CLUSTER, "level", message, remedy.into()).critical_if(true));
     }
     if let Some(message) = maintenance::problem(view) {
         report(new(Kind::Maintenance, CLUSTER, "run", message, advise!("see {}", Advice::maintenance_status())));
@@ -161,7 +165,16 @@ fn state(view: &View, node: &Node) -> Option<Problem> {
     let name = node.display_name();
     let id = node.id.to_string();
     let demote = if node.raft.is_some() { advise!("{} and ", Advice::node_demote(&id)) } else { Remedy::default() };
-    let start = if node.has_left() { "" } else { "start its host and daemon; if it is gone for good, " };
+    let start = if node.has_left() {
+        String::new()
+    } else if feature::is_too_old(node) {
+        format!(
+            "upgrade and reboot its host, since releases before {} are refused; if it is gone for good, ",
+            feature::RELEASE_MIN
+        )
+    } else {
+        "start its host and daemon; if it is gone for good, ".to_owned()
+    };
     let has_volumes = view.volumes().any(|volume| volume.node == node.id);
     let subjects = if has_volumes { crate::backup::subjects(view) } else { Default::default() };
     let saved = subjects.values().filter(|it| it.record(view).is_some_and(|record| record.backup.succeeded.is_some()));

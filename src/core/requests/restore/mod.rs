@@ -46,6 +46,8 @@ pub fn restore(
     gossip_key: Sensitive<[u8; 32]>,
     now: WallTime,
 ) -> Result<Restored, Conflict> {
+    // The lost nodes will never be upgraded, so the level must not wait for them.
+    let backup = &Store::migrate(backup, now)?;
     let base = without_maintenance(backup, now)?;
     let mut changes: Vec<Change> = base.nodes().filter_map(|node| demoted(node)).collect();
     let spec = NodeSpec { manager_eligible: crate::managers::policy(backup).is_on(), ..manager.spec };

@@ -4,7 +4,7 @@ use super::{Survivor, is_newer};
 use crate::model::{Task, Volume};
 use crate::store::{Change, Object, View};
 use crate::volume::{claims, has_started};
-use crate::{NodeId, VolumeId, copies, feature, spec};
+use crate::{NodeId, VolumeId, copies, spec};
 use std::collections::BTreeMap;
 
 type Records = BTreeMap<VolumeId, Volume>;
@@ -12,9 +12,6 @@ type Records = BTreeMap<VolumeId, Volume>;
 /// Cancels the moves that were under way, and points each record at the node where a task last used the volume after
 /// the backup, whether or not that task can be adopted.
 pub(super) fn update_records(backup: &View, survivors: &[Survivor]) -> Vec<Change> {
-    if !feature::active(backup) {
-        return Vec::new();
-    }
     let mut records = Records::new();
     // A move may have been completed since, also one back to an old copy: no copy may be overwritten on old knowledge.
     for volume in backup.volumes().filter(|volume| volume.moving.is_some() || !volume.stale.is_empty()) {

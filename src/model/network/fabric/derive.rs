@@ -8,7 +8,7 @@ use crate::model::{
 };
 use crate::store::View;
 use crate::template::task::fill_hostname;
-use crate::{NetworkId, NodeId, ServiceId, feature};
+use crate::{NetworkId, NodeId, ServiceId};
 use imbl::OrdMap;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -66,7 +66,7 @@ pub(super) fn peers(view: &View, me: Option<NodeId>) -> OrdMap<NodeId, FabricPee
         .filter_map(|(wireguard_key, node)| {
             let port = node.description.as_ref()?.wireguard_port;
             let endpoint = SocketAddr::new(node.status.addr?, port);
-            let location = (feature::level(view).min(feature::supported_by(node)) >= 3).then(|| Location::of(node));
+            let location = Some(Location::of(node));
             Some((node.id, FabricPeer { name: node.display_name(), endpoint, wireguard_key, aes_gcm, location }))
         })
         .collect()

@@ -21,8 +21,8 @@ pub struct Routing {
     /// Tasks of this version are being replaced, and listen on `earlier_ports`: one for each route.
     pub earlier_version: u64,
     pub earlier_ports: Vec<u16>,
-    /// A route with options has port 0 in both lists above, so a node that does not know the options cannot serve it.
-    /// Its ports are here, at the route's position. Feature level 3, like the following.
+    /// A leader of 0.4.0 gives a route with options port 0 in both lists above, and puts its ports here, at the route's
+    /// position. Nodes also have that form in their saved state.
     pub hidden_ports: Vec<u16>,
     pub hidden_earlier_ports: Vec<u16>,
     /// Hosts that had `tls: off` in an earlier spec. They stay on HTTP until they have a certificate.
@@ -41,7 +41,7 @@ impl Routing {
         let (analysis, fixed) = (service.canary_analysis(), service.canaries().and(spec.update.as_ref()));
         let stepped = analysis.zip(service.update_status.as_ref()).map(|(it, status)| it.weight(status.canary_step));
         let (earlier_version, earlier_ports) = earlier(service).unwrap_or_default();
-        let mut routing = Self {
+        Self {
             routes: spec.endpoint.routes.clone(),
             wake: service.wakes() && !service.is_halted(),
             canary_version: fixed.map_or(0, |_| service.spec_version),
@@ -52,16 +52,7 @@ impl Routing {
             is_analysed: analysis.is_some(),
             max_latency: analysis.and_then(|analysis| analysis.max_latency),
             ..Self::default()
-        };
-        if routing.routes.iter().any(|route| !route.options.is_empty()) {
-            routing.hidden_ports = routing.routes.iter().map(|route| route.port).collect();
-            routing.hidden_earlier_ports.clone_from(&routing.earlier_ports);
         }
-        for (at, route) in routing.routes.iter_mut().enumerate().filter(|(_, route)| !route.options.is_empty()) {
-            route.port = 0;
-            routing.earlier_ports.get_mut(at).into_iter().for_each(|port| *port = 0);
-        }
-        routing
     }
 
     /// Each route as its service has it, with the port of the tasks that are being replaced.

@@ -3,7 +3,7 @@
 use super::project_data::Retentions;
 use crate::model::{CopyContent, CopyStamp, HeldCopy};
 use crate::store::View;
-use crate::{ClusterId, NodeId, Sensitive, feature};
+use crate::{ClusterId, NodeId, Sensitive};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -67,7 +67,7 @@ impl Expected {
     /// Sets the version.
     #[must_use]
     pub fn read_from(self, view: &View) -> Self {
-        let cluster = view.cluster().filter(|_| feature::level(view) >= 3);
+        let cluster = view.cluster();
         Self { version: cluster.map(|cluster| ListVersion { cluster: cluster.id, index: view.index() }), ..self }
     }
 

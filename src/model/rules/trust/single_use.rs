@@ -5,10 +5,10 @@
 
 use super::admission::{JoinRefusal, admit};
 use super::token::TokenSecret;
+use crate::WallTime;
 use crate::model::{Cluster, NodeRole, SingleUseToken};
 use crate::spec::{Refusal, invalid};
 use crate::store::{Change, Object, ObjectRef, Precondition, Txn, View};
-use crate::{WallTime, feature};
 use sha2::{Digest as _, Sha256};
 use std::sync::Arc;
 use std::time::Duration;
@@ -38,7 +38,6 @@ pub fn create_single_use_token(
     now: WallTime,
 ) -> Result<Txn, Refusal> {
     let cluster = view.cluster().ok_or_else(|| Refusal::NotFound("cluster not found".to_owned()))?;
-    feature::require(view, "a single-use join token")?;
     if lifetime < Duration::from_secs(1) || lifetime > LIFETIME_MAX {
         return invalid("ExpiresAfter: a single-use join token must last between 1 second and 24 hours");
     }

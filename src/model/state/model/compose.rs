@@ -1,7 +1,6 @@
 //! A service's identity in its Compose project. A task that has one runs with Compose's meaning. Feature level 4.
 
 use super::{Health, Labels, Task, TaskOrigin, TaskState, TaskStatus, stack_of};
-use crate::warning::{Warning, WarningCode};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -84,14 +83,6 @@ pub struct PathNodes {
 impl ComposeService {
     /// Entries of each list of names or ports.
     pub const LIST_MAX: usize = 100;
-
-    /// For a deploy that goes on without it.
-    pub fn unsupported() -> Warning {
-        WarningCode::OlderNodes.with(
-            "some nodes run an earlier release, so hostnames, health checks and depends_on behave as under \
-             \"swarm stack deploy\"; upgrade all nodes and deploy again",
-        )
-    }
 }
 
 impl super::ServiceSpec {
@@ -113,7 +104,6 @@ impl super::ServiceSpec {
     /// Removes what a cluster at this feature level cannot store, and what a project can do without. Projects must
     /// stay deployable while hosts are upgraded one at a time.
     pub fn limit_compose_to(&mut self, feature_level: u32) {
-        self.compose.take_if(|_| feature_level < 4);
         if let Some(compose) = self.compose.as_mut().filter(|compose| compose.may_be_script && feature_level < 5) {
             std::sync::Arc::make_mut(compose).may_be_script = false;
         }

@@ -155,17 +155,7 @@ pub(super) fn change(view: &mut View, stamp: Stamp, change: &Change, events: &mu
         }
         Change::FeatureLevel { level } => {
             let is_supported = view.nodes().all(|node| feature::supported_by(node) >= *level);
-            match view.cluster().filter(|cluster| is_supported && cluster.feature_level < *level) {
-                Some(cluster) => {
-                    let raised = Cluster { feature_level: *level, ..(**cluster).clone() };
-                    let unkept = view.services().filter(|service| !hostnames::are_kept(view, service));
-                    let unkept: Vec<ServiceId> = unkept.map(|service| service.id).collect();
-                    replace(view, stamp, &Object::Cluster(Arc::new(raised)), events)?;
-                    unkept.into_iter().for_each(|service| adopt_hostnames(view, stamp, service, events));
-                    Ok(())
-                }
-                None => Ok(()),
-            }
+            if is_supported { raise_level(view, stamp, *level, events) } else { Ok(()) }
         }
         Change::TaskAssigned { task, node, message, reason, resources, reserved } => {
             // Decided before the node was paused, drained, lost or labelled otherwise: the task waits for another
@@ -338,6 +328,17 @@ fn follow_host_directories(view: &mut View, stamp: Stamp, events: &mut Vec<Event
             });
         }
     }
+}
+
+/// Raises the cluster's feature level, and migrates what the new level stores differently.
+pub(super) fn raise_level(view: &mut View, stamp: Stamp, level: u32, events: &mut Vec<Event>) -> Result<(), Conflict> {
+    let Some(cluster) = view.cluster().filter(|cluster| cluster.feature_level < level) else { return Ok(()) };
+    let raised = Cluster { feature_level: level, ..(**cluster).clone() };
+    let unkept = view.services().filter(|service| !hostnames::are_kept(view, service));
+    let unkept: Vec<ServiceId> = unkept.map(|service| service.id).collect();
+    replace(view, stamp, &Object::Cluster(Arc::new(raised)), events)?;
+    unkept.into_iter().for_each(|service| adopt_hostnames(view, stamp, service, events));
+    Ok(())
 }
 
 fn adopt_hostnames(view: &mut View, stamp: Stamp, id: ServiceId, events: &mut Vec<Event>) {

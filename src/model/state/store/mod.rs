@@ -103,6 +103,15 @@ impl Store {
         Ok(events)
     }
 
+    /// The state of `backup` at [`crate::feature::LEVEL_MIN`] or above, whatever its nodes supported. Only for a state that
+    /// begins a new log, since no entry records the change.
+    pub fn migrate(backup: &View, wall: crate::WallTime) -> Result<View, Conflict> {
+        let mut view = backup.clone();
+        let stamp = Stamp { index: view.index, wall };
+        apply::raise_level(&mut view, stamp, crate::feature::LEVEL_MIN, &mut Vec::new())?;
+        Ok(view)
+    }
+
     /// Moves the index over a log entry that carries no transaction (an empty or membership entry).
     pub fn skip(&mut self, index: u64) {
         assert!(index > self.view.index, "log index went from {} to {index}", self.view.index);

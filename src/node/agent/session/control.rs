@@ -17,8 +17,6 @@ pub enum Restart {
     Requested,
     /// The leader has committed it. No further session is opened.
     Committed,
-    /// The leader runs a release that does not know announcements.
-    Unsupported,
 }
 
 /// Shared by the member and the session task; clones see the same.

@@ -190,6 +190,7 @@ impl Cluster for BoundCluster {
     fn submit(&self, txn: Txn) -> BoxFuture<'_, Result<(), SubmitError>> {
         Box::pin(async move {
             let (_, writer) = self.writer().map_err(|failure| SubmitError::Unavailable(failure.to_string()))?;
+            swarm_core::feature::admit_write(&writer.feed.view(), &txn).map_err(Conflict::Refused)?;
             match writer.submit(&txn).await {
                 Ok(_) => Ok(()),
                 Err(WriteError::Refused(conflict)) => Err(SubmitError::Conflict(conflict)),

@@ -43,9 +43,8 @@ pub async fn records(
     let left = options.until_ns.map(|until| u64::try_from(until.saturating_sub(engine::tasks::now_ns())).unwrap_or(0));
     options.follow &= left != Some(0);
     let follow = options.follow;
-    // Nodes of earlier releases send every line.
-    let pattern = Pattern::parse(&options.grep).map_err(Failure::Invalid)?;
-    let mut gatherer = Gatherer { member, writer, selector, options, pattern, read: BTreeSet::new() };
+    Pattern::parse(&options.grep).map_err(Failure::Invalid)?;
+    let mut gatherer = Gatherer { member, writer, selector, options, read: BTreeSet::new() };
     let first: Vec<Source<Told>> = gatherer.nodes(&view).into_iter().map(NodeLog::records).collect();
     if !follow {
         return Ok(by_time(first.into_iter().map(items).collect(), time));
@@ -63,7 +62,6 @@ struct Gatherer {
     writer: Writer,
     selector: LogSelector,
     options: LogOptions,
-    pattern: Pattern,
     /// Tasks that are read already.
     read: BTreeSet<TaskId>,
 }
@@ -148,7 +146,6 @@ impl Gatherer {
             }),
             services,
             query: query.clone(),
-            pattern: self.pattern.clone(),
             patience: PATIENCE,
         };
         by_node.into_iter().map(one).collect()

@@ -42,6 +42,17 @@ pub(in crate::daemon) enum Role {
 }
 
 impl Role {
+    /// Fails the trial if the old binary is too old, so that it takes the node back before anything has changed.
+    pub(in crate::daemon) fn check_predecessor(&self) -> Result<(), String> {
+        match self {
+            Self::Trial { feature_level, .. } if *feature_level < feature::LEVEL_MIN => Err(format!(
+                "cannot upgrade a running release before {0}: run \"swarm upgrade\" with release {0} first",
+                feature::RELEASE_MIN
+            )),
+            Self::Trial { .. } | Self::Daemon | Self::Guard(_) => Ok(()),
+        }
+    }
+
     pub(in crate::daemon) fn limit_feature_level(&self, mut description: NodeDescription) -> NodeDescription {
         if let Self::Trial { feature_level, .. } = self {
             description.engine_labels.entry(feature::LABEL.to_owned()).or_insert_with(|| feature_level.to_string());

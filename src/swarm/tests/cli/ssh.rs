@@ -48,7 +48,7 @@ fn a_command_logs_in_once() {
 #[test]
 fn a_host_that_cannot_multiplex_gets_consecutive_requests_over_one_login() {
     let daemon = Daemon::start();
-    // Without the offer, dial-stdio is the plain pipe of 0.2.0.
+    // Without the offer, dial-stdio is a plain pipe, as Docker's is.
     install_ssh(&daemon, r"{ read -r _; printf 'GET /_ping HTTP/1.1\r\n'; cat; } |");
     assert_eq!(run(&daemon, &swarm(), "node inspect -f {{.Description.Hostname}} host2 host3").0, "host2\nhost3\n");
     assert_eq!(logins(&daemon), 1);

@@ -1,6 +1,6 @@
 //! `swarm image ls --cluster` and `swarm image prune --cluster`.
 
-use super::{explain, reference};
+use super::reference;
 use crate::client::Client;
 use crate::commands::common::natural;
 use crate::commands::image::list::LsArgs;
@@ -33,7 +33,7 @@ const VERSIONS: Table = Table {
 };
 
 pub async fn ls(client: &Client, args: &LsArgs) -> Result<()> {
-    let mut versions = client.list("/cluster-images", &[]).await.map_err(explain)?;
+    let mut versions = client.list("/cluster-images", &[]).await?;
     versions.retain(|version| {
         let name = text(version, "/Name");
         (args.all || flag(version, "/Current") || flag(version, "/InUse"))
@@ -76,7 +76,7 @@ fn row(version: &Value, whole: bool) -> Value {
 
 pub async fn prune(client: &Client, dry_run: bool) -> Result<()> {
     let pruned = client.post("/cluster-images/prune", &[("dryRun", dry_run.then_some("1"))], None).await;
-    let pruned = pruned.map_err(explain)?;
+    let pruned = pruned?;
     let verb = if dry_run { "Would delete" } else { "Deleted" };
     for version in texts(&pruned, "/Versions") {
         write_out(&format!("{verb} from the cluster: {version}\n"));

@@ -83,14 +83,9 @@ fn size(bytes: u64) -> String {
     human_size(i64::try_from(bytes).unwrap_or(i64::MAX), 4)
 }
 
-/// A daemon from before cluster images does not know the routes.
-fn explain(error: CliError) -> CliError {
-    error.if_unknown_route("this daemon does not support cluster images", "upgrade swarm on all nodes")
-}
-
 async fn post(client: &Client, path: &str, query: Query<'_>, body: Option<Upload>) -> Result<Uploaded> {
     let headers = [("content-type", "application/x-tar".to_owned())];
-    let mut lines = client.objects(Method::POST, path, query, &headers, body).await.map_err(explain)?;
+    let mut lines = client.objects(Method::POST, path, query, &headers, body).await?;
     let response = lines.next().await.ok_or_else(|| CliError::usage(format!("the response to {path} is empty")))?;
     Ok(Uploaded::read(&response?))
 }
@@ -124,7 +119,7 @@ async fn send(client: &Client, all: Vec<Image>, name: &str, stack: Option<&str>,
     let mut is_last_try = false;
     loop {
         let response = client.post("/cluster-images/missing", &query, Some(&json!({ "Layers": layers }))).await;
-        let missing: BTreeSet<String> = texts(&response.map_err(explain)?, "/Missing").into_iter().collect();
+        let missing: BTreeSet<String> = texts(&response?, "/Missing").into_iter().collect();
         for layer in layers.iter().filter(|layer| !quiet && !missing.contains(*layer)) {
             eprintln!("{}: already in the cluster", short_id(layer));
         }
@@ -145,7 +140,7 @@ async fn send(client: &Client, all: Vec<Image>, name: &str, stack: Option<&str>,
 /// Fails if an upload under `name` would be refused, whatever its content.
 pub async fn check(client: &Client, name: &str, stack: Option<&str>) -> Result<()> {
     let query = [("name", Some(name)), ("stack", stack)];
-    client.post("/cluster-images/missing", &query, Some(&json!({ "Layers": [] }))).await.map(drop).map_err(explain)
+    client.post("/cluster-images/missing", &query, Some(&json!({ "Layers": [] }))).await.map(drop)
 }
 
 /// Uploads the images of the archives, one for each platform, as a version of `name`. The name does not move.

@@ -9,6 +9,7 @@ use api_types::json::{Object, read_project_mount};
 use compose::Stack;
 use serde_json::Value;
 use std::collections::BTreeMap;
+use swarm_model::feature;
 use swarm_model::model::{LABEL_IGNORED_FILES, LABEL_ONE_OFF, PortConfig, ProjectMount, clean_path};
 
 #[derive(Debug, Default)]
@@ -19,8 +20,6 @@ pub struct Deployed {
     pub volumes: BTreeMap<String, bool>,
     /// Of a preview.
     pub expires: Option<time::OffsetDateTime>,
-    /// The manager would reject `Swarm.Compose`.
-    pub is_older_release: bool,
     /// The highest that the manager supports. It rejects the fields of higher levels.
     pub feature_level: u32,
     /// A target backs up the stack's volumes that have no policy.
@@ -32,26 +31,24 @@ const FILES: &str = "/Spec/Swarm/Files";
 
 impl Deployed {
     pub async fn fetch(client: &Client, stack: &str) -> Result<Self> {
-        let volumes = async {
-            client.list(&path(stack, "/volumes"), &[]).await.map_err(|error| match error {
-                CliError::Daemon { status: 404, .. } => CliError::hinted(
-                    "this cluster does not support \"swarm deploy\"",
-                    "upgrade swarm on all nodes, or use \"swarm stack deploy\"",
-                ),
-                other => other,
-            })
-        };
+        let volumes_path = path(stack, "/volumes");
         let record = async {
             match client.get(&path(stack, "?brief=1")).await {
                 Err(error) if error.is_not_found() => Ok(Value::Null),
                 other => other,
             }
         };
-        let (mut services, volumes, record, version) =
-            tokio::try_join!(images::services(client, stack), volumes, record, client.get("/version"))?;
-        // Releases before feature level 4 do not report their level.
-        let is_older_release = list(&version, "/Components").iter().all(|it| it["Details"]["FeatureLevel"].is_null());
-        let feature_level = deploy::feature_level(&version);
+        let (version, state) = tokio::join!(client.get("/version"), async {
+            tokio::try_join!(images::services(client, stack), client.list(&volumes_path, &[]), record)
+        });
+        let feature_level = deploy::feature_level(&version?);
+        if feature_level < feature::LEVEL_MIN {
+            return Err(CliError::hinted(
+                format!("the daemon at {} is not swarm {} or later", client.host(), feature::RELEASE_MIN),
+                "upgrade the cluster, or deploy with the client of its release",
+            ));
+        }
+        let (mut services, volumes, record) = state?;
         let has_default_target =
             feature_level >= 5 && decode::<StackBackup>(client.get(&path(stack, "/backup")).await?)?.has_default_target;
         services.retain(|service| service["Spec"]["Labels"][LABEL_ONE_OFF].is_null());
@@ -60,7 +57,6 @@ impl Deployed {
             services,
             volumes: volumes.collect(),
             expires: crate::units::parse_time(text(&record, "/ExpiresAt")),
-            is_older_release,
             feature_level,
             has_default_target,
         })

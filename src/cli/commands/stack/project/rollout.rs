@@ -68,11 +68,7 @@ impl<'a> Rollout<'a> {
                 return self.adapt(false);
             }
         }
-        if deployed.is_older_release {
-            stack.services.iter_mut().for_each(|service| service.spec.compose = None);
-            show([&swarm_model::model::ComposeService::unsupported()]);
-        }
-        plan.warnings.extend(defaults::complete(stack, !deployed.is_older_release).map_err(CliError::usage)?);
+        plan.warnings.extend(defaults::complete(stack).map_err(CliError::usage)?);
         stack.services.iter_mut().for_each(|service| service.spec.limit_compose_to(deployed.feature_level));
         plan.warnings.extend(warnings::unreachable_addresses(stack));
         Ok(())

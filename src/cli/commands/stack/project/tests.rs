@@ -282,7 +282,7 @@ fn the_summary_names_only_the_data_that_the_default_target_leaves_out() {
         volumes: {rows: {}, cache: {x-backup: false}}";
     let deployed = Deployed { has_default_target: true, ..Deployed::default() };
     let (mut stack, plan) = Project::with(&[]).plan(yaml, &deployed).unwrap();
-    compose::defaults::complete(&mut stack, true).unwrap();
+    compose::defaults::complete(&mut stack).unwrap();
     let page = super::super::summary::page(Vec::new(), &stack, &plan, &deployed, &[]);
     assert!(page.contains("No backup:    /srv, shop_cache\n"), "{page}");
 }

@@ -13,10 +13,10 @@ mod services;
 
 pub use services::{Affected, affected, lost_migrations, members};
 
+use crate::WallTime;
 use crate::model::{Cluster, RestoreOrder, RestoreRun, RestoreStep, StackRestore, VolumeRestore};
 use crate::spec::Refusal;
 use crate::store::{Change, Object, ObjectRef, Precondition, Txn, View};
-use crate::{WallTime, feature};
 use std::sync::Arc;
 
 /// Runs that have ended and are remembered.
@@ -35,7 +35,6 @@ pub fn under_way<'a>(view: &'a View, order: &RestoreOrder) -> Option<&'a Restore
 
 /// A run that is neither planned nor stored yet.
 pub fn new_run(view: &View, order: RestoreOrder, now: WallTime) -> Result<RestoreRun, Refusal> {
-    feature::require_of_managers(view, 4, "restoring a stack")?;
     if view.restores().iter().filter(|run| run.ended.is_none()).count() >= ACTIVE_MAX {
         return Err(Refusal::NotNow(format!("{ACTIVE_MAX} restores are under way; wait for one to end")));
     }

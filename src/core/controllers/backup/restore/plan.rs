@@ -11,7 +11,7 @@ use crate::model::*;
 use crate::spec::Refusal;
 use crate::store::View;
 use crate::volume_move::plan::{candidates, with_companions};
-use crate::{NodeId, WallTime, copies, feature, volume};
+use crate::{NodeId, WallTime, copies, volume};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Of one run. A last one says how many were left out.
@@ -87,7 +87,7 @@ pub fn with_reruns(view: &View, chosen: &Chosen, node: NodeId, now: WallTime) ->
     let mut found = Reruns::default();
     for (name, services) in stacks_using(view, |name| chosen.contains_key(name)) {
         let part = stack(view, (name, &services), &order, chosen, Some(node), &mut found.warnings)?;
-        if found.run.is_none() && !part.reruns.is_empty() && feature::require_of_managers(view, 4, "").is_ok() {
+        if found.run.is_none() && !part.reruns.is_empty() {
             let run = super::new_run(view, order.clone(), now)?;
             found.run = Some(RestoreRun { stacks: vec![part], is_planned: true, ..run });
         }

@@ -1,11 +1,11 @@
 //! A cluster in memory: a store, the leader's steps, and agents that do what they are told after a
 //! while, fail when a test says so, and vanish with their node.
 
-use crate::control;
 use crate::leader::{Ledger, STEP_CHANGES_MAX, TXN_CHANGES_MAX};
 use crate::model::*;
 use crate::store::{Change, Object, Store, Txn, View};
 use crate::{ClusterId, NetworkId, NodeId, SecretId, Sensitive, ServiceId, TaskId, WallTime};
+use crate::{control, feature};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 use std::collections::{BTreeMap, BTreeSet};
@@ -75,6 +75,7 @@ pub fn node(id: u128) -> Node {
                 generic: BTreeMap::new(),
                 named: BTreeMap::new(),
             },
+            engine_labels: [(feature::LABEL.to_owned(), feature::LEVEL_MIN.to_string())].into(),
             ..NodeDescription::default()
         }),
         status: NodeStatus { state: NodeState::Ready, ..NodeStatus::default() },
@@ -99,11 +100,14 @@ pub fn global(name: &str, image: &str) -> ServiceSpec {
 }
 
 fn cluster() -> Cluster {
-    Cluster::new(ClusterId(1), ClusterSpec::default(), ClusterCa::default())
+    Cluster {
+        feature_level: feature::LEVEL_MIN,
+        ..Cluster::new(ClusterId(1), ClusterSpec::default(), ClusterCa::default())
+    }
 }
 
 impl World {
-    /// Nodes are numbered from 1.
+    /// Nodes are numbered from 1, and run the last release.
     pub fn new(nodes: u128) -> Self {
         let mut world = Self {
             store: Store::new(),
@@ -141,7 +145,14 @@ impl World {
 
     /// The node runs this binary from now on.
     pub fn upgrade(&mut self, id: u128) {
-        self.edit_node(id, |node| node.description = node.description.take().map(crate::feature::advertise));
+        self.set_level(id, feature::LEVEL);
+    }
+
+    /// The node advertises this feature level from now on.
+    pub fn set_level(&mut self, id: u128, level: u32) {
+        self.edit_node(id, |node| {
+            node.description.as_mut().unwrap().engine_labels.insert(feature::LABEL.to_owned(), level.to_string());
+        });
     }
 
     /// The one wanted task of the service.

@@ -8,7 +8,6 @@ mod platform;
 mod ready;
 mod resources;
 mod task_limit;
-mod version;
 
 use super::demand::Demand;
 use super::nodes::NodeInfo;
@@ -22,7 +21,6 @@ pub(super) use resources::Lack;
 pub(super) enum Filter {
     Ready,
     Platform,
-    Version,
     Offers,
     Constraints,
     MaxReplicas,
@@ -32,10 +30,9 @@ pub(super) enum Filter {
 }
 
 impl Filter {
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 8] = [
         Self::Ready,
         Self::Platform,
-        Self::Version,
         Self::Offers,
         Self::Constraints,
         Self::MaxReplicas,
@@ -48,7 +45,6 @@ impl Filter {
         match self {
             Self::Ready => ready::accepts(node),
             Self::Platform => platform::accepts(demand, node),
-            Self::Version => version::accepts(demand, node),
             Self::Offers => offers::lacking(demand, node).is_none(),
             Self::Constraints => constraints::accepts(demand, node),
             Self::MaxReplicas => max_replicas::accepts(demand, node),
@@ -64,7 +60,6 @@ impl Filter {
         match self {
             Self::Ready => one(ready::obstacle(node).map(Cause::Ready)),
             Self::Platform => one((!platform::accepts(demand, node)).then_some(Cause::Platform)),
-            Self::Version => one((!version::accepts(demand, node)).then_some(Cause::Version)),
             Self::Offers => {
                 one(offers::lacking(demand, node).map(|(offer, name)| Cause::Offer(offer, name.to_owned())))
             }
@@ -91,7 +86,6 @@ pub(super) type Blame = (Cause, Option<i64>);
 pub(super) enum Cause {
     Ready(Obstacle),
     Platform,
-    Version,
     Offer(crate::model::Offer, String),
     /// The first constraint it breaks, by its place.
     Constraint(usize),
@@ -109,7 +103,6 @@ impl Cause {
         let what = match self {
             Self::Ready(obstacle) => obstacle.word().to_owned(),
             Self::Platform => platform::words(demand),
-            Self::Version => version::WORDS.to_owned(),
             Self::Offer(offer, name) => format!("lack the {} {name}", offer.words()),
             Self::Constraint(at) => constraints::words(demand, *at),
             Self::MaxReplicas => max_replicas::words(demand),
@@ -134,7 +127,7 @@ pub(super) fn accepts(demand: &Demand, node: &NodeInfo) -> bool {
 
 /// The node would do, if only what is on it left.
 pub(super) fn could_accept(demand: &Demand, node: &NodeInfo) -> bool {
-    [Filter::Ready, Filter::Platform, Filter::Version, Filter::Offers, Filter::Constraints]
+    [Filter::Ready, Filter::Platform, Filter::Offers, Filter::Constraints]
         .into_iter()
         .all(|filter| filter.accepts(demand, node))
 }

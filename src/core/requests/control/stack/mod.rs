@@ -149,15 +149,13 @@ impl Deployment {
         })
     }
 
-    /// Records who was authenticated, and the commit that the client names. Older managers would drop both.
+    /// Records who was authenticated, and the commit that the client names.
     pub fn attribute(&mut self, caller: &str, commit: &str) -> Result<(), Refusal> {
         if commit.len() > COMMIT_BYTES_MAX || !commit.bytes().all(|byte| byte.is_ascii_graphic()) {
             return spec::invalid(format!("commit: must be at most {COMMIT_BYTES_MAX} printable ASCII characters"));
         }
-        if crate::feature::level(&self.start) >= 3 {
-            caller[..caller.floor_char_boundary(AUTHOR_BYTES_MAX)].clone_into(&mut self.caller);
-            commit.clone_into(&mut self.commit);
-        }
+        caller[..caller.floor_char_boundary(AUTHOR_BYTES_MAX)].clone_into(&mut self.caller);
+        commit.clone_into(&mut self.commit);
         Ok(())
     }
 
@@ -165,7 +163,6 @@ impl Deployment {
     /// preview under the wrong name does not remove production.
     pub fn expire_after(&mut self, ttl: Option<Duration>) -> Result<(), Refusal> {
         if let Some(ttl) = ttl {
-            crate::feature::require_level(&self.start, 3, "TTL")?;
             if ttl.is_zero() || ttl > TTL_MAX {
                 return spec::invalid("TTL: must be more than 0 and at most 365 days");
             }
@@ -182,7 +179,6 @@ impl Deployment {
 
     /// If the service is new, its slots get these default hostnames, after which data from elsewhere may be named.
     pub fn adopt_hostnames(&mut self, service: &str, by_slot: BTreeMap<String, String>) -> Result<(), Refusal> {
-        crate::feature::require_level(&self.start, 4, "Hostnames")?;
         let is_valid = |(slot, name): (&String, &String)| {
             slot.parse::<u16>().is_ok_and(|it| it <= 1000 && it.to_string() == *slot)
                 && name.len() == HOSTNAME_DIGITS
@@ -475,10 +471,8 @@ impl Deployment {
         let services = self.done.iter().filter(|done| matches!(done.object, ObjectRef::Service(_)));
         let named: BTreeSet<&String> = services.map(|done| &done.name).collect();
         after.free_replicas.retain(|name| !named.contains(name));
-        if crate::feature::active(&self.start) {
-            after.free_replicas.append(&mut self.free_replicas);
-            after.free_replicas.sort();
-        }
+        after.free_replicas.append(&mut self.free_replicas);
+        after.free_replicas.sort();
         let (revision, change) = history::write(&self, after, id);
         let mut rest = joined(self.now, std::mem::take(&mut self.rest));
         share_histories(&mut rest.changes);

@@ -2,7 +2,7 @@
 
 use super::{Deployment, Refusal};
 use crate::model::PastedFile;
-use crate::{feature, spec};
+use crate::spec;
 
 /// It is part of each write of the stack.
 const BYTES_MAX: usize = 256 << 10;
@@ -54,7 +54,6 @@ impl Deployment {
             ));
         }
         if is_kept {
-            feature::require_level(&self.start, 4, "keeping a pasted file")?;
             if file.bytes() > BYTES_MAX {
                 return spec::invalid(format!(
                     "a file of more than {} KiB cannot be kept; deploy it without keeping it",

@@ -13,7 +13,6 @@ use node::logs::merge::{Followed, Source};
 use node::logs::{TaskLine, TaskLines};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
-use swarm_core::logging::Pattern;
 use swarm_core::{NodeId, ServiceId, TaskId};
 use tokio::time::{sleep, timeout};
 
@@ -53,7 +52,6 @@ pub struct NodeLog {
     pub place: Box<dyn Place>,
     pub services: BTreeMap<TaskId, ServiceId>,
     pub query: LogQuery,
-    pub pattern: Pattern,
     pub patience: Patience,
 }
 
@@ -128,10 +126,8 @@ impl Reading {
                     let newest = self.log.query.since_ns.max(Some(line.1.time_ns.saturating_add(1)));
                     (self.log.query.since_ns, self.log.query.tail) = (newest, None);
                 }
-                if self.log.pattern.matches(&line.1.data) {
-                    let record = self.record(line);
-                    self.ready.push_back(Followed::Item(record));
-                }
+                let record = self.record(line);
+                self.ready.push_back(Followed::Item(record));
             }
             Ok(Some(Followed::Item(Err(words)))) => return self.lose(&words),
             Err(_) if follow => {
@@ -245,7 +241,6 @@ mod tests {
             place: Box::new(place.clone()),
             services: [(TaskId(1), ServiceId(2))].into(),
             query: LogQuery { follow, stdout: true, stderr: true, tail: Some(5), ..LogQuery::default() },
-            pattern: Pattern::default(),
             patience: IMPATIENCE,
         };
         let words = |told: Told| match told {

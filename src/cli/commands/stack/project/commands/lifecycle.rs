@@ -19,9 +19,7 @@ pub struct Names {
 
 async fn post(services: &Services, service: &Value, action: &str, dry_run: Option<&str>) -> Result<()> {
     let path = format!("{}/{action}", service::path(text(service, "/ID")));
-    services.client.post(&path, &[("dryRun", dry_run)], None).await.map(drop).map_err(|error| {
-        error.if_unknown_route("this cluster cannot stop and start services", "upgrade swarm on all nodes")
-    })
+    services.client.post(&path, &[("dryRun", dry_run)], None).await.map(drop)
 }
 
 pub async fn stop(services: &Services, location: &Location, args: &Names) -> Result<()> {

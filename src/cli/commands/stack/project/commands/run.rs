@@ -39,12 +39,6 @@ pub async fn run(context: &Context, location: &Location, args: RunArgs) -> Resul
     let all = if args.start.no_deps { own.clone() } else { select::with_dependencies(&project.stack, &own) };
     let client = &announced(context, &project.stack.name).await?;
     let (mut rollout, mut spec) = (args.start.rollout(client, &project).await?, Value::Null);
-    if rollout.deployed.is_older_release {
-        return Err(CliError::hinted(
-            "this cluster cannot run a task from the files",
-            "upgrade it, or use \"swarm service run\"",
-        ));
-    }
     interruptible(async {
         if own.iter().any(|name| rollout.deployed.service(name).is_none()) {
             show(&rollout.plan.warnings);

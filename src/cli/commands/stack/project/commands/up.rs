@@ -79,10 +79,8 @@ impl StartOptions {
         let left = deployed.expires.map(|at| (at - time::OffsetDateTime::now_utc()).whole_nanoseconds());
         options.ttl = left.map(|nanos| i64::try_from(nanos).unwrap_or(i64::MAX).max(1));
 
-        if !deployed.is_older_release {
-            options.extras.untouched = project.files.disabled();
-            options.extras.untouched.extend(select::names(&project.stack, &[])?);
-        }
+        options.extras.untouched = project.files.disabled();
+        options.extras.untouched.extend(select::names(&project.stack, &[])?);
         if !pulls {
             rollout.recall_images()?;
         }

@@ -100,12 +100,6 @@ pub async fn run<'a>(rollout: Rollout<'a>, args: &'a MoveArgs, dry_run: bool, ve
 impl Move<'_> {
     async fn run(&mut self, dry_run: bool, verbose: bool) -> Result<()> {
         let name = &self.docker.project;
-        if self.rollout.deployed.is_older_release {
-            return Err(CliError::hinted(
-                "this cluster cannot take a project from Docker",
-                "upgrade swarm on all nodes",
-            ));
-        }
         if !self.rollout.deployed.services.is_empty() {
             if !matches!(self.journal.phase, Phase::Deploying | Phase::Starting) || dry_run {
                 let hint = "update it with \"swarm deploy\", or remove it with \"swarm compose down\" to move in again";

@@ -74,7 +74,7 @@ export function openTerminal(element: HTMLElement, options: Options): Session {
   terminal.onBinary((text) => send(Uint8Array.from(text, (character) => character.charCodeAt(0))));
   terminal.onResize(resize);
 
-  let ending: Ending = { Error: "could not connect: the task's node is unreachable or runs an older version" };
+  let ending: Ending = { Error: "could not connect: the task's node is unreachable" };
   let [backlog, skipping] = [0, false];
   socket.onopen = () => {
     ending = { Error: "the connection was lost" };

@@ -42,7 +42,6 @@ interface Draft {
 /** What the cluster has for editing a stack. */
 interface Stored {
   Dialect: string;
-  CanKeep: boolean;
   File?: string;
   Variables?: string[];
   Changed?: boolean;
@@ -56,7 +55,7 @@ function draftOf(stored: Stored | undefined, edits: Partial<Draft>): Draft {
     File: stored?.File ?? "",
     EnvFile: "",
     Prune: false,
-    Keep: stored?.CanKeep ?? true,
+    Keep: true,
     Dialect,
     ResolveImage,
     ...edits,
@@ -83,11 +82,6 @@ interface Attempt {
   name: string;
   draft: Draft;
   result?: Planned;
-}
-
-/** Leaves out the defaults that a manager of an earlier release does not know. */
-function bodyOf({ Dialect, Keep, ...rest }: Draft): object {
-  return { ...rest, ...(Dialect !== "stack" && { Dialect }), ...(Keep && { Keep }) };
 }
 
 const FILE_BYTES_MAX = 1 << 20;
@@ -134,9 +128,7 @@ function Deploy() {
   const area = useRef<HTMLTextAreaElement>(null);
   const panel = useRef<HTMLElement>(null);
   const isAllowed = /^[a-zA-Z0-9][\w.-]*$/.test(name) && !whyNot({ stack: name });
-  const { data, error: unread } = useResource<Stored>(isAllowed ? path`/stacks/${name}/file` : undefined);
-  const isEarlierRelease = unread instanceof ApiError && unread.status === 404;
-  const stored: Stored | undefined = isEarlierRelease ? { Dialect: "stack", CanKeep: false } : data;
+  const { data: stored, error: unread } = useResource<Stored>(isAllowed ? path`/stacks/${name}/file` : undefined);
   const [edits, setEdits] = useState<Partial<Draft>>({});
   const edit = (change: Partial<Draft>) => setEdits((old) => ({ ...old, ...change }));
   const draft = draftOf(stored, edits);
@@ -149,7 +141,7 @@ function Deploy() {
     const result = refusal
       ? failed(refusal)
       : await api
-          .post<Planned>(path`/stacks/${name}/plan`, { body: bodyOf(draft), isPlan: true })
+          .post<Planned>(path`/stacks/${name}/plan`, { body: draft, isPlan: true })
           .catch((error: unknown) => failed(errorMessage(error)));
     setAttempt((latest) => (latest === started ? { ...started, result } : latest));
     panel.current?.scrollIntoView({ block: "nearest" });
@@ -364,7 +356,7 @@ function Apply({ name, draft, plan, ticket, replan }: ApplyProps) {
   const removed = changes.filter(({ action }) => action === "remove").map((change) => change.name);
   const apply = async () => {
     try {
-      await api.post(path`/stacks/${name}/apply`, { body: { ...bodyOf(draft), Ticket: ticket, Author: author() } });
+      await api.post(path`/stacks/${name}/apply`, { body: { ...draft, Ticket: ticket, Author: author() } });
     } catch (error) {
       if (error instanceof ApiError && error.status === 409) void replan();
       throw error;
