@@ -1,5 +1,9 @@
-//! Atomic file replacement, and reads that tell a missing file from an unreadable one.
+//! Atomic file replacement, reads that tell a missing file from an unreadable one, and threads and locks for slow files.
 #![forbid(unsafe_code)]
+
+mod threads;
+
+pub use threads::{NameLocks, on_own_thread};
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};

@@ -181,9 +181,15 @@ impl Agent {
         let loads_run = loads::run(engine, parts.fabric, asked_seen, loads);
         spawn_until_stop(Box::pin(loads_run));
         let wishes = session::Wishes { me, wish, control: parts.session, network: fabric_seen };
+        let network = endpoint.network().clone();
+        let stall_watch = session::suspend_while_stalled(tokio::runtime::Handle::current(), sessions.clone());
         let sessions_run = session::run(endpoint, managers, clock, wishes, outgoing, inbox);
-        spawn_until_stop(Box::pin(sessions_run));
-        // The shell writes task records. On a worker of the runtime, a stalled disk would also stop the heartbeats.
+        // Heartbeats go on while a blocking call holds the daemon's runtime.
+        for work in [stall_watch.boxed(), sessions_run.boxed()] {
+            let work = Box::pin(stop.clone().run_until_cancelled_owned(work).map(drop));
+            tasks.spawn(network.spawn(supervisor.fatal_on_panic("agent", work)));
+        }
+        // The shell writes task records. On a worker of the runtime, a stalled disk would also stop the API.
         let shell_run =
             supervisor.fatal_on_panic("agent", shell.run(requests_seen, observed, from_session, stop.clone()));
         let runtime = tokio::runtime::Handle::current();

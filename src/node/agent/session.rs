@@ -4,8 +4,10 @@
 mod control;
 mod decode;
 mod pulse;
+mod stall;
 
 pub use control::{Restart, SessionControl};
+pub(super) use stall::suspend_while_stalled;
 
 use crate::clock::Clock;
 use crate::managers::{Managers, ManagersWatch};
@@ -26,6 +28,7 @@ use swarm_core::model::{GossipKey, NodeDescription, NodeRole, TaskStatus};
 use swarm_core::{Mono, NodeId, TaskId};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
+use tokio_util::task::AbortOnDropHandle;
 use wire::{Message, Wire, WireError, pb};
 
 /// To find the leader by asking a manager; the allowance for a slow link is added.
@@ -112,6 +115,8 @@ pub struct Introduction {
 pub struct SessionWish {
     /// No session now.
     pub hold: bool,
+    /// No session, because the daemon has been blocked for too long.
+    pub is_stalled: bool,
     /// Each increase begins the session anew.
     pub anew: u64,
 }
@@ -233,7 +238,7 @@ async fn pause(next: Next, retry: &mut Backoff, book: &mut ManagersWatch) {
 /// Waits until a session is wanted; `false`: the agent is gone.
 async fn wanted(wishes: &mut Wishes, reports: &mut mpsc::Receiver<Report>) -> bool {
     tokio::select! {
-        wish = wishes.wish.wait_for(|wish| !wish.hold) => wish.is_ok(),
+        wish = wishes.wish.wait_for(|wish| !wish.hold && !wish.is_stalled) => wish.is_ok(),
         () = drain(reports) => false,
     }
 }
@@ -417,7 +422,7 @@ async fn converse(
 ) -> Over {
     let (incoming, mut received) = mpsc::channel(INBOX);
     // Receiving is not cancel-safe: it has its own task, which ends with the session.
-    let reader = tokio::spawn(read(receiver, held, incoming));
+    let _reader = AbortOnDropHandle::new(tokio::spawn(read(receiver, held, incoming)));
     let period = pulse.period;
     let mut beat = interval(period);
     beat.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -560,7 +565,6 @@ async fn converse(
             changed = wishes.wish.changed() => break if changed.is_ok() { Over::Changed } else { Over::Agent },
         }
     };
-    reader.abort();
     control.maintenance.instruct(None);
     over
 }

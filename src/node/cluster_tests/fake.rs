@@ -223,12 +223,19 @@ pub struct FakeFabric {
     rotations: watch::Sender<u8>,
     /// `open` fails with these words.
     pub broken: Mutex<Option<String>>,
+    /// Whether the agent has a session.
+    pub session: Mutex<Option<watch::Receiver<bool>>>,
 }
 
 /// The network as the node sees it.
 pub struct SharedFabric(pub Arc<FakeFabric>);
 
 impl Fabric for SharedFabric {
+    fn follow_session(&self, connected: watch::Receiver<bool>) -> BoxFuture<'static, ()> {
+        *self.0.session.lock().unwrap() = Some(connected);
+        Box::pin(std::future::ready(()))
+    }
+
     fn open(&self, _: FabricMember) -> BoxFuture<'static, Result<(), EngineError>> {
         let fabric = self.0.clone();
         Box::pin(async move {

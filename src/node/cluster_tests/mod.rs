@@ -52,6 +52,8 @@ struct Daemon {
 struct Host {
     ip: IpAddr,
     dir: tempfile::TempDir,
+    /// The daemon's engine labels.
+    labels: std::collections::BTreeMap<String, String>,
     engine: Arc<FakeEngine>,
     fabric: Arc<FakeFabric>,
     daemon: Option<Daemon>,
@@ -63,6 +65,7 @@ impl Host {
         let mut host = Self {
             ip: Ipv4Addr::new(127, 77, test, number).into(),
             dir: tempfile::tempdir().unwrap(),
+            labels: Default::default(),
             engine: Arc::default(),
             fabric: Arc::default(),
             daemon: None,
@@ -76,6 +79,7 @@ impl Host {
         let description = NodeDescription {
             hostname: format!("host-{}", self.ip),
             wireguard_port: 4790,
+            engine_labels: self.labels.clone(),
             ..NodeDescription::default()
         };
         let options = NodeOptions {

@@ -11,6 +11,7 @@ use crate::certificates::Distribution;
 use crate::clock::TermClock;
 use std::sync::Arc;
 use swarm_core::feature;
+use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
@@ -53,9 +54,12 @@ impl LeaderTerm {
         let dispatch = unless_paused(&parts, sessions::run(term, parts.clone(), offered, load));
         let autoscale = unless_paused(&parts, autoscale::run(term, parts.clone(), told, sampling));
         let controllers = unless_paused(&parts, controllers::start_all(term, parts.clone(), stop.clone()));
+        let orchestration = orchestrate::run(term, parts.clone());
+        // Heartbeats must be answered even while the daemon's runtime is blocked.
+        let network = parts.writer.endpoint.network().handle();
         let tasks: [(&str, tokio::task::JoinHandle<()>); 5] = [
-            ("orchestration", spawn_on_thread(&parts.threads, &stop, orchestrate::run(term, parts.clone()))),
-            ("dispatch", spawn_on_thread(&parts.threads, &stop, dispatch)),
+            ("orchestration", spawn_on_thread(&parts.threads, &stop, Handle::current(), orchestration)),
+            ("dispatch", spawn_on_thread(&parts.threads, &stop, network, dispatch)),
             ("autoscale", spawn(&stop, autoscale)),
             ("controllers", spawn(&stop, controllers)),
             ("members", spawn(&stop, members::run(term, parts.clone()))),
@@ -103,13 +107,14 @@ fn spawn(stop: &CancellationToken, work: impl Future<Output = ()> + Send + 'stat
 }
 
 /// For a loop whose steps can take a second in a large cluster. On the runtime's workers, of which there may be only one
-/// or two, it would hold up the API and the connections of all nodes.
+/// or two, it would hold up the API and the connections of all nodes. `runtime` provides its timers, and runs the tasks that it spawns.
 fn spawn_on_thread(
     threads: &TaskTracker,
     stop: &CancellationToken,
+    runtime: Handle,
     work: impl Future<Output = ()> + Send + 'static,
 ) -> tokio::task::JoinHandle<()> {
-    let (stop, runtime) = (stop.clone(), tokio::runtime::Handle::current());
+    let stop = stop.clone();
     threads.spawn_blocking(move || {
         runtime.block_on(stop.run_until_cancelled(work));
     })

@@ -239,7 +239,8 @@ fn serve(endpoint: &Endpoint, answering: Answering, term: CurrentTerm, log: raft
             let joining = joining.clone();
             async move { joining.join(peer, request).await }
         }),
-        endpoint.serve(&DISPATCH, move |peer, stream| session(answering.clone(), term.clone(), peer, stream)),
+        endpoint
+            .serve_on_network(&DISPATCH, move |peer, stream| session(answering.clone(), term.clone(), peer, stream)),
     ]
 }
 

@@ -493,7 +493,12 @@ async fn send_all(mut sender: FrameSender, mut waiting: mpsc::Receiver<Frame>, m
 
 async fn read_all(session: SessionId, mut receiver: FrameReceiver, clock: Clock, inputs: mpsc::Sender<Seen>) {
     loop {
-        let input = match receiver.receive().await {
+        let received = tokio::select! {
+            received = receiver.receive() => received,
+            // The term is over, and the pool that this task runs in outlives the manager.
+            () = inputs.closed() => return,
+        };
+        let input = match received {
             Ok(Some(frame)) => understand(session, clock.mono(), &frame),
             Ok(None) => break,
             Err(error) => {

@@ -44,7 +44,9 @@ async fn follow_conditions(Monitor { data_dir, engine, fabric, session, tasks, i
     let mut tracker = Conditions::default();
     let mut previous_faults = (None, None, Vec::new());
     loop {
-        let (bytes, inodes) = capacity(&data_dir).unwrap_or_default();
+        let path = data_dir.clone();
+        let measured = tokio::task::spawn_blocking(move || capacity(&path)).await;
+        let (bytes, inodes) = measured.ok().and_then(Result::ok).unwrap_or_default();
         let current_faults = faults(&*fabric, &tasks).await;
         let (network_fault, proxy_fault, failing_tasks) = current_faults.clone();
         let reading = Reading {

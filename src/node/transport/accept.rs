@@ -11,16 +11,18 @@ use quinn::{Connection, Incoming};
 use swarm_core::model::NodeRole;
 use swarm_core::trust::{KnownManagers, check_validity};
 use swarm_core::{ClusterId, NodeId};
+use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
 use tracing::{debug, info};
 
 use super::backlog::Backlog;
 use super::conversation::{Conversation, Dialler, IMAGE_TRACKER, by_alpn};
 use super::dial::{WELCOME, dialled_peer, wall_now};
 use super::error::Refusal;
-use super::runtime::Driver;
+use super::runtime::{Driver, Runtimes};
 use super::stream::Stream;
 use crate::reserved::Thread;
 use pki::PeerIdentity;
@@ -153,6 +155,7 @@ pub(super) struct Acceptor {
     /// Places of peers without identity, and for how long they have one.
     pub strangers: Arc<Semaphore>,
     pub stranger_time: Duration,
+    pub runtimes: Runtimes,
 }
 
 impl Acceptor {
@@ -172,7 +175,7 @@ impl Acceptor {
                 continue;
             }
             let acceptor = self.clone();
-            tokio::spawn(async move {
+            self.runtimes.spawn_on_network(async move {
                 acceptor.connection(incoming).await;
                 drop(place);
             });
@@ -209,7 +212,7 @@ impl Acceptor {
                 }
             }
             Ok((registration, Some(_place))) => {
-                let call = one_call(&connection, conversation, peer, &registration);
+                let call = one_call(&connection, conversation, peer, &registration, &self.runtimes.daemon);
                 if timeout(self.stranger_time, call).await.is_err() {
                     debug!(peer = %address, "request of an unauthenticated client timed out");
                 }
@@ -305,17 +308,17 @@ impl Acceptor {
             super::config::raise_if_busy(connection, conversation, Arc::strong_count(&in_use) / 2);
             match Arc::clone(&registration.permits).try_acquire_owned() {
                 Ok(permit) => {
-                    let (handler, thread) = (Arc::clone(&registration.handler), registration.thread.clone());
-                    tokio::spawn(async move {
+                    let handler = Arc::clone(&registration.handler);
+                    let handling = async move {
                         if let Ok(true) = timeout(OPENING_TIMEOUT, stream.expect_announcement()).await {
-                            let handling = handler.handle(peer, stream);
-                            match thread {
-                                Some(thread) => drop(thread.spawn(handling).await),
-                                None => handling.await,
-                            }
+                            handler.handle(peer, stream).await;
                         }
                         drop(permit);
-                    });
+                    };
+                    match &registration.thread {
+                        Some(thread) => self.runtimes.spawn_on(thread, handling),
+                        None => drop(self.runtimes.daemon.spawn(handling)),
+                    }
                 }
                 Err(_) => stream.refuse(Refusal::Busy),
             }
@@ -329,6 +332,7 @@ async fn one_call(
     conversation: &'static Conversation,
     peer: Peer,
     registration: &Registration,
+    daemon: &Handle,
 ) {
     if !welcome(connection).await {
         return;
@@ -336,7 +340,8 @@ async fn one_call(
     let Ok(halves) = connection.accept_bi().await else { return };
     let mut stream = Stream::new(conversation, peer.address, halves, None);
     if let Ok(true) = timeout(OPENING_TIMEOUT, stream.expect_announcement()).await {
-        let answering = registration.handler.handle(peer, stream);
+        let handler = Arc::clone(&registration.handler);
+        let answering = AbortOnDropHandle::new(daemon.spawn(async move { handler.handle(peer, stream).await }));
         if registration.ended.run_until_cancelled(answering).await.is_none() {
             return;
         }

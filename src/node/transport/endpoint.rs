@@ -21,7 +21,7 @@ use super::conversation::{Conversation, JOIN, PORTS, RAFT, SNAPSHOT};
 use super::dial::{Established, Expect, dial, dial_first};
 use super::error::{Refusal, TransportError};
 use super::pool::{Pool, SWEEP_PERIOD};
-use super::runtime::{Driver, MovableDrivers};
+use super::runtime::{Driver, Runtimes};
 use super::socket::ClosableSocket;
 use super::stream::Stream;
 use super::tunnel::{self, GossipTunnel};
@@ -59,7 +59,7 @@ struct Current {
 struct Inner {
     quic: quinn::Endpoint,
     socket: Arc<ClosableSocket>,
-    /// `None` once it has moved to a reserved thread.
+    /// `None` once it has moved to Raft's thread.
     driver: Mutex<Option<Driver>>,
     pool: Pool,
     acceptor: Acceptor,
@@ -111,8 +111,9 @@ impl Endpoint {
         super::socket::enlarge_receive_buffer(&socket);
         let server = identity.as_ref().map(server_config).transpose()?;
         let config = endpoint_config(identity.as_ref())?;
-        let socket = ClosableSocket::new(socket).map_err(bind)?;
-        let runtime = Arc::new(MovableDrivers);
+        let runtimes = Runtimes::new().map_err(bind)?;
+        let socket = ClosableSocket::new(socket, &runtimes.network).map_err(bind)?;
+        let runtime = Arc::new(runtimes.clone());
         let (quic, driver) =
             Driver::of(|| quinn::Endpoint::new_with_abstract_socket(config, server, socket.clone(), runtime));
         let (own_cluster, own_cluster_seen) = watch::channel(identity.as_ref().map(|identity| identity.peer().cluster));
@@ -126,6 +127,7 @@ impl Endpoint {
             standing: standing_seen,
             strangers,
             stranger_time,
+            runtimes: runtimes.clone(),
         };
         let inner = Arc::new(Inner {
             quic: quic.map_err(bind)?,
@@ -142,8 +144,8 @@ impl Endpoint {
             standing,
             closing: CancellationToken::new(),
         });
-        tokio::spawn(acceptor.run(inner.quic.clone()));
-        tokio::spawn(sweep(Arc::downgrade(&inner), inner.closing.clone()));
+        runtimes.spawn_on_network(acceptor.run(inner.quic.clone()));
+        runtimes.spawn_on_network(sweep(Arc::downgrade(&inner), inner.closing.clone()));
         Ok(Self { inner })
     }
 
@@ -162,10 +164,11 @@ impl Endpoint {
         let identity = self.inner.current.borrow().identity.clone();
         let (config, server) =
             (endpoint_config(identity.as_deref())?, identity.as_deref().map(server_config).transpose()?);
-        let runtime = Arc::new(MovableDrivers);
+        let runtimes = &self.inner.acceptor.runtimes;
+        let runtime = Arc::new(runtimes.clone());
         let quic =
             quinn::Endpoint::new_with_abstract_socket(config, server, Arc::new(socket), runtime).map_err(failed)?;
-        tokio::spawn(self.inner.acceptor.clone().run(quic.clone()));
+        runtimes.spawn_on_network(self.inner.acceptor.clone().run(quic.clone()));
         if let Some(old) = self.inner.tunnel.send_replace(Some(Tunnelled { quic, peers: gossip.peers.clone() })) {
             old.quic.close(Refusal::ShuttingDown.code(), b"");
         }
@@ -265,7 +268,17 @@ impl Endpoint {
         self.inner.standing.send_modify(|standing| standing.managers = managers);
     }
 
-    /// Serves a conversation with a handler of streams while the guard lives.
+    /// The pool that drives the connections. What runs there must never block.
+    pub(crate) fn network(&self) -> &Thread {
+        &self.inner.acceptor.runtimes.network
+    }
+
+    /// Like [`Endpoint::serve`], but the handler runs in the [network pool](Self::network).
+    pub(crate) fn serve_on_network(&self, conversation: &'static Conversation, handler: impl Handler) -> ServeGuard {
+        self.inner.registry.serve(conversation, Arc::new(handler), Some(self.network().clone()))
+    }
+
+    /// Serves a conversation with a handler of streams while the guard lives. The handler runs on the daemon's runtime.
     pub fn serve(&self, conversation: &'static Conversation, handler: impl Handler) -> ServeGuard {
         self.inner.registry.serve(conversation, Arc::new(handler), None)
     }

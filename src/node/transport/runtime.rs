@@ -1,9 +1,9 @@
-//! quinn's Tokio runtime, with driver tasks that can move to a reserved thread.
+//! quinn's Tokio runtime, whose driver tasks run on reserved threads.
 //!
-//! quinn spawns a driver for each endpoint and connection. Where it belongs is known only later: when the node becomes a
-//! manager, or when the handshake has named the protocol and authenticated the peer.
+//! quinn spawns a driver for each endpoint and connection. It starts in the network pool, and may move to Raft's thread
+//! later: when the node becomes a manager, or when the handshake has named the protocol and authenticated the peer.
 
-use crate::reserved::Thread;
+use crate::reserved::{NETWORK, Thread};
 use futures_util::task::AtomicWaker;
 use quinn::{AsyncTimer, AsyncUdpSocket, Runtime, TokioRuntime};
 use std::cell::Cell;
@@ -74,19 +74,43 @@ impl AsyncTimer for Timer {
     }
 }
 
-#[derive(Debug)]
-pub(super) struct MovableDrivers;
+/// Where an endpoint's tasks run.
+#[derive(Clone, Debug)]
+pub(super) struct Runtimes {
+    pub network: Thread,
+    /// Runs the handlers that may block. All of the endpoint's tasks end with it.
+    pub daemon: Handle,
+}
 
-impl Runtime for MovableDrivers {
+impl Runtimes {
+    /// Must be called on the daemon's runtime.
+    pub fn new() -> std::io::Result<Self> {
+        Ok(Self { network: NETWORK.thread()?, daemon: Handle::current() })
+    }
+
+    /// Runs `task` on `thread`, also while the daemon's runtime is blocked, until that shuts down.
+    pub fn spawn_on(&self, thread: &Thread, task: impl Future<Output = ()> + Send + 'static) {
+        self.daemon.spawn(thread.spawn(task));
+    }
+
+    pub fn spawn_on_network(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.spawn_on(&self.network, task);
+    }
+}
+
+impl Runtime for Runtimes {
     fn spawn(&self, mut driver: Pin<Box<dyn Future<Output = ()> + Send>>) {
-        let Ok(Some(destination)) = DESTINATION.try_with(Cell::take) else { return TokioRuntime.spawn(driver) };
+        // A connection that a reserved thread dials, as Raft's does, stays on that thread.
+        let Ok(Some(destination)) = DESTINATION.try_with(Cell::take) else {
+            return self.spawn_on(&Thread::current().unwrap_or_else(|| self.network.clone()), driver);
+        };
         let relay = Arc::new(Relay(AtomicWaker::new()));
         let waker = Waker::from(Arc::clone(&relay));
         let mut driver = std::future::poll_fn(move |cx| {
             relay.0.register(cx.waker());
             driver.as_mut().poll(&mut Context::from_waker(&waker))
         });
-        tokio::spawn(async move {
+        self.spawn_on_network(async move {
             tokio::select! {
                 biased;
                 Ok(thread) = destination => drop(thread.spawn(driver).await),
@@ -100,7 +124,7 @@ impl Runtime for MovableDrivers {
     }
 
     fn wrap_udp_socket(&self, socket: std::net::UdpSocket) -> std::io::Result<Arc<dyn AsyncUdpSocket>> {
-        TokioRuntime.wrap_udp_socket(socket)
+        self.network.register(|| TokioRuntime.wrap_udp_socket(socket))
     }
 
     fn now(&self) -> Instant {
@@ -117,7 +141,7 @@ mod tests {
     fn a_timer_outlives_the_runtime_that_created_it() {
         let runtime = || runtime::Builder::new_current_thread().enable_time().build().unwrap();
         let at = Instant::now() + Duration::from_millis(20);
-        let mut timer = runtime().block_on(async { MovableDrivers.new_timer(at) });
+        let mut timer = runtime().block_on(async { Runtimes::new().unwrap().new_timer(at) });
         runtime().block_on(std::future::poll_fn(|cx| timer.as_mut().poll(cx)));
         assert!(Instant::now() >= at);
     }

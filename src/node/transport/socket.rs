@@ -42,8 +42,9 @@ struct Open {
 }
 
 impl ClosableSocket {
-    pub fn new(socket: std::net::UdpSocket) -> io::Result<Arc<Self>> {
-        let polled = TokioRuntime.wrap_udp_socket(socket.try_clone()?)?;
+    /// `thread` waits for its packets.
+    pub fn new(socket: std::net::UdpSocket, thread: &Thread) -> io::Result<Arc<Self>> {
+        let polled = thread.register(|| TokioRuntime.wrap_udp_socket(socket.try_clone()?))?;
         Ok(Arc::new(Self { open: RwLock::new(Some(Open { socket, polled })) }))
     }
 

@@ -30,6 +30,8 @@ pub struct SessionControl {
     /// `None` until the first scan.
     pub(super) volumes: watch::Sender<Option<VolumeScan>>,
     gossip: watch::Receiver<GossipView>,
+    #[cfg(test)]
+    unseen_nodes: usize,
 }
 
 impl SessionControl {
@@ -43,6 +45,8 @@ impl SessionControl {
             maintenance,
             volumes: watch::Sender::new(None),
             gossip,
+            #[cfg(test)]
+            unseen_nodes: crate::cluster_tests::UNSEEN_NODES.get(),
         }
     }
 
@@ -97,7 +101,7 @@ impl SessionControl {
     pub(super) fn slow_interval(&self) -> Option<Duration> {
         let nodes = self.gossip.borrow().members.len() + 1;
         #[cfg(test)]
-        let nodes = nodes + crate::cluster_tests::UNSEEN_NODES.get();
+        let nodes = nodes + self.unseen_nodes;
         swarm_core::dispatch::slow_interval(nodes)
     }
 

@@ -250,7 +250,8 @@ impl Cluster for BoundCluster {
         Box::pin(async move {
             let mut managers = Vec::new();
             for remote in &request.remote_addrs {
-                managers.extend(addresses::remote(remote, QUIC_PORT)?);
+                let remote = remote.clone();
+                managers.extend(engine::backend::blocking(move || addresses::remote(&remote, QUIC_PORT)).await?);
             }
             let listen = addresses::listen(&request.listen_addr, QUIC_PORT)?;
             addresses::warn_of_ignored_port(&request.advertise_addr, listen);
