@@ -37,14 +37,10 @@ pub async fn blocking<T: Send + 'static>(
     }
 }
 
-/// Runs `work` on a thread of its own, for work that waits for a client or takes long. Tokio's blocking pool is
-/// bounded, so stalled clients could use it up, and the daemon's exit waits for it.
+/// [`fsutil::on_own_thread`], for work that waits for a client or takes long.
 async fn on_own_thread<T: Send + 'static>(
     name: &str,
     work: impl FnOnce() -> Result<T, Failure> + Send + 'static,
 ) -> Result<T, Failure> {
-    let (done, result) = tokio::sync::oneshot::channel();
-    let thread = std::thread::Builder::new().name(name.to_owned());
-    thread.spawn(move || done.send(work()).is_ok()).map_err(|error| internal(&error))?;
-    result.await.map_err(|error| internal(&error))?
+    fsutil::on_own_thread(name, work).await.map_err(|error| internal(&error))?
 }

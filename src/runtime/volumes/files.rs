@@ -408,7 +408,7 @@ impl Volumes {
     pub async fn sync_files(&self, name: &str, source: Source, holder: &str, when: Occasion) -> Result<Vec<String>> {
         check(name)?;
         let (dir, holder) = (self.dir.join(name), holder.to_owned());
-        self.locked(move |_| {
+        self.locked(name, move |_, _| {
             let (data, old) = (dir.join(DATA), manifest::read(&dir)?.unwrap_or_default());
             let writes = match &when {
                 Occasion::Prepare => fs::read_dir(&data).is_ok_and(|mut entries| entries.next().is_none()),

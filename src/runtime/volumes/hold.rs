@@ -11,8 +11,6 @@ use std::io;
 use std::net::{IpAddr, ToSocketAddrs};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
-use std::sync::{Arc, PoisonError};
-use tokio::sync::Mutex;
 
 /// Directory of a volume with a file for each that holds it.
 pub(super) const HOLDERS: &str = "_holders";
@@ -32,7 +30,7 @@ impl Volumes {
         if volume.plugin().is_some() {
             return self.hold_in_plugin(&volume, holder).await.map(|()| volume);
         }
-        let turn = self.turn(name).lock_owned().await;
+        let turn = self.turns.of(name).lock_owned().await;
         let (held, holder) = (volume.clone(), holder.to_owned());
         let dir = self.dir.join(name);
         let mounted = blocking(&dir, move |dir| {
@@ -73,7 +71,7 @@ impl Volumes {
             if !holders.contains(holder) {
                 continue;
             }
-            let turn = self.turn(&name).lock_owned().await;
+            let turn = self.turns.of(&name).lock_owned().await;
             let (dir, holder) = (self.dir.join(&name), holder.to_owned());
             let gone = blocking(&dir, move |dir| {
                 let _turn = turn;
@@ -96,7 +94,7 @@ impl Volumes {
         let mut result = Ok(());
         for (name, _) in self.holders()?.into_iter().filter(|(_, holders)| holders.contains(holder)) {
             let Some(volume) = self.read(&name).ok().filter(|volume| volume.plugin().is_some()) else { continue };
-            let _turn = self.turn(&name).lock_owned().await;
+            let _turn = self.turns.of(&name).lock_owned().await;
             // It may be gone by now.
             let _ = std::fs::remove_file(self.dir.join(&name).join(HOLDERS).join(holder));
             result = result.and(self.release_unheld(&volume).await);
@@ -137,13 +135,6 @@ impl Volumes {
             }
         }
         Ok(held)
-    }
-
-    /// One at a time for each volume: a server that does not answer holds up its own volume alone.
-    pub(super) fn turn(&self, name: &str) -> Arc<Mutex<()>> {
-        let mut turns = self.turns.lock().unwrap_or_else(PoisonError::into_inner);
-        turns.retain(|_, turn| Arc::strong_count(turn) > 1);
-        Arc::clone(turns.entry(name.to_owned()).or_default())
     }
 }
 

@@ -37,14 +37,13 @@ impl Volumes {
         path: &Path,
         work: impl FnOnce(&Path) -> T + Send + 'static,
     ) -> io::Result<T> {
-        let turn = self.turn(&self.host_path_record(path).to_string_lossy()).lock_owned().await;
+        let turn = self.turns.of(&self.host_path_record(path).to_string_lossy()).lock_owned().await;
         let path = path.to_owned();
-        let (done, result) = tokio::sync::oneshot::channel();
-        std::thread::Builder::new().name("host-path".to_owned()).spawn(move || {
+        let working = fsutil::on_own_thread("host-path", move || {
             let _turn = turn;
-            drop(done.send(work(&path)));
-        })?;
-        result.await.map_err(io::Error::other)
+            work(&path)
+        });
+        working.await
     }
 
     /// Returns when the path's file system responds, even if with an error.

@@ -26,7 +26,7 @@ pub use owned::owned_name;
 pub use plugin::{Plugins, with_driver};
 
 use crate::userns::IdMap;
-use fsutil::{Fsync, may_exist};
+use fsutil::{Fsync, NameLocks, may_exist};
 use std::collections::BTreeMap;
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
@@ -34,8 +34,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use swarm_model::model::{CopyMismatch, CopyOrigin};
-use tokio::sync::Mutex;
+use swarm_model::model::{CopyMismatch, CopyOrigin, VolumeScan};
 
 use crate::shim::log::{now_ns, rfc3339_nanos};
 
@@ -122,20 +121,20 @@ pub struct Volume {
     pub mountpoint: PathBuf,
 }
 
-type Turns = BTreeMap<String, Arc<Mutex<()>>>;
-
 /// All volumes below one directory; clonable.
 #[derive(Debug, Clone)]
 pub struct Volumes {
     dir: PathBuf,
-    /// One change at a time: two containers may use a new volume first at the same moment.
-    changing: Arc<Mutex<()>>,
+    /// By volume, while it is changed: two containers may use a new volume first at the same moment. Whoever needs two
+    /// takes them in the order of their names.
+    changing: NameLocks,
     /// By volume, while it is mounted or unmounted.
-    turns: Arc<std::sync::Mutex<Turns>>,
+    turns: NameLocks,
     watches: Arc<watch::Watches>,
     changed: tokio::sync::watch::Sender<()>,
     plugins: Plugins,
     scan_fault: Arc<std::sync::Mutex<Option<String>>>,
+    last_scan: Arc<std::sync::Mutex<Option<VolumeScan>>>,
 }
 
 impl Volumes {
@@ -148,12 +147,13 @@ impl Volumes {
         let dir = dir.canonicalize().map_err(failed("find", &dir))?;
         Ok(Self {
             dir,
-            changing: Arc::default(),
-            turns: Arc::default(),
+            changing: NameLocks::default(),
+            turns: NameLocks::default(),
             watches: Arc::default(),
             changed: Default::default(),
             plugins: Plugins::new(Vec::new()),
             scan_fault: Arc::default(),
+            last_scan: Arc::default(),
         })
     }
 
@@ -177,7 +177,7 @@ impl Volumes {
         origin: CopyOrigin,
     ) -> Result<Volume> {
         check(name)?;
-        let guard = self.changing.clone().lock_owned().await;
+        let guard = self.changing.of(name).lock_owned().await;
         match self.read(name) {
             Err(VolumeError::NotFound(_)) => {}
             // Not if it may have been a mount: its user would get an empty directory in place of the data.
@@ -251,12 +251,15 @@ impl Volumes {
 
     /// All volumes, by name. Of one whose record cannot be read only the name and the mount point are known.
     pub async fn list(&self) -> Result<Vec<Volume>> {
-        let names = hold::names_in(&self.dir).map_err(failed("read", &self.dir))?;
-        let one = |name: &String| match self.read(name) {
-            Err(VolumeError::NotFound(_)) => None,
-            read => Some(read.unwrap_or_else(|_| self.placeholder(name))),
-        };
-        Ok(names.iter().filter_map(one).collect())
+        let this = self.clone();
+        let listed = blocking(&self.dir, move |dir| {
+            let one = |name: &String| match this.read(name) {
+                Err(VolumeError::NotFound(_)) => None,
+                read => Some(read.unwrap_or_else(|_| this.placeholder(name))),
+            };
+            Ok(hold::names_in(dir)?.iter().filter_map(one).collect())
+        });
+        listed.await.map_err(failed("read", &self.dir))
     }
 
     /// Copies what the image has at `target` into an empty volume, with owners, modes and attributes. `rootfs` is
@@ -272,8 +275,8 @@ impl Volumes {
         in_use: impl FnOnce(&Path) -> bool + Send + 'static,
     ) -> Result<()> {
         check(name)?;
-        // A plugin's file system may hang, which must hold up only its own volume.
-        let lock = if self.read(name)?.plugin().is_some() { self.turn(name) } else { Arc::clone(&self.changing) };
+        // A plugin must not unmount it meanwhile.
+        let lock = if self.read(name)?.plugin().is_some() { self.turns.of(name) } else { self.changing.of(name) };
         let guard = lock.lock_owned().await;
         let volume = self.read(name)?;
         let data = volume.mountpoint;

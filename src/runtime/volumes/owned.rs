@@ -1,6 +1,6 @@
 //! Volumes without a name of their own: each belongs to an owner, such as a task, and goes with it.
 
-use super::hold::unmount_all;
+use super::hold::{names_in, unmount_all};
 use super::{DATA, META, Result, Volume, VolumeError, Volumes, blocking, failed};
 use crate::image::tree::remove_path;
 use sha2::{Digest, Sha256};
@@ -42,16 +42,13 @@ impl Volumes {
     /// somebody else mounts: they stay, as a named one would. May be called again, and for an owner without any.
     pub async fn remove_owned(&self, owner: &str, in_use: impl Fn(&Path) -> bool) -> Result<()> {
         let prefix = prefix(owner);
-        for entry in std::fs::read_dir(&self.dir).map_err(failed("read", &self.dir))?.flatten() {
-            let Some(name) = entry.file_name().to_str().filter(|name| name.starts_with(&prefix)).map(str::to_owned)
-            else {
-                continue;
-            };
-            let guard = self.changing.clone().lock_owned().await;
+        let names = blocking(&self.dir, names_in).await.map_err(failed("read", &self.dir))?;
+        for name in names.into_iter().filter(|name| name.starts_with(&prefix)) {
+            let guard = self.changing.of(&name).lock_owned().await;
             let removable = match self.read(&name) {
                 Ok(volume) => volume.owner.as_deref() == Some(owner) && !in_use(&volume.mountpoint),
                 // Another call may have removed it since the listing.
-                Err(VolumeError::NotFound(_)) => fsutil::may_exist(&entry.path()),
+                Err(VolumeError::NotFound(_)) => fsutil::may_exist(&self.dir.join(&name)),
                 // The name shows whose it is.
                 Err(error) if super::is_damaged(&error) => !in_use(&self.dir.join(&name).join(DATA)),
                 Err(error) => return Err(error),

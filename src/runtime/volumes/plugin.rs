@@ -154,7 +154,7 @@ impl Volumes {
         let active = self.plugins.active().await;
         let names = if active.is_empty() { Default::default() } else { names_in(&self.dir).unwrap_or_default() };
         for name in names.into_iter().filter(|name| self.dir.join(name).join(MARKER).exists()) {
-            let Ok((turn, volume)) = self.turn(&name).try_lock_owned().map(|turn| (turn, self.read(&name))) else {
+            let Ok((turn, volume)) = self.turns.of(&name).try_lock_owned().map(|turn| (turn, self.read(&name))) else {
                 continue;
             };
             let Some(volume) = volume.ok().filter(|it| active.iter().any(|name| Some(name.as_str()) == it.plugin()))
@@ -182,7 +182,7 @@ impl Volumes {
     }
 
     pub(super) async fn remove_from_plugin(&self, volume: &Volume) -> Result<()> {
-        let _turn = self.turn(&volume.name).lock_owned().await;
+        let _turn = self.turns.of(&volume.name).lock_owned().await;
         self.release_unheld(volume).await?;
         match self.ask(volume, "Get", json!({})).await {
             Err(CallError::Refused(_)) => Ok(()),
@@ -194,7 +194,7 @@ impl Volumes {
 
     /// Goes on to its end if the caller gives up.
     pub(super) async fn hold_in_plugin(&self, volume: &Volume, holder: &str) -> Result<()> {
-        let turn = self.turn(&volume.name).lock_owned().await;
+        let turn = self.turns.of(&volume.name).lock_owned().await;
         let (this, held, holders) = (self.clone(), volume.clone(), self.dir.join(&volume.name).join(HOLDERS));
         let file = holders.join(holder);
         let hold = tokio::spawn(async move {
@@ -351,7 +351,7 @@ mod tests {
             assert!(volumes.drivers().await.is_empty());
             let (calls, _serve) = plugin(dir.path(), String::new());
             assert_eq!(volumes.drivers().await, ["fake"]);
-            drop(volumes.turn("v").lock_owned().await);
+            drop(volumes.turns.of("v").lock_owned().await);
             assert_eq!(*calls.lock().unwrap(), ["Activate", "Unmount"]);
             assert!(!dir.path().join("volumes/v").join(MARKER).exists());
         }

@@ -1,4 +1,4 @@
-//! Removes volumes. Deleting millions of files takes long, so only a rename happens under the lock that all volumes share.
+//! Removes volumes. Deleting millions of files takes long, so only a rename happens under the volume's lock.
 //! A caller that gives up stops neither step, and what a crash leaves is deleted at the next start.
 
 use super::{DATA, META, Result, Volumes, blocking, check, failed, hold, stamps};
@@ -12,7 +12,6 @@ impl Volumes {
     /// Removes a volume and everything in it. The caller has made sure that no container uses it.
     pub async fn remove(&self, name: &str) -> Result<()> {
         check(name)?;
-        // Before the lock, which all volumes share.
         if let Some(volume) = self.read(name).ok().filter(|volume| volume.plugin().is_some()) {
             self.remove_from_plugin(&volume).await?;
         }
@@ -21,7 +20,7 @@ impl Volumes {
 
     /// Removes the volume's directory unless `may_remove` fails, which runs under the lock.
     pub(super) async fn remove_if(&self, name: &str, may_remove: impl FnOnce() -> Result<()>) -> Result<()> {
-        let guard = self.changing.clone().lock_owned().await;
+        let guard = self.changing.of(name).lock_owned().await;
         self.read_or_placeholder(name)?;
         may_remove()?;
         let dir = self.dir.join(name);
@@ -48,7 +47,7 @@ impl Volumes {
             detached.as_deref().map_or(Ok(()), remove_path)?;
             // The disk may have been full until now.
             if noted.is_err() {
-                let _guard = this.changing.blocking_lock();
+                let _guard = this.changing.of(&name).blocking_lock_owned();
                 noted = if may_exist(dir) { noted } else { note() };
                 this.changed.send_replace(());
             }

@@ -31,7 +31,7 @@ fn the_lock_stays_with_the_work_of_a_caller_that_gave_up() {
             let (release, released) = mpsc::channel::<()>();
             tokio::task::spawn_blocking(move || released.recv());
             assert!(future.now_or_never().is_none());
-            unlocked.extend(volumes.changing.try_lock().is_ok().then_some(call));
+            unlocked.extend(volumes.changing.of("v").try_lock_owned().is_ok().then_some(call));
             drop(release);
             tokio::task::spawn_blocking(|| ()).await.unwrap();
         }

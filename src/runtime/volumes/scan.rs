@@ -1,21 +1,29 @@
 //! Reads all volumes for the node's report to the managers, and remembers what could not be read.
 
-use super::{Result, VolumeError, Volumes, failed};
+use super::{Result, VolumeError, Volumes, blocking, failed};
 use std::error::Error as _;
+use std::io;
 use std::sync::PoisonError;
+use std::time::Duration;
 use swarm_model::DiskId;
-use swarm_model::model::{COPIES_MAX, Copies, CopyContent, VolumeScan};
+use swarm_model::model::{COPIES_MAX, Copies, CopyContent, HeldCopy, VolumeScan};
+use tokio::time::timeout;
 
 /// Has the [`DiskId`]. Its directory is not a valid volume name, so it cannot clash with one.
 const DISK_FILE: &str = ".disk/id";
+
+/// How long a scan waits for one volume, so that a slow one does not hold back the reports of the others.
+const VOLUME_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The volumes that could not be read, by name.
 type Failures = Vec<(String, VolumeError)>;
 
 impl Volumes {
-    /// What this host has. If there are too many volumes, the least used are left out.
+    /// What this host has. If there are too many volumes, the least used are left out. A volume that is busy for long
+    /// stays as it was in the last scan.
     pub async fn scan(&self) -> Result<VolumeScan> {
-        let read = self.locked(Self::read_all).await;
+        let last = self.last_scan.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let read = self.read_all(last.as_ref()).await;
         let fault = match read.as_ref().map(|(_, failures)| &failures[..]) {
             Ok([]) => None,
             Ok([(name, error)]) => Some(format!("volume {name} is unreadable: {}", with_cause(error))),
@@ -24,19 +32,18 @@ impl Volumes {
             }
             Err(error) => Some(format!("its volumes are unreadable: {}", with_cause(error))),
         };
-        let disk =
-            self.locked(Self::disk_id).await.inspect_err(|error| tracing::debug!(%error, "the disk has no ID")).ok();
+        let disk = self.locked(DISK_FILE, |this, _| this.disk_id()).await;
+        let disk = disk.inspect_err(|error| tracing::debug!(%error, "the disk has no ID")).ok();
         let mut known = self.scan_fault.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(fault) = fault.as_ref().filter(|_| *known != fault) {
             tracing::error!("{fault}; nothing there is changed or reported as missing");
         }
         *known = fault;
         let (copies, failures) = read?;
-        Ok(VolumeScan {
-            copies,
-            unreadable: failures.into_iter().map(|(name, _)| name).take(COPIES_MAX).collect(),
-            disk,
-        })
+        let unreadable = failures.into_iter().map(|(name, _)| name).take(COPIES_MAX).collect();
+        let scan = VolumeScan { copies, unreadable, disk };
+        *self.last_scan.lock().unwrap_or_else(PoisonError::into_inner) = Some(scan.clone());
+        Ok(scan)
     }
 
     /// What the last [`Self::scan`] could not read, and why.
@@ -44,9 +51,9 @@ impl Volumes {
         self.scan_fault.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// As [`Self::scan`], but fails if any volume cannot be read.
+    /// As [`Self::scan`], but waits for every volume, and fails if any cannot be read.
     pub async fn copies(&self) -> Result<Copies> {
-        let (copies, mut failures) = self.locked(Self::read_all).await?;
+        let (copies, mut failures) = self.read_all(None).await?;
         failures.pop().map_or(Ok(copies), |(_, error)| Err(error))
     }
 
@@ -66,16 +73,32 @@ impl Volumes {
         Ok(id)
     }
 
-    fn read_all(&self) -> Result<(Copies, Failures)> {
+    /// Without `last`, nothing is known of a busy volume, so it is waited for.
+    async fn read_all(&self, last: Option<&VolumeScan>) -> Result<(Copies, Failures)> {
         let (mut copies, mut failures) = (Vec::new(), Vec::new());
-        for name in self.present_and_removed()? {
-            match self.held(&name) {
+        let this = self.clone();
+        let names = blocking(&self.dir, move |_| Ok(this.present_and_removed()));
+        for name in names.await.map_err(failed("read", &self.dir))?? {
+            let read = match last {
+                Some(last) => {
+                    timeout(VOLUME_TIMEOUT, self.copy(&name)).await.unwrap_or_else(|_| self.recall(last, &name))
+                }
+                None => self.copy(&name).await,
+            };
+            match read {
                 Ok(copy) => copies.extend(copy.map(|copy| (name, copy))),
                 Err(error) => failures.push((name, error)),
             }
         }
         copies.sort_by_key(|(_, copy)| (copy.content == CopyContent::Removed, u64::MAX - copy.stamp.generation));
         Ok((copies.into_iter().take(COPIES_MAX).collect(), failures))
+    }
+
+    fn recall(&self, last: &VolumeScan, name: &str) -> Result<Option<HeldCopy>> {
+        if last.unreadable.iter().any(|unreadable| unreadable == name) {
+            return Err(failed("read", &self.dir.join(name))(io::ErrorKind::TimedOut.into()));
+        }
+        Ok(last.copies.get(name).cloned())
     }
 }
 
@@ -99,6 +122,25 @@ mod tests {
         fs::write(one.path().join(DISK_FILE), "damaged").unwrap();
         assert_eq!(id(&one).await, None);
         assert_eq!(fs::read_to_string(one.path().join(DISK_FILE)).unwrap(), "damaged");
+    }
+
+    #[tokio::test]
+    async fn a_busy_volume_delays_no_other_and_keeps_its_last_report() {
+        let dir = tempfile::tempdir().unwrap();
+        let volumes = Volumes::open(dir.path()).await.unwrap();
+        volumes.create("slow", BTreeMap::new(), BTreeMap::new()).await.unwrap();
+        let before = volumes.scan().await.unwrap();
+        let _busy = volumes.changing.of("slow").lock_owned().await;
+
+        for name in ["db", "removed"] {
+            volumes.create_for_task(name, BTreeMap::new(), BTreeMap::new(), None).await.unwrap();
+            volumes.begin_use(name, None).await.unwrap();
+        }
+        volumes.remove("removed").await.unwrap();
+        let scan = volumes.scan().await.unwrap();
+        assert_eq!(Vec::from_iter(scan.copies.keys()), ["db", "removed", "slow"]);
+        assert_eq!(scan.copies["slow"], before.copies["slow"]);
+        assert_eq!(volumes.scan_fault(), None);
     }
 
     #[tokio::test]

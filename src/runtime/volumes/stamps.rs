@@ -1,6 +1,6 @@
 //! The [stamps](CopyStamp) of plain named volumes: `NAME/stamp.json`, and `.removed/NAME` after a removal.
 //!
-//! Everything but the async methods blocks. Stamps change only while [`Volumes::changing`] is locked.
+//! Everything but the async methods blocks. A stamp changes only while its volume is locked in [`Volumes::changing`].
 
 use super::{DATA, Result, Volume, VolumeError, Volumes, check, failed};
 use fsutil::{Fsync, if_present, may_exist};
@@ -46,8 +46,7 @@ impl Volumes {
     /// One of [`Self::copies`].
     pub async fn copy(&self, name: &str) -> Result<Option<HeldCopy>> {
         check(name)?;
-        let name = name.to_owned();
-        self.locked(move |this| this.held(&name)).await
+        self.locked(name, move |this, name| this.held(name)).await
     }
 
     /// Changes whenever this process has changed what [`Self::copies`] returns, or has found a reason to look.
@@ -87,9 +86,8 @@ impl Volumes {
 
     /// The label protects the volume from a prune, and one that was imported or restored does not have it yet.
     async fn label_project_path(&self, name: &str, path: String) -> Result<()> {
-        let name = name.to_owned();
-        self.locked(move |this| {
-            let mut volume = this.read(&name)?;
+        self.locked(name, move |this, name| {
+            let mut volume = this.read(name)?;
             volume.labels.insert(LABEL_PROJECT_PATH.to_owned(), path);
             this.write_record(&volume).map_err(failed("label", &this.dir.join(name)))
         })
@@ -99,12 +97,11 @@ impl Volumes {
     /// Checks the volume again, and durably raises its generation. Called just before a task's container starts.
     pub async fn begin_use(&self, name: &str, current: Option<CurrentCopy>) -> Result<()> {
         check(name)?;
-        let name = name.to_owned();
-        self.locked(move |this| {
-            let found = this.held(&name)?.filter(|copy| copy.content != CopyContent::Removed);
-            let stamp = this.verdict(&name, found.as_ref(), current.as_ref())?;
-            let has_options = stamp.is_some() && !this.read_or_placeholder(&name)?.options.is_empty();
-            stamp.filter(|_| !has_options).map_or(Ok(()), |stamp| this.set_stamp(&name, &stamp))
+        self.locked(name, move |this, name| {
+            let found = this.held(name)?.filter(|copy| copy.content != CopyContent::Removed);
+            let stamp = this.verdict(name, found.as_ref(), current.as_ref())?;
+            let has_options = stamp.is_some() && !this.read_or_placeholder(name)?.options.is_empty();
+            stamp.filter(|_| !has_options).map_or(Ok(()), |stamp| this.set_stamp(name, &stamp))
         })
         .await
     }
@@ -112,10 +109,11 @@ impl Volumes {
     /// Notes that a container that is no task may write to the volume.
     pub async fn begin_other_use(&self, name: &str) -> Result<()> {
         check(name)?;
-        let name = name.to_owned();
-        self.locked(move |this| match this.held(&name)?.filter(|copy| copy.stamp.origin == CopyOrigin::Image) {
-            Some(copy) => this.set_stamp(&name, &CopyStamp { origin: CopyOrigin::Local, ..copy.stamp }),
-            None => Ok(()),
+        self.locked(name, move |this, name| {
+            match this.held(name)?.filter(|copy| copy.stamp.origin == CopyOrigin::Image) {
+                Some(copy) => this.set_stamp(name, &CopyStamp { origin: CopyOrigin::Local, ..copy.stamp }),
+                None => Ok(()),
+            }
         })
         .await
     }
@@ -123,11 +121,12 @@ impl Volumes {
     /// Durably marks the volume as handed over. May be called again.
     pub async fn seal(&self, name: &str, seal: Seal) -> Result<()> {
         check(name)?;
-        let name = name.to_owned();
-        self.locked(move |this| match this.held(&name)?.filter(|copy| copy.content != CopyContent::Removed) {
-            Some(copy) if seal.applies_to(&copy.stamp) => this.set_stamp(&name, &seal.stamp),
-            Some(_) => Err(VolumeError::UsedMeanwhile(name)),
-            None => Err(VolumeError::NotFound(name)),
+        self.locked(name, move |this, name| {
+            match this.held(name)?.filter(|copy| copy.content != CopyContent::Removed) {
+                Some(copy) if seal.applies_to(&copy.stamp) => this.set_stamp(name, &seal.stamp),
+                Some(_) => Err(VolumeError::UsedMeanwhile(name.to_owned())),
+                None => Err(VolumeError::NotFound(name.to_owned())),
+            }
         })
         .await
     }
@@ -145,14 +144,18 @@ impl Volumes {
         })
     }
 
+    /// Runs `work` on the blocking pool, under the lock of `name`. The lock stays with it if the caller gives up.
     pub(super) async fn locked<T: Send + 'static>(
         &self,
-        work: impl FnOnce(&Self) -> Result<T> + Send + 'static,
+        name: &str,
+        work: impl FnOnce(&Self, &str) -> Result<T> + Send + 'static,
     ) -> Result<T> {
-        let (this, guard) = (self.clone(), self.changing.clone().lock_owned().await);
+        let guard = self.changing.of(name).lock_owned().await;
+        let this = self.clone();
+        let name = name.to_owned();
         let done = tokio::task::spawn_blocking(move || {
             let _guard = guard;
-            work(&this)
+            work(&this, &name)
         });
         done.await.map_err(io::Error::other).map_err(failed("read", &self.dir))?
     }
@@ -222,10 +225,15 @@ impl Volumes {
 
     /// Keeps the stamp of a volume that was removed on purpose. Without it, a recorded volume counts as lost.
     pub(super) fn note_removal(&self, name: &str, stamp: CopyStamp) -> io::Result<()> {
+        // All volumes share this directory and its temporary file. No other lock is taken under this one.
+        let _guard = self.changing.of(REMOVED).blocking_lock_owned();
         let dir = self.dir.join(REMOVED);
         let mut removed = self.removed();
         removed.sort_by(|one, other| other.cmp(one));
-        removed.iter().skip(REMOVED_MAX - 1).try_for_each(|(_, name)| fs::remove_file(dir.join(name)))?;
+        removed
+            .iter()
+            .skip(REMOVED_MAX - 1)
+            .try_for_each(|(_, name)| if_present(fs::remove_file(dir.join(name))).map(drop))?;
         fs::create_dir_all(&dir)?;
         let json = serde_json::to_vec(&StampFile { stamp, root: None })?;
         fsutil::replace(&dir.join(name), &dir.join(".new"), &json, fsutil::DEFAULT_MODE, Fsync::FileAndDirectory)

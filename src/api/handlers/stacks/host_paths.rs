@@ -42,7 +42,8 @@ async fn ask(call: &Call, view: &View, node: NodeId, paths: &[String]) -> Option
 
 async fn contents(paths: Vec<String>) -> PathContents {
     let read = move || paths.into_iter().filter_map(|path| content(&path).ok().map(|found| (path, found))).collect();
-    tokio::task::spawn_blocking(read).await.unwrap_or_default()
+    // A path's file system may hang for good.
+    fsutil::on_own_thread("host-path", read).await.unwrap_or_default()
 }
 
 fn content(path: &str) -> io::Result<PathContent> {

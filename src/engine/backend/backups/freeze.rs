@@ -36,7 +36,7 @@ impl BoundBackups {
     pub(super) async fn shadow_turns(&self, volumes: &[(String, CurrentCopy)]) -> Vec<Arc<ShadowTurn>> {
         let mut turns = Vec::new();
         for volume in volumes.iter().map(|(name, _)| name.clone()).collect::<BTreeSet<_>>() {
-            let lock = Arc::clone(&self.slots().entry(volume.clone()).or_default().shadow_lock);
+            let lock = self.shadow_locks.of(&volume);
             let guard = lock.lock_owned().await;
             self.transfers.pin_shadow(&volume, true);
             turns.push(Arc::new(ShadowTurn { backups: self.clone(), volume, _guard: guard }));

@@ -10,6 +10,7 @@ mod standby;
 use super::{helper, on_own_thread};
 use crate::tasks::LocalEngine;
 use api::backend::{Answer, Archive, Backups, Failure, FileContent};
+use fsutil::NameLocks;
 use restic::Restic;
 use runtime::volumes::transfer::{TransferError, Transfers};
 use std::collections::BTreeMap;
@@ -25,14 +26,10 @@ pub struct BoundBackups {
     engine: LocalEngine,
     transfers: Arc<Transfers>,
     /// By volume; the cluster's is under the empty name.
-    slots: Arc<Mutex<BTreeMap<String, Slot>>>,
-}
-
-#[derive(Default)]
-struct Slot {
-    lock: Arc<tokio::sync::Mutex<()>>,
-    shadow_lock: Arc<tokio::sync::Mutex<()>>,
-    progress: Option<Progress>,
+    turns: NameLocks,
+    shadow_locks: NameLocks,
+    /// Of the turns that are being taken.
+    progress: Arc<Mutex<BTreeMap<String, Progress>>>,
 }
 
 /// The right to work on one volume's repositories. An earlier leader's request may still be ending.
@@ -44,14 +41,14 @@ struct Turn {
 
 impl Turn {
     fn report(&self, phase: &str, done_bytes: u64, total_bytes: u64) {
-        self.backups.slots().entry(self.volume.clone()).or_default().progress =
-            Some(Progress { phase: phase.to_owned(), done_bytes, total_bytes });
+        let progress = Progress { phase: phase.to_owned(), done_bytes, total_bytes };
+        self.backups.progress().insert(self.volume.clone(), progress);
     }
 }
 
 impl Drop for Turn {
     fn drop(&mut self) {
-        self.backups.slots().entry(self.volume.clone()).or_default().progress = None;
+        self.backups.progress().remove(&self.volume);
     }
 }
 
@@ -59,26 +56,28 @@ impl BoundBackups {
     /// Must be called inside the daemon's runtime. Stops the helpers that an earlier daemon left.
     pub fn new(engine: LocalEngine, transfers: Arc<Transfers>) -> Self {
         helper::remove_leftovers(&engine);
-        Self { engine, transfers, slots: Arc::default() }
+        Self {
+            engine,
+            transfers,
+            turns: NameLocks::default(),
+            shadow_locks: NameLocks::default(),
+            progress: Arc::default(),
+        }
     }
 
-    fn slots(&self) -> MutexGuard<'_, BTreeMap<String, Slot>> {
-        self.slots.lock().unwrap_or_else(PoisonError::into_inner)
+    fn progress(&self) -> MutexGuard<'_, BTreeMap<String, Progress>> {
+        self.progress.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// By volume, how far its move to this node, or the work on its backups, has come.
     pub(super) fn received_bytes(&self) -> BTreeMap<String, u64> {
         let mut bytes = self.transfers.received_bytes();
-        bytes.extend(
-            self.slots().iter().filter_map(|(name, slot)| Some((name.clone(), slot.progress.as_ref()?.done_bytes))),
-        );
+        bytes.extend(self.progress().iter().map(|(name, progress)| (name.clone(), progress.done_bytes)));
         bytes
     }
 
     async fn turn(&self, volume: &str) -> Arc<Turn> {
-        let lock = Arc::clone(&self.slots().entry(volume.to_owned()).or_default().lock);
-        let guard = lock.lock_owned().await;
-
+        let guard = self.turns.of(volume).lock_owned().await;
         Arc::new(Turn { backups: self.clone(), volume: volume.to_owned(), _guard: guard })
     }
 
@@ -135,7 +134,7 @@ impl BoundBackups {
             Operation::Verify(verify) => within(verify.policy.timeout, self.verify(&verify)).await?,
             Operation::Stage(stage) => return self.stage(&stage).await.map(Reply::Staged),
             Operation::Progress(volume) => {
-                return Ok(Reply::Progress(self.slots().get(&volume).and_then(|slot| slot.progress.clone())));
+                return Ok(Reply::Progress(self.progress().get(&volume).cloned()));
             }
         }
         Ok(Reply::Done)

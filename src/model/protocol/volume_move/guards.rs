@@ -31,6 +31,10 @@ impl<T> TicketSlot<T> {
         self.0 = None;
     }
 
+    pub fn is_issued(&self) -> bool {
+        self.0.is_some()
+    }
+
     /// `ticket` must differ from all earlier ones.
     pub fn issue(&mut self, ticket: u128, copy: T) {
         self.0 = Some((ticket, copy));

@@ -25,7 +25,7 @@ impl Volumes {
         if !may_exist(&mark) {
             return Ok(());
         }
-        self.locked(move |_| {
+        self.locked(name, move |_, _| {
             let cleared = fs::remove_file(&mark).and_then(|()| File::open(&dir)?.sync_all());
             if_present(cleared).map(drop).map_err(failed("remove", &mark))
         })

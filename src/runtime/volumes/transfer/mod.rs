@@ -142,7 +142,7 @@ impl Transfers {
         if self.volumes.was_installed_by(name, move_id) {
             return self.volumes.sync_dir().map(|()| None);
         }
-        let changing = self.volumes.changing.blocking_lock();
+        let changing = self.volumes.changing.of(name).blocking_lock_owned();
         self.check_replaceable(name, &Arrival { move_id: move_id.to_owned(), replace, stamp: None, keep_as: None })?;
         drop(changing);
         stage.ready.begin_pass();
@@ -260,6 +260,10 @@ impl Transfers {
             *stage = Stage::default();
             self.volumes.discard(&self.volumes.incoming_dir().join(name));
         }
+        // A standby's ticket has no staged copy. Nobody can have locked an entry that is not shared.
+        lock(&self.incoming).retain(|name, incoming| {
+            wanted.contains(name) || Arc::strong_count(incoming) > 1 || lock(&incoming.stage).ready.is_issued()
+        });
     }
 
     /// Whether the cluster needs the volume on this host even while no container uses it.

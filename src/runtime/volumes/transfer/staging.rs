@@ -9,12 +9,14 @@ use crate::image::tree::remove_path;
 use crate::volumes::watch::Watch;
 use crate::volumes::{DATA, META, Volume, Volumes, failed, stamps};
 use nix::fcntl::{RenameFlags, renameat2};
+use std::collections::BTreeSet;
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, Write};
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use swarm_model::model::{CopyOrigin, CopyStamp};
+use tokio::sync::OwnedMutexGuard;
 
 /// Not a valid volume name, so it cannot clash with one.
 const TRANSFER: &str = ".transfer";
@@ -44,7 +46,7 @@ impl Volumes {
 
     /// Makes `staging`, whose data is already on disk, the volume. What was the volume before is deleted, or
     /// becomes the volume `keep_as`.
-    /// `may_replace` runs while no volume can be created or removed, and returns the new volume's stamp if it is known.
+    /// `may_replace` runs while neither volume can be created or removed, and returns the new volume's stamp if it is known.
     pub(super) fn swap_in(
         &self,
         staging: &Path,
@@ -60,7 +62,7 @@ impl Volumes {
             .and_then(|()| File::open(staging)?.sync_all())
             .map_err(failed("write", staging))?;
         let place = self.dir.join(&volume.name);
-        let changing = self.changing.blocking_lock();
+        let changing = self.lock_both(&volume.name, keep_as);
         let stamp = may_replace()?;
         // One of an earlier attempt.
         let _ = fs::remove_file(staging.join(stamps::STAMP));
@@ -96,6 +98,12 @@ impl Volumes {
             self.discard(staging);
         }
         Ok(())
+    }
+
+    /// Locks a volume and the one that its copy is kept as, in the order of their names.
+    pub(super) fn lock_both(&self, name: &str, keep_as: Option<&str>) -> Vec<OwnedMutexGuard<()>> {
+        let names: BTreeSet<&str> = keep_as.into_iter().chain([name]).collect();
+        names.into_iter().map(|name| self.changing.of(name).blocking_lock_owned()).collect()
     }
 
     /// Makes a swap durable.

@@ -158,7 +158,7 @@ impl Transfers {
         let published = self.published(name)?.filter(|it| it.round == round).ok_or(TransferError::Superseded)?;
         let (generation, place) = (self.generation(name, published.generation), self.volumes.dir.join(name));
         let exists = || TransferError::Exists { name: name.clone() };
-        let changing = self.volumes.changing.blocking_lock();
+        let changing = self.volumes.lock_both(name, arrival.keep_as.as_deref());
         if self.swappable(name)?.is_some() {
             let aside = match generation.try_exists().map_err(failed("read", &generation))? {
                 true => self.volumes.dir.join(arrival.keep_as.as_ref().ok_or_else(exists)?),
@@ -190,7 +190,7 @@ impl Transfers {
         if data.try_exists().map_err(failed("read", &data))? {
             return Ok(Some(published));
         }
-        let _changing = self.volumes.changing.blocking_lock();
+        let _changing = self.volumes.changing.of(name).blocking_lock_owned();
         let round = fsutil::if_present(fs::read_to_string(&marker)).map_err(failed("read", &marker))?;
         let is_installed = round == Some(published.round.to_string());
         Ok((is_installed && self.volumes.held(name)?.is_some_and(|it| it.stamp.is_restored)).then_some(published))
@@ -220,7 +220,10 @@ impl Transfers {
 
     fn indexes(&self, name: &str) -> Result<Arc<Indexes>> {
         check(name)?;
-        Ok(Arc::clone(lock(&self.standbys.indexes).entry(name.to_owned()).or_default()))
+        let mut all = lock(&self.standbys.indexes);
+        // Those of discarded standbys are empty. Nobody can have locked an entry that is not shared.
+        all.retain(|_, indexes| Arc::strong_count(indexes) > 1 || lock(indexes).iter().any(Option::is_some));
+        Ok(Arc::clone(all.entry(name.to_owned()).or_default()))
     }
 
     fn generation(&self, name: &str, number: usize) -> PathBuf {
