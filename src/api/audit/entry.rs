@@ -359,6 +359,7 @@ impl Entry {
         let Some(record) = self.conclude(Some(status)) else { return };
         let waits = record.outcome == Outcome::Success && !NOT_AWAITED.contains(&&*record.action);
         let key = self.recorder.record(record);
+        self.recorder.saved().await;
         if waits {
             self.recorder.committed(key).await;
         }

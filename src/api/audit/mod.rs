@@ -12,6 +12,7 @@ mod changes;
 mod entry;
 mod recorder;
 mod spool;
+mod spool_writer;
 
 pub(crate) use entry::Entry;
 pub use recorder::Recorder;

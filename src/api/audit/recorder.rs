@@ -12,7 +12,6 @@ use std::time::Duration;
 use swarm_core::Mono;
 use swarm_core::audit_log::{Class, FOLD_INTERVAL, Limiter, Outcome, Record, User, UserKind};
 use swarm_core::backoff::Backoff;
-use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -85,14 +84,8 @@ impl Recorder {
         self.shared.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The spool writes to the disk under its lock. A stalled disk must delay only the caller, so the worker's other tasks,
-    /// which include the heartbeats, move to another thread.
-    fn with_spool<T>(&self, act: impl FnOnce(&mut Spool) -> T) -> T {
-        let locked = || act(&mut self.shared.spool.lock().unwrap_or_else(PoisonError::into_inner));
-        match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
-            Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(locked),
-            _ => locked(),
-        }
+    fn spool(&self) -> MutexGuard<'_, Spool> {
+        self.shared.spool.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn now(&self) -> Mono {
@@ -142,11 +135,16 @@ impl Recorder {
     fn keep(&self, record: Record) {
         log(&record);
         let Some(cluster) = self.ports().cluster.status().cluster else { return };
-        self.with_spool(|spool| {
-            spool.enter(cluster);
-            spool.push(record);
-        });
+        let mut spool = self.spool();
+        spool.enter(cluster);
+        spool.push(record);
         self.shared.pushed.notify_one();
+    }
+
+    /// Waits at most [`COMMIT_WAIT`] until the records so far would outlive the daemon.
+    pub(super) async fn saved(&self) {
+        let written = self.spool().written();
+        let _ = timeout(COMMIT_WAIT, written).await;
     }
 
     /// On a manager, waits at most [`COMMIT_WAIT`] until the record with this key is committed.
@@ -155,7 +153,7 @@ impl Recorder {
             return;
         }
         let mut is_fast = self.shared.is_fast.subscribe();
-        let is_waiting = || self.with_spool(|spool| spool.backlog.records().any(|record| record.key == key));
+        let is_waiting = || self.spool().backlog.records().any(|record| record.key == key);
         let delivered =
             async { while *is_fast.borrow_and_update() && is_waiting() && is_fast.changed().await.is_ok() {} };
         if timeout(COMMIT_WAIT, delivered).await.is_err() {
@@ -165,7 +163,7 @@ impl Recorder {
 
     /// As [`Self::committed`], for all records so far.
     pub(super) async fn flushed(&self) {
-        let newest = self.with_spool(|spool| spool.backlog.records().last().map(|record| record.key));
+        let newest = self.spool().backlog.records().last().map(|record| record.key);
         if let Some(key) = newest {
             self.committed(key).await;
         }
@@ -190,7 +188,7 @@ impl Recorder {
                 self.keep(record);
             }
             if is_last {
-                return;
+                return self.saved().await;
             }
         }
     }
@@ -201,10 +199,9 @@ impl Recorder {
         loop {
             let status = cluster.status();
             let batch = status.cluster.map(|cluster| {
-                self.with_spool(|spool| {
-                    spool.enter(cluster);
-                    spool.backlog.batch()
-                })
+                let mut spool = self.spool();
+                spool.enter(cluster);
+                spool.backlog.batch()
             });
             let Some(batch) = batch.filter(|batch| !batch.is_empty()) else {
                 self.shared.pushed.notified().await;
@@ -216,17 +213,13 @@ impl Recorder {
                 if !backoff.has_failed() {
                     tracing::info!(%error, "audit records stay on this node until the leader takes them");
                 }
-                let file = self.with_spool(|spool| spool.file());
-                // A failure leaves them in the page cache, which is no worse than before.
-                let _ = tokio::task::spawn_blocking(move || file.map(|file| file.sync_data())).await;
+                self.spool().sync();
                 sleep(backoff.next_delay()).await;
                 continue;
             }
             backoff.reset();
-            let count = self.with_spool(|spool| {
-                spool.delivered(&batch);
-                spool.backlog.take_dropped()
-            });
+            self.spool().delivered(&batch);
+            let count = self.spool().backlog.take_dropped();
             self.shared.is_fast.send_replace(began.elapsed() < COMMIT_WAIT);
             if count > 0 {
                 let detail = "this node's backlog was full; the records are in its daemon's log".to_owned();

@@ -2,11 +2,11 @@
 //!
 //! The file has one JSON line for each record, is only appended to, and is emptied when all are delivered. It may repeat
 //! delivered records, which the log ignores. An append is not synced: it reaches the page cache before the client gets
-//! its response, and the disk if the delivery fails.
+//! its response, unless the disk stalls, and the disk if the delivery fails.
 
-use std::fs::{File, OpenOptions};
-use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
+use super::spool_writer::Writer;
+use futures_util::FutureExt as _;
+use futures_util::future::OptionFuture;
 use std::path::PathBuf;
 use swarm_core::ClusterId;
 use swarm_core::audit_log::{Backlog, Record};
@@ -20,10 +20,8 @@ pub(super) struct Spool {
     /// The cluster that the records belong to.
     cluster: Option<ClusterId>,
     /// `None`: they are kept in memory only.
-    path: Option<PathBuf>,
-    file: Option<File>,
+    writer: Option<Writer>,
     file_bytes: usize,
-    is_failing: bool,
 }
 
 fn line(cluster: Option<ClusterId>, record: &Record) -> String {
@@ -34,15 +32,18 @@ fn line(cluster: Option<ClusterId>, record: &Record) -> String {
 impl Spool {
     /// Reads what the previous daemon left, and skips damaged lines.
     pub fn open(path: Option<PathBuf>) -> Self {
-        let bytes = match path.as_ref().map_or(Ok(None), |path| fsutil::if_present(std::fs::read(path))) {
-            Ok(bytes) => bytes.unwrap_or_default(),
+        let Some(path) = path else { return Self::default() };
+        let opened =
+            fsutil::if_present(std::fs::read(&path)).and_then(|bytes| Ok((bytes, Writer::start(path.clone())?)));
+        let (bytes, writer) = match opened {
+            Ok((bytes, writer)) => (bytes.unwrap_or_default(), writer),
             Err(error) => {
                 tracing::error!(%error, ?path, "cannot read undelivered audit records; new ones are kept in memory");
-                // Without a path, the file is left for the next daemon.
+                // Without a writer, the file is left for the next daemon.
                 return Self::default();
             }
         };
-        let mut spool = Self { path, file_bytes: bytes.len(), ..Self::default() };
+        let mut spool = Self { writer: Some(writer), file_bytes: bytes.len(), ..Self::default() };
         let lines = bytes.split(|byte| *byte == b'\n');
         for (cluster, record) in lines.filter_map(|line| serde_json::from_slice::<(ClusterId, Record)>(line).ok()) {
             if spool.cluster.replace(cluster) != Some(cluster) {
@@ -57,7 +58,7 @@ impl Spool {
     pub fn enter(&mut self, cluster: ClusterId) {
         if self.cluster.replace(cluster) != Some(cluster) {
             self.backlog = Backlog::default();
-            self.empty_file();
+            self.rewrite();
         }
     }
 
@@ -65,59 +66,37 @@ impl Spool {
         let line = line(self.cluster, &record);
         self.backlog.push(record);
         self.file_bytes += line.len();
-        let written = match self.file_bytes > FILE_BYTES_MAX {
-            true => self.rewrite(),
-            false => self.with_file(|mut file| file.write_all(line.as_bytes())),
-        };
-        self.report(written);
+        if self.file_bytes > FILE_BYTES_MAX {
+            self.rewrite();
+        } else if let Some(writer) = &mut self.writer {
+            writer.append(&line);
+        }
     }
 
     pub fn delivered(&mut self, batch: &[Record]) {
         self.backlog.delivered(batch);
         if self.backlog.records().len() == 0 {
-            self.empty_file();
+            self.rewrite();
         }
     }
 
-    /// The file, to be synced outside the lock.
-    pub fn file(&self) -> Option<File> {
-        self.file.as_ref()?.try_clone().ok()
+    /// Has the file synced in the background.
+    pub fn sync(&mut self) {
+        self.writer.iter_mut().for_each(Writer::sync);
     }
 
-    fn empty_file(&mut self) {
-        if std::mem::take(&mut self.file_bytes) > 0 {
-            let emptied = self.with_file(|file| file.set_len(0));
-            self.report(emptied);
-        }
+    /// Resolves when the records so far are in the file, or could not be saved.
+    pub fn written(&self) -> impl Future<Output = ()> + use<> {
+        OptionFuture::from(self.writer.as_ref().map(Writer::written)).map(drop)
     }
 
-    fn rewrite(&mut self) -> io::Result<()> {
+    /// Makes the file hold the backlog alone.
+    fn rewrite(&mut self) {
         let lines: String = self.backlog.records().map(|record| line(self.cluster, record)).collect();
-        (self.file, self.file_bytes) = (None, lines.len());
-        let Some(path) = &self.path else { return Ok(()) };
-        fsutil::replace(
-            path,
-            &fsutil::temporary_for(path),
-            lines.as_bytes(),
-            fsutil::PRIVATE,
-            fsutil::Fsync::FileAndDirectory,
-        )
-    }
-
-    fn with_file(&mut self, act: impl FnOnce(&File) -> io::Result<()>) -> io::Result<()> {
-        if let (Some(path), None) = (&self.path, &self.file) {
-            self.file = Some(OpenOptions::new().append(true).create(true).mode(fsutil::PRIVATE).open(path)?);
+        let was_empty = std::mem::replace(&mut self.file_bytes, lines.len()) == 0;
+        if let Some(writer) = self.writer.as_mut().filter(|_| !was_empty) {
+            writer.replace(lines);
         }
-        self.file.as_ref().map_or(Ok(()), act)
-    }
-
-    fn report(&mut self, result: io::Result<()>) {
-        if let (Err(error), false) = (&result, self.is_failing) {
-            tracing::warn!(%error, path = ?self.path, "cannot save undelivered audit records; keeping them in memory");
-        }
-        self.is_failing = result.is_err();
-        let fault = result.err().map(|error| format!("cannot save undelivered audit records: {error}"));
-        crate::faults::set("audit-log", fault, "check the disk of its data directory");
     }
 }
 
@@ -125,28 +104,35 @@ impl Spool {
 mod tests {
     use super::*;
 
-    #[test]
-    fn records_outlive_the_daemon_and_a_torn_line_but_not_their_cluster() {
-        let path = std::env::temp_dir().join(format!("swarm-audit-spool-{}", std::process::id()));
+    #[tokio::test]
+    async fn records_outlive_the_daemon_and_a_torn_line_but_not_their_cluster() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("spool");
         let open = |cluster| {
             let mut spool = Spool::open(Some(path.clone()));
             spool.enter(ClusterId(cluster));
             spool
         };
+        let push = async |spool: &mut Spool, key| {
+            spool.push(Record { key, ..Record::default() });
+            spool.written().await;
+        };
         let keys = |spool: &Spool| spool.backlog.records().map(|record| record.key).collect::<Vec<_>>();
         let mut spool = open(1);
         spool.push(Record { key: 1, ..Record::default() });
-        spool.file().unwrap().write_all(b"\n[\"torn").unwrap();
-        open(1).push(Record { key: u64::MAX, ..Record::default() });
+        spool.writer.as_mut().unwrap().append("\n[\"torn");
+        spool.written().await;
+        push(&mut open(1), u64::MAX).await;
         let mut spool = open(1);
         assert_eq!(keys(&spool), [1, u64::MAX]);
 
         spool.file_bytes = FILE_BYTES_MAX;
         spool.delivered(&[Record { key: 1, ..Record::default() }]);
-        spool.push(Record { key: 3, ..Record::default() });
+        push(&mut spool, 3).await;
         assert_eq!(keys(&open(1)), [u64::MAX, 3], "the file was rewritten");
-        assert!(keys(&open(2)).is_empty());
+        let other = open(2);
+        assert!(keys(&other).is_empty());
+        other.written().await;
         assert_eq!(std::fs::read(&path).unwrap(), b"");
-        std::fs::remove_file(&path).unwrap();
     }
 }
