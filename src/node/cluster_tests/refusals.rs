@@ -3,6 +3,8 @@
 use super::*;
 use crate::gossip::GOSSIP_PORT;
 use swarm_core::control::{KeyRotation, rotate_join_secrets};
+use swarm_core::feature;
+use swarm_core::model::Cluster;
 use swarm_core::model::{NodeState, NodeStatus};
 use swarm_core::store::{Change, Object, Txn};
 use swarm_core::trust::TokenSecret;
@@ -165,4 +167,47 @@ async fn a_node_with_damaged_membership_files_starts_and_can_leave_or_be_repaire
     assert_eq!(host.node().status().error, "");
     assert_ne!(host.init().await, id);
     host.stop().await;
+}
+
+/// The label makes this binary advertise the level of 0.3.0.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_that_returns_with_a_release_before_the_last_gets_no_session_until_it_is_upgraded() {
+    let mut hosts = cluster(214, &[NodeRole::Worker]).await;
+    let worker = hosts[1].id();
+    hosts[1].kill().await;
+    hosts[1].labels.insert(feature::LABEL.to_owned(), "3".to_owned());
+    hosts[1].resume().await;
+    hosts[0].until("its release is known", |view| feature::is_too_old(view.node(worker).unwrap())).await;
+    hosts[0].until("it is down", |view| state_of(view, worker) == Some(NodeState::Down)).await;
+
+    hosts[1].kill().await;
+    hosts[1].labels.clear();
+    hosts[1].resume().await;
+    hosts[0].until("it is ready", |view| state_of(view, worker) == Some(NodeState::Ready)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_that_an_earlier_release_stored_waits_for_its_last_node_and_replaces_no_task() {
+    let mut hosts = cluster(215, &[NodeRole::Worker]).await;
+    let worker = hosts[1].id();
+    let service = hosts[0].service("web", ServiceMode::Global, &[]).await;
+    let before = hosts[0].until("both tasks run", |view| running(view, service).len() == 2).await;
+    hosts[1].kill().await;
+    let mut description = before.node(worker).unwrap().description.clone().unwrap();
+    description.engine_labels.insert(feature::LABEL.to_owned(), "3".to_owned());
+    let cluster = Cluster { feature_level: 3, ..(**before.cluster().unwrap()).clone() };
+    let changes =
+        vec![Change::NodeDescription { node: worker, description }, Change::Replace(Object::Cluster(cluster.into()))];
+    hosts[0].writer().await.submit(&Txn { changes, ..Txn::default() }).await.unwrap();
+    hosts[0].kill().await;
+    hosts[0].resume().await;
+
+    let paused = hosts[0].writer().await.read().await.unwrap();
+    assert!(feature::pause_reason(&paused).unwrap().ends_with(&hosts[1].ip.to_string()));
+    hosts[1].resume().await;
+    hosts[0].until("the level has risen", |view| feature::level(view) == feature::LEVEL).await;
+    let second = hosts[0].service("second", ServiceMode::Global, &[]).await;
+    let after = hosts[0].until("new tasks run on both nodes", |view| running(view, second).len() == 2).await;
+    let ids = |view: &View| running(view, service).iter().map(|task| task.id).collect::<Vec<_>>();
+    assert_eq!(ids(&after), ids(&before));
 }
