@@ -119,7 +119,7 @@ const IMPORTS: [Imports; 21] = [
         only: Some(&["futures-util", "tokio", "tokio-util", "tracing"]),
     },
     Imports { name: "helper", ours: &[], never: &[], only: Some(&["libc", "nix", "tokio"]) },
-    Imports { name: "fsutil", ours: &[], never: &[], only: Some(&[]) },
+    Imports { name: "fsutil", ours: &[], never: &[], only: Some(&["tokio"]) },
     Imports {
         name: "compose",
         ours: &["model"],
@@ -325,6 +325,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
             "copies",
             "dependency",
             "dispatch",
+            "feature",
             "group",
             "hazard",
             "image",

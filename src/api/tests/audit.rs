@@ -188,7 +188,6 @@ async fn records_wait_for_feature_level_2() {
     set_level(1);
     world.create("/services/create", spec("shop_web", "shop", SECRET)).await;
     assert_eq!(world.cluster.view().audit().last_id(), 0);
-    assert!(world.get("/audit").await.message().contains("feature level 2"));
     set_level(2);
     assert_eq!(records(&world, 1).await[0].object, "shop_web");
 }

@@ -129,6 +129,13 @@ impl FakeCluster {
             let mut reports: Vec<_> =
                 view.tasks().filter(starting).map(|task| report(task, TaskState::Running)).collect();
             reports.extend(view.tasks().filter(ending).map(|task| report(task, TaskState::Shutdown)));
+            let pulled = |task: &Arc<Task>| {
+                let request = task.pull.as_ref().filter(|_| task.is_wanted())?.request;
+                let pulled = model::PullResult { request, error: String::new() };
+                let status = TaskStatus { pulled: Some(pulled), ..task.status.clone() };
+                (status != task.status).then_some(Change::TaskStatus { task: task.id, status })
+            };
+            reports.extend(view.tasks().filter(|task| task.status.state == TaskState::Running).filter_map(pulled));
             if txns.is_empty() && reports.is_empty() {
                 return;
             }

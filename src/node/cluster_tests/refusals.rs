@@ -178,7 +178,8 @@ async fn a_node_that_returns_with_a_release_before_the_last_gets_no_session_unti
     hosts[1].labels.insert(feature::LABEL.to_owned(), "3".to_owned());
     hosts[1].resume().await;
     hosts[0].until("its release is known", |view| feature::is_too_old(view.node(worker).unwrap())).await;
-    hosts[0].until("it is down", |view| state_of(view, worker) == Some(NodeState::Down)).await;
+    let view = hosts[0].until("it is down", |view| state_of(view, worker) == Some(NodeState::Down)).await;
+    assert!(feature::is_too_old(view.node(worker).unwrap()));
 
     hosts[1].kill().await;
     hosts[1].labels.clear();
@@ -192,18 +193,20 @@ async fn a_cluster_that_an_earlier_release_stored_waits_for_its_last_node_and_re
     let worker = hosts[1].id();
     let service = hosts[0].service("web", ServiceMode::Global, &[]).await;
     let before = hosts[0].until("both tasks run", |view| running(view, service).len() == 2).await;
-    hosts[1].kill().await;
-    let mut description = before.node(worker).unwrap().description.clone().unwrap();
-    description.engine_labels.insert(feature::LABEL.to_owned(), "3".to_owned());
+    hosts[1].stop().await;
+    hosts[1].labels.insert(feature::LABEL.to_owned(), "3".to_owned());
+    hosts[1].resume().await;
+    hosts[0].until("its release is known", |view| feature::is_too_old(view.node(worker).unwrap())).await;
     let cluster = Cluster { feature_level: 3, ..(**before.cluster().unwrap()).clone() };
-    let changes =
-        vec![Change::NodeDescription { node: worker, description }, Change::Replace(Object::Cluster(cluster.into()))];
+    let changes = vec![Change::Replace(Object::Cluster(cluster.into()))];
     hosts[0].writer().await.submit(&Txn { changes, ..Txn::default() }).await.unwrap();
     hosts[0].kill().await;
     hosts[0].resume().await;
 
     let paused = hosts[0].writer().await.read().await.unwrap();
     assert!(feature::pause_reason(&paused).unwrap().ends_with(&hosts[1].ip.to_string()));
+    hosts[1].kill().await;
+    hosts[1].labels.clear();
     hosts[1].resume().await;
     hosts[0].until("the level has risen", |view| feature::level(view) == feature::LEVEL).await;
     let second = hosts[0].service("second", ServiceMode::Global, &[]).await;

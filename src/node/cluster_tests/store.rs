@@ -1,7 +1,6 @@
 //! Snapshot transfer, removals of large objects, and which managers replicate.
 
 use super::*;
-use crate::transport::SNAPSHOT;
 use rand::RngCore as _;
 use std::collections::BTreeSet;
 use swarm_core::{ConfigId, control};
@@ -25,32 +24,6 @@ async fn a_new_manager_receives_a_snapshot_of_several_chunks() {
     hosts[0].set_role(hosts[1].id(), NodeRole::Manager).await;
     let copy = hosts[1].until("it votes", |view| voters(view) == 2).await;
     assert!(copy.configs().eq(hosts[0].writer().await.feed.view().configs()));
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_manager_without_the_snapshot_protocol_receives_it_as_one_frame() {
-    let mut hosts = cluster(91, &[NodeRole::Manager, NodeRole::Manager]).await;
-    hosts[0].until("three voters", |view| voters(view) == 3).await;
-    hosts[2].stop().await;
-    // More than the log keeps.
-    fill(&hosts[0], 18).await;
-    for host in &hosts[..2] {
-        let log = host.writer().await.raft.log().clone();
-        let compacted = async {
-            while log.status().await.unwrap().consensus.first_index <= 2 {
-                tokio::time::sleep(Duration::from_millis(20)).await;
-            }
-        };
-        timeout(SOON, compacted).await.expect("the log is compacted");
-    }
-    // Without a leader nothing is sent until the protocol is gone.
-    hosts[0].stop().await;
-    hosts[1].stop().await;
-    hosts[2].resume().await;
-    let endpoint = hosts[2].writer().await.endpoint;
-    drop(endpoint.serve(&SNAPSHOT, |_, _| async {}));
-    hosts[0].resume().await;
-    hosts[2].until("it has caught up", |view| view.configs().count() == 18).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

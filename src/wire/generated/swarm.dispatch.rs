@@ -488,7 +488,7 @@ pub struct Routing {
     pub earlier_version: u64,
     #[prost(uint32, repeated, tag = "6")]
     pub earlier_ports: ::prost::alloc::vec::Vec<u32>,
-    /// Feature level 3, from here on. A route with options has port 0 above, so an older node cannot serve it.
+    /// From a leader of 0.4.0: the ports of routes with options, which have port 0 above.
     #[prost(uint32, repeated, tag = "7")]
     pub hidden_ports: ::prost::alloc::vec::Vec<u32>,
     #[prost(uint32, repeated, tag = "8")]

@@ -345,15 +345,6 @@ fn a_copied_tag_is_replaced_only_by_an_original() {
 }
 
 #[test]
-fn nothing_is_shared_below_feature_level_2() {
-    let mut world = World::new(2, PINNED, false);
-    world.objects.remove(0);
-    world.set_task(task(2, &world.need));
-    world.tracker.report(NodeId(1), vec![image("i", PINNED, &["a"])]);
-    assert_eq!(world.ask(2, &[]), "registry");
-}
-
-#[test]
 fn the_inventory_keeps_nothing_of_nodes_that_are_gone() {
     let mut inventory = Inventory::default();
     let shared = image("i", "web:1", &["a", "b"]);

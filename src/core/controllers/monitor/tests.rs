@@ -80,7 +80,9 @@ impl World {
                 }
                 Request::Observe { node, .. } => {
                     let routes = Some((node.0 == 1).then_some((WEB, traffic)).into_iter().collect());
-                    let mut seen = Ok(Observation { gossip_alive: 2, routes, ..Observation::default() });
+                    let of_route = BTreeMap::from([("web.example.com".to_owned(), traffic)]);
+                    let by_route = (node.0 == 1).then_some((WEB, of_route)).into_iter().collect();
+                    let mut seen = Ok(Observation { gossip_alive: 2, routes, by_route, ..Observation::default() });
                     observe(node.0, &mut seen);
                     Response::Observed(seen)
                 }
@@ -204,19 +206,16 @@ fn what_nodes_observe_names_the_node_at_fault() {
 }
 
 #[test]
-fn a_silent_node_is_unknown_and_one_of_an_earlier_release_is_no_problem() {
+fn a_node_that_is_silent_or_fails_to_respond_is_unknown() {
     let mut world = World::new();
     world.run(20, |node, seen| match node {
         1 => {
             *seen = Err(CallError { node: NodeId(node), kind: CallErrorKind::Unavailable, message: "timed out".into() })
         }
-        2 => {
-            *seen =
-                Err(CallError { node: NodeId(node), kind: CallErrorKind::Conflict, message: "no such route".into() })
-        }
+        2 => *seen = Err(CallError { node: NodeId(node), kind: CallErrorKind::Conflict, message: "it failed".into() }),
         _ => {}
     });
-    assert_eq!(world.shown(), ["node/host1/silent"]);
+    assert_eq!(world.shown(), ["node/host1/silent", "node/host2/silent"]);
     assert_eq!(world.view().monitor().unwrap().incidents[0].first.severity, Severity::Unknown);
 }
 

@@ -4,10 +4,10 @@ use super::*;
 use crate::controller::testing::Harness;
 use crate::controller::{CallError, CallErrorKind, Controller};
 use crate::model::{
-    ContainerSpec, LABEL_PROJECT_PATH, Labels, Mount, MountSource, MovePhase, Node, Service, ServiceMode, ServiceSpec,
-    Volume, VolumeMove,
+    ContainerSpec, Disk, LABEL_PROJECT_PATH, Labels, Mount, MountSource, MovePhase, Node, Service, ServiceMode,
+    ServiceSpec, Volume, VolumeMove,
 };
-use crate::store::{Object, View};
+use crate::store::Object;
 use crate::{ClusterId, NodeId, ServiceId, WallTime};
 
 const SOURCE: NodeId = NodeId(1);
@@ -16,6 +16,12 @@ const TARGET: NodeId = NodeId(2);
 fn moving<C: Controller + Default>(phase: MovePhase) -> Harness<C> {
     let moving = Some(VolumeMove { to: TARGET, phase, started: WallTime(1), restore: None });
     Harness::new(C::default(), [Volume { moving, ..Volume::new("data", SOURCE) }.into()])
+}
+
+/// Nodes get their lists only once they have reported their volumes.
+fn reserver(nodes: u128, objects: impl IntoIterator<Item = Object>) -> Harness<Reserver> {
+    let disks = (1..=nodes).map(|id| Disk::new(NodeId(id)).into());
+    Harness::new(Reserver::default(), disks.chain(objects))
 }
 
 fn record<C: Controller>(harness: &Harness<C>) -> Volume {
@@ -101,7 +107,8 @@ fn an_unrelated_volume_on_the_target_is_not_recorded_as_replaceable() {
 
 #[test]
 fn lists_are_retried_after_a_failure_and_refreshed_only_where_there_are_volumes() {
-    let (mut harness, mut lists) = (moving::<Reserver>(MovePhase::Copy), [0; 3]);
+    let mut harness = reserver(3, [record(&moving::<Mover>(MovePhase::Copy)).into()]);
+    let mut lists = [0; 3];
     harness.run(61, |request| {
         lists[request.node.0 as usize - 1] += 1;
         match request.node {
@@ -117,7 +124,7 @@ fn a_new_leader_of_many_nodes_delays_only_the_empty_lists() {
     let small = moving::<Reserver>(MovePhase::Copy);
     let ready = Node::clone(small.store.view().node(SOURCE).unwrap());
     let others = (4..=128).map(|id| Node { id: NodeId(id), ..ready.clone() }.into());
-    let mut harness = Harness::new(Reserver::default(), others.chain([record(&small).into()]));
+    let mut harness = reserver(128, others.chain([record(&small).into()]));
     for (seconds, expected) in [(1, 1..=2), (3, 3..=128)] {
         let mut nodes = Vec::new();
         harness.run(seconds, |request| {
@@ -131,7 +138,7 @@ fn a_new_leader_of_many_nodes_delays_only_the_empty_lists() {
 #[test]
 fn a_stale_copy_is_forgotten_once_it_is_gone() {
     let volume = Volume { stale: vec![TARGET, NodeId(3)], ..Volume::new("data", SOURCE) };
-    let mut harness = Harness::new(Reserver::default(), [volume.into()]);
+    let mut harness = reserver(3, [volume.into()]);
     harness.run(1, |request| {
         let copies = (request.node == TARGET).then(|| ("data".into(), VolumeCopy::default())).into_iter().collect();
         Ok(request.inventory.then(|| Inventory { copies, ..Inventory::default() }))
@@ -157,14 +164,10 @@ fn a_volume_whose_disk_is_away_stays_reserved() {
 }
 
 #[test]
-fn a_list_has_a_version_from_feature_level_3() {
-    let mut harness = moving::<Mover>(MovePhase::Copy);
-    let json = |view: &View| serde_json::to_value(Expected::default().read_from(view)).unwrap();
-    assert_eq!(json(&harness.store.view())["version"]["index"], 1);
-    let mut cluster = harness.store.view().cluster().unwrap().clone();
-    std::sync::Arc::make_mut(&mut cluster).feature_level = 2;
-    harness.store = crate::store::Store::restore(1, [crate::store::Object::Cluster(cluster)]);
-    assert_eq!(json(&harness.store.view()), serde_json::json!({ "reserved": [], "incoming": [] }));
+fn a_list_has_the_version_of_the_view_that_it_was_read_from() {
+    let harness = moving::<Mover>(MovePhase::Copy);
+    let list = Expected::default().read_from(&harness.store.view());
+    assert_eq!(list.version.map(|version| version.index), Some(1));
 }
 
 #[test]

@@ -684,7 +684,9 @@ impl Dispatch {
             self.deadlines.review(id);
             let (Some(node), Some(presence)) = (self.view.node(id), self.nodes.get_mut(&id)) else { continue };
             presence.track_grace(now, wall, &node.status, timeouts);
+            // Without a session, the stored one may be newer: that of a session which was refused.
             if let Some((_, description)) = &presence.opened
+                && presence.session.is_some()
                 && node.description.as_ref() != Some(description)
             {
                 changes.push(Change::NodeDescription { node: id, description: description.clone() });

@@ -2,7 +2,7 @@ use super::tests::{Bench, node, task};
 use super::*;
 use crate::model::*;
 use crate::store::{Object, Store};
-use crate::{NetworkId, ServiceId, control, feature};
+use crate::{NetworkId, ServiceId, control};
 use std::sync::Arc;
 
 const TASK: TaskId = TaskId(1);
@@ -10,11 +10,11 @@ const TASK: TaskId = TaskId(1);
 const FIRST_STOPPED: u128 = 9;
 
 /// Nodes 1 to 3 have a task each, with the node's number, on one network. Node 4 is not on it.
-fn bench(old_nodes: &[u128]) -> Bench {
-    bench_on(NetworkSpec { name: "shop".to_owned(), ..NetworkSpec::default() }, old_nodes)
+fn bench() -> Bench {
+    bench_on(NetworkSpec { name: "shop".to_owned(), ..NetworkSpec::default() })
 }
 
-fn bench_on(spec: NetworkSpec, old_nodes: &[u128]) -> Bench {
+fn bench_on(spec: NetworkSpec) -> Bench {
     let (subnet, gateway) = ("10.0.1.0/24".parse().unwrap(), "10.0.1.1".parse().unwrap());
     let mut objects = vec![Object::Network(Arc::new(Network {
         id: NetworkId(7),
@@ -36,7 +36,7 @@ fn bench_on(spec: NetworkSpec, old_nodes: &[u128]) -> Bench {
     let store = Store::restore(1, objects);
     let mut bench = Bench { dispatch: Dispatch::new(Mono(0), store.view()), store, now: Mono(0) };
     for id in 1..=4 {
-        let write = open(&mut bench, id, old_nodes.contains(&id)).write;
+        let write = open(&mut bench, id).write;
         bench.commit(write.expect("the node is ready"));
     }
     let asked = stop_on(&mut bench, FIRST_STOPPED, 1);
@@ -46,7 +46,7 @@ fn bench_on(spec: NetworkSpec, old_nodes: &[u128]) -> Bench {
 
 /// The same tasks on the ingress network, where other nodes have them only while their service publishes a port.
 fn ingress_bench() -> Bench {
-    let mut bench = bench_on(NetworkSpec { name: "ingress".to_owned(), ingress: true, ..NetworkSpec::default() }, &[]);
+    let mut bench = bench_on(NetworkSpec { name: "ingress".to_owned(), ingress: true, ..NetworkSpec::default() });
     let created = control::create_service(&bench.store.view(), control::tests::spec("web"), ServiceId(1), WallTime(0));
     bench.commit(created.expect("a valid service").changes);
     bench
@@ -58,9 +58,9 @@ fn publish(bench: &mut Bench, ports: &[u16]) {
     bench.commit(vec![Change::ServiceEndpoint { service: ServiceId(1), endpoint }]);
 }
 
-fn open(bench: &mut Bench, id: u128, is_old: bool) -> Effects {
-    let (addr, plain) = (IpAddr::from([192, 0, 2, id as u8]), NodeDescription::default());
-    let description = if is_old { plain } else { feature::advertise(plain) };
+fn open(bench: &mut Bench, id: u128) -> Effects {
+    let addr = IpAddr::from([192, 0, 2, id as u8]);
+    let description = NodeDescription::default();
     let (session, node, source) = (SessionId(id as u64), NodeId(id), SocketAddr::new(addr, 2377));
     bench.give(Input::Opened { session, node, source, addr, description })
 }
@@ -108,7 +108,7 @@ fn lose(bench: &mut Bench, id: u128, state: NodeState) -> Effects {
 
 #[test]
 fn a_removal_is_confirmed_when_every_node_on_the_network_has_applied_it() {
-    let mut bench = bench(&[]);
+    let mut bench = bench();
     let asked = stop(&mut bench, 1);
     assert_eq!(sent(&asked), (vec![1, 2, 3], vec![]));
     assert_eq!(sent(&acknowledge(&mut bench, &asked, &[1, 3], true)), (vec![], vec![]));
@@ -120,7 +120,7 @@ fn a_removal_is_confirmed_when_every_node_on_the_network_has_applied_it() {
 
 #[test]
 fn a_node_has_one_question_at_a_time_and_an_answer_does_not_cover_later_removals() {
-    let mut bench = bench(&[]);
+    let mut bench = bench();
     let first = stop(&mut bench, 1);
     assert_eq!([sent(&stop(&mut bench, 2)), sent(&stop(&mut bench, 3))], [(vec![], vec![]), (vec![], vec![])]);
     let second = acknowledge(&mut bench, &first, &[1, 2, 3], true);
@@ -130,7 +130,7 @@ fn a_node_has_one_question_at_a_time_and_an_answer_does_not_cover_later_removals
 
 #[test]
 fn an_unhealthy_task_is_confirmed_only_after_its_report_is_committed() {
-    let mut bench = bench(&[]);
+    let mut bench = bench();
     let report = |bench: &mut Bench, container| {
         let status = TaskStatus { state: TaskState::Running, container: Some(container), ..TaskStatus::default() };
         sent(&bench.commit(vec![Change::TaskStatus { task: TASK, status }]))
@@ -143,13 +143,8 @@ fn an_unhealthy_task_is_confirmed_only_after_its_report_is_committed() {
 }
 
 #[test]
-fn an_older_release_or_a_failure_to_apply_leaves_the_removal_unconfirmed() {
-    let mut mixed = bench(&[3]);
-    let asked = stop(&mut mixed, 1);
-    assert_eq!(sent(&asked), (vec![1, 2], vec![]), "the others are still waited for");
-    assert_eq!(sent(&acknowledge(&mut mixed, &asked, &[1, 2], true)).1, [false]);
-
-    let mut failing = bench(&[]);
+fn a_failure_to_apply_leaves_the_removal_unconfirmed() {
+    let mut failing = bench();
     let asked = stop(&mut failing, 1);
     acknowledge(&mut failing, &asked, &[2], false);
     assert_eq!(sent(&acknowledge(&mut failing, &asked, &[1, 3], true)).1, [false]);
@@ -158,12 +153,12 @@ fn an_older_release_or_a_failure_to_apply_leaves_the_removal_unconfirmed() {
 #[test]
 fn a_node_without_a_session_is_waited_for_until_it_is_back_or_down() {
     for returns in [true, false] {
-        let mut bench = bench(&[]);
+        let mut bench = bench();
         lose(&mut bench, 3, NodeState::Disconnected);
         let asked = stop(&mut bench, 1);
         assert_eq!(sent(&acknowledge(&mut bench, &asked, &[1, 2], true)), (vec![], vec![]));
         let last = if returns {
-            let asked = open(&mut bench, 3, false);
+            let asked = open(&mut bench, 3);
             acknowledge(&mut bench, &asked, &[3], true)
         } else {
             lose(&mut bench, 3, NodeState::Down)
@@ -174,7 +169,7 @@ fn a_node_without_a_session_is_waited_for_until_it_is_back_or_down() {
 
 #[test]
 fn a_node_that_has_long_been_down_does_not_count() {
-    let mut bench = bench(&[]);
+    let mut bench = bench();
     lose(&mut bench, 3, NodeState::Down);
     bench.now = bench.now + LONG_DOWN;
     let asked = stop(&mut bench, 1);
@@ -183,11 +178,11 @@ fn a_node_that_has_long_been_down_does_not_count() {
 
 #[test]
 fn a_node_that_returns_during_a_round_is_asked() {
-    let mut bench = bench(&[]);
+    let mut bench = bench();
     lose(&mut bench, 3, NodeState::Down);
     bench.now = bench.now + LONG_DOWN;
     let asked = stop(&mut bench, 1);
-    open(&mut bench, 3, false);
+    open(&mut bench, 3);
     let asked = acknowledge(&mut bench, &asked, &[1, 2], true);
     assert_eq!(sent(&asked).1, [false; 0]);
     assert_eq!(sent(&acknowledge(&mut bench, &asked, &[3], true)).1, [true]);
@@ -195,14 +190,14 @@ fn a_node_that_returns_during_a_round_is_asked() {
 
 #[test]
 fn a_new_leader_waits_for_the_nodes_that_have_not_reconnected() {
-    let mut bench = bench(&[]);
+    let mut bench = bench();
     stop(&mut bench, 1);
     bench.dispatch = Dispatch::new(bench.now, bench.store.view());
-    open(&mut bench, 1, false);
+    open(&mut bench, 1);
     let mut asked = stop(&mut bench, 1);
     for id in 1..=4 {
         if id > 1 {
-            asked = open(&mut bench, id.into(), false);
+            asked = open(&mut bench, id.into());
         }
         assert_eq!(sent(&acknowledge(&mut bench, &asked, &[id], true)).1, Vec::from_iter((id == 4).then_some(true)));
     }
@@ -210,7 +205,7 @@ fn a_new_leader_waits_for_the_nodes_that_have_not_reconnected() {
 
 #[test]
 fn a_node_gets_no_confirmation_for_a_task_that_is_not_its_own() {
-    let mut bench = bench(&[]);
+    let mut bench = bench();
     let out = bench.give(Input::Draining { session: SessionId(1), tasks: [TaskId(2), TaskId(99)].into() });
     assert_eq!(sent(&out), (vec![], vec![false]));
 }
@@ -248,7 +243,7 @@ fn only_a_complete_acknowledgement_of_a_later_state_covers_a_lost_endpoint() {
 fn a_new_session_may_have_any_endpoint_until_its_first_acknowledgement() {
     let mut bench = ingress_bench();
     bench.give(Input::Closed { session: SessionId(4) });
-    open(&mut bench, 4, false);
+    open(&mut bench, 4);
     let asked = stop(&mut bench, 1);
     assert_eq!(sent(&acknowledge(&mut bench, &asked, &[1], true)), (vec![], vec![]));
     assert_eq!(sent(&acknowledge(&mut bench, &asked, &[4], true)).1, [true]);
@@ -257,7 +252,7 @@ fn a_new_session_may_have_any_endpoint_until_its_first_acknowledgement() {
 
 #[test]
 fn every_node_is_asked_about_a_task_that_has_ended_and_so_left_all_states() {
-    let mut bench = bench(&[]);
+    let mut bench = bench();
     let status = TaskStatus { state: TaskState::Failed, ..TaskStatus::default() };
     bench.commit(vec![Change::TaskStatus { task: TASK, status }]);
     assert_eq!(sent(&stop(&mut bench, 1)), (vec![1, 2, 3], vec![]), "node 4 has acknowledged its newest state");
@@ -281,7 +276,7 @@ fn a_node_that_lost_other_endpoints_is_asked_only_if_they_were_too_many_to_remem
 
 #[test]
 fn a_heartbeat_is_told_of_a_removal_only_while_that_waits_for_a_connected_node() {
-    let mut bench = bench(&[]);
+    let mut bench = bench();
     let asked = stop(&mut bench, 1);
     acknowledge(&mut bench, &asked, &[1, 3], true);
     let is_told = |bench: &mut Bench, session| {

@@ -511,17 +511,3 @@ fn failures_long_ago_do_not_count_against_a_node() {
     assert_eq!(best(WallTime(0)), NodeId(2));
     assert_eq!(best(WallTime(0) + Duration::from_secs(301)), NodeId(1));
 }
-
-#[test]
-fn a_downgraded_node_gets_no_task_that_it_would_run_without_its_user_namespace() {
-    let mut table = Table::new(1);
-    let task = table.task(1, None, |spec, _| spec.container.host.userns = UsernsMode::Auto);
-    table.place();
-    assert_eq!(table.reason(task), "no node fits: 1 run a version of swarm without userns_mode auto or x-env");
-    let sent = |table: &Table| crate::dispatch::NodeWork::new(NodeId(1)).whole(&table.store.view()).tasks.len();
-    table.edit(1, |node| node.description = node.description.take().map(crate::feature::advertise));
-    table.place();
-    assert_eq!((table.node_of(task), sent(&table)), (Some(1), 1));
-    table.edit(1, |node| node.description.as_mut().unwrap().engine_labels.clear());
-    assert_eq!(sent(&table), 0, "it was downgraded before it started the task");
-}

@@ -28,7 +28,8 @@ fn settle(world: &mut World) -> View {
 /// Two nodes, and the networks `open`, which containers may be put on, and `closed`.
 fn world() -> World {
     let mut world = World::new();
-    world.cluster();
+    let cluster = Cluster { feature_level: crate::feature::LEVEL, ..world.cluster() };
+    world.commit(Txn { changes: vec![Change::Replace(Object::Cluster(cluster.into()))], ..Txn::default() }).unwrap();
     world.manager(1, NodeState::Ready);
     world.manager(2, NodeState::Ready);
     for (id, name, attachable) in [(10, "open", true), (11, "closed", false)] {

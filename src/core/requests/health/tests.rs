@@ -116,7 +116,7 @@ fn an_update_a_drain_and_a_restore_that_stand_still_become_problems() {
     let task = Task::new(TaskId(1), ServiceId(1), 1, Arc::default());
     let task = Task { node: Some(NodeId(1)), status, up_since: Some(WallTime(60_000)), ..task };
     let cluster = Cluster::new(crate::ClusterId(1), ClusterSpec::default(), ClusterCa::default());
-    let cluster = Cluster { restores: vec![Arc::default()], ..cluster };
+    let cluster = Cluster { restores: vec![Arc::default()], feature_level: crate::feature::LEVEL, ..cluster };
     let objects =
         [node.into(), Object::Service(service.into()), Object::Task(task.into()), Object::Cluster(cluster.into())];
     let view = Store::restore(1, objects).view();

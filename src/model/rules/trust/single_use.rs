@@ -165,8 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_needs_feature_level_2_and_a_bounded_lifetime() {
-        assert!(matches!(create(&mut store_at(1), 1, NodeRole::Worker, NOW), Err(Refusal::NotNow(_))));
+    fn a_token_needs_a_bounded_lifetime() {
         for lifetime in [Duration::ZERO, LIFETIME_MAX + MINUTE] {
             let created = create_single_use_token(&store_at(2).view(), NodeRole::Worker, &secret(1), lifetime, NOW);
             assert!(matches!(created, Err(Refusal::Invalid(_))), "{lifetime:?}");

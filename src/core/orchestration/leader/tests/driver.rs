@@ -84,7 +84,7 @@ fn splitting_keeps_a_replacement_with_its_shutdown_and_its_precondition() {
     let id = world.create(replicated("web", "app:1", 7));
     world.settle();
     world.update(id, |spec| {
-        spec.task.container.image = "app:2".to_owned();
+        spec.task.force_update += 1;
         spec.update = Some(UpdateConfig { parallelism: 0, ..UpdateConfig::default() });
     });
     let written = drive(&mut driver, &mut world, Mono(0), at_most(3));

@@ -334,5 +334,4 @@ fn turning_it_on_makes_only_the_managers_eligible_and_off_changes_no_role() {
     set_count(&mut rig.world, 3).unwrap();
     let eligible: Vec<bool> = rig.world.view().nodes().map(|node| node.spec.manager_eligible).collect();
     assert_eq!(eligible, [true, false, false]);
-    assert!(set_count(&mut World::new(1), 3).unwrap_err().to_string().contains("feature level 2"));
 }

@@ -50,8 +50,6 @@ fn each_task_is_in_the_network_of_the_one_of_its_slot_and_goes_where_that_goes()
     world.update(web, |spec| spec.mode = ServiceMode::Replicated { replicas: 2 });
     world.pass(Duration::from_secs(60));
     assert_eq!(world.running(inside).len(), 2);
-    let one_more = "waiting for another task of web: each shares its network namespace with one task of this service";
-    assert_eq!(said(&world), one_more);
     world.remove(web);
     world.pass(Duration::from_secs(60));
     assert_eq!(world.running(inside).len(), 0);
@@ -97,7 +95,7 @@ fn those_whose_network_goes_are_replaced_and_not_blamed() {
 }
 
 #[test]
-fn slots_that_differ_in_number_are_together_all_the_same() {
+fn a_new_sidecar_takes_the_slots_that_its_service_has() {
     let mut world = World::new(3);
     let web = world.create(replicated("web", "web:1", 3));
     world.settle();
@@ -112,7 +110,7 @@ fn slots_that_differ_in_number_are_together_all_the_same() {
     let inside = world.create(beside(ServiceMode::Replicated { replicas: 2 }));
     world.settle();
     let slots = |world: &World, id| world.running(id).iter().map(|task| task.slot).collect::<Vec<_>>();
-    assert_eq!((slots(&world, web), slots(&world, inside)), (vec![2, 3], vec![1, 2]));
+    assert_eq!((slots(&world, web), slots(&world, inside)), (vec![2, 3], vec![2, 3]));
     let lenders: BTreeSet<_> = world.running(inside).iter().filter_map(|task| task.network_of).collect();
     assert_eq!(lenders, world.running(web).iter().map(|task| task.id).collect());
 }

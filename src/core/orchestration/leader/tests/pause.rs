@@ -151,12 +151,7 @@ fn a_paused_service_is_neither_autoscaled_nor_woken() {
 }
 
 #[test]
-fn a_pause_needs_feature_level_2_and_write_access_to_the_stack() {
-    let mut old = World::new(1);
-    let id = old.create(replicated("web", "web:1", 1));
-    let refusal = control::pause_service(&old.view(), id, true, old.now).expect_err("level 1");
-    assert!(refusal.to_string().contains("needs cluster feature level 2"), "{refusal}");
-
+fn a_pause_needs_write_access_to_the_stack() {
     let mut world = World::upgraded(1);
     let labels = [(LABEL_NAMESPACE.to_owned(), "shop".to_owned())].into();
     let id = world.create(ServiceSpec { labels, ..replicated("shop_web", "web:1", 1) });

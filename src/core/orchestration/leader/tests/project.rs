@@ -377,17 +377,14 @@ fn each_slot_keeps_a_hostname_that_depends_only_on_names() {
 #[test]
 fn a_slot_keeps_the_hostname_from_before_an_upgrade_or_its_first_swarm_deploy() {
     let mut world = World::new(1);
-    let support = |world: &mut World, level: &str| {
-        world.edit_node(1, |node| {
-            node.description.as_mut().unwrap().engine_labels.insert(crate::feature::LABEL.into(), level.into());
-        });
-        world.lead();
-    };
-    support(&mut world, "3");
-    let ids = [world.create(keeping("queue")), world.create(replicated("plain", "app:1", 1))];
+    let ids = [world.create(replicated("queue", "app:1", 1)), world.create(replicated("plain", "app:1", 1))];
     let before = ids.map(|id| hostnames_after_restarts(&mut world, id));
-    assert_eq!(world.only(ids[0]).slot_hostname, "", "older managers would drop it");
-    support(&mut world, "4");
+    // As release 0.3.0 stored a project's service. The leader then raises the level.
+    let cluster = Cluster { feature_level: 3, ..(**world.view().cluster().unwrap()).clone() };
+    world.change(vec![crate::store::Change::Replace(crate::store::Object::Cluster(cluster.into()))]);
+    world.update(ids[0], |spec| spec.task.container.keep_data = true);
+    assert!(world.service(ids[0]).hostnames.is_empty(), "older managers would drop them");
+    world.lead();
     world.update(ids[1], |spec| spec.task.container.keep_data = true);
     assert_eq!(ids.map(|id| hostnames_after_restarts(&mut world, id)), before);
 }

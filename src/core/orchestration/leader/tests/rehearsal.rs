@@ -69,8 +69,9 @@ fn an_update_is_told_slot_by_slot_in_its_order() {
         spec.task.container.image = "web:2".into();
         spec.mode = ServiceMode::Replicated { replicas: 4 };
     });
+    // The new slot does not wait for the pulls on the nodes of the others.
     let expected =
-        ["1 0s web.1 replace 1 by 1", "1 0s web.2 replace 2 by 2", "1 0s web.4 start 2", "2 10s web.3 replace 1 by 1"];
+        ["1 0s web.4 start 2", "2 0s web.1 replace 1 by 1", "2 0s web.2 replace 2 by 2", "3 10s web.3 replace 1 by 1"];
     assert_eq!(lines(&told), expected);
     assert!(told.is_whole);
     assert_eq!(
@@ -252,8 +253,11 @@ proptest! {
             Place::Node(_) => 0,
         };
         let of_web = told.actions.iter().filter(|action| action.service == web);
-        let told: Vec<_> = of_web.filter_map(|action| Some((slot(action), to(action)?))).collect();
-        let done: Vec<_> = given.borrow().iter().filter_map(|(slot, _, node)| Some((*slot, (*node)?))).collect();
+        let mut told: Vec<_> = of_web.filter_map(|action| Some((slot(action), to(action)?))).collect();
+        let mut done: Vec<_> = given.borrow().iter().filter_map(|(slot, _, node)| Some((*slot, (*node)?))).collect();
+        // One step can fill a new slot and make it the canary. A dry run leaves out the task that never starts.
+        told.dedup();
+        done.dedup();
         prop_assert_eq!(told, done);
     }
 }

@@ -32,7 +32,7 @@ pub(super) fn set_proxy(world: &mut World, change: impl FnOnce(&mut ProxySetting
 }
 
 #[test]
-fn a_node_that_does_not_know_the_options_has_no_port_to_serve_the_route_from() {
+fn a_route_with_options_has_its_ports_in_the_form_of_this_release_and_of_the_last() {
     let mut world = world();
     let mut spec = with(routed("web", "", "a.example"), |it| it.allow = vec![parse_clients("10.0.0.0/8").unwrap()]);
     spec.endpoint.routes.push(Route { tls: RouteTls::Off, ..Route::new("open.example", 8080) });
@@ -42,8 +42,11 @@ fn a_node_that_does_not_know_the_options_has_no_port_to_serve_the_route_from() {
         spec.task.container.image = "web:2".into();
         spec.endpoint.routes[0].port = 9090;
     });
-    let Routing { routes, earlier_ports, .. } = Routing::of(&world.service(web));
-    assert_eq!(([routes[0].port, routes[1].port], earlier_ports), ([0, 8080], vec![0, 8080]));
+    let routing = Routing::of(&world.service(web));
+    let mut hidden = Routing { hidden_ports: vec![9090, 8080], hidden_earlier_ports: vec![8080; 2], ..routing.clone() };
+    hidden.routes[0].port = 0;
+    hidden.earlier_ports[0] = 0;
+    assert!(hidden.revealed().eq(routing.revealed()));
     let Entry { route, backends, .. } = entry(&world, "a.example");
     assert_eq!((route.port, backends[0].address.port()), (9090, 8080));
 }

@@ -114,7 +114,6 @@ fn what_the_proxy_cannot_serve_is_refused() {
         spec
     };
     let weighted = |canary, canary_weight| Some(UpdateConfig { canary, canary_weight, ..UpdateConfig::default() });
-    assert_refused(&World::new(1), web(&|_| ()), "Swarm.Routes needs cluster feature level 2");
     assert_refused(&world, web(&|spec| spec.mode = ServiceMode::GlobalJob), "a job cannot have routes");
     assert_refused(&world, web(&|spec| spec.task.network_of = "vpn".into()), "set them on vpn");
     assert_refused(&world, web(&|spec| spec.task.networks = vec![NetworkTarget::on(NetworkId(2))]), "cannot reach");

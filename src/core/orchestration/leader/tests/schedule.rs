@@ -258,12 +258,11 @@ fn a_job_that_gets_a_schedule_finishes_what_it_does_and_a_dry_run_starts_nothing
 }
 
 #[test]
-fn a_schedule_needs_a_job_a_valid_expression_and_feature_level_2() {
+fn a_schedule_needs_a_job_and_a_valid_expression() {
     let refused = |world: &World, spec| {
         control::create_service(&world.view(), spec, ServiceId(9), world.now).expect_err("invalid").to_string()
     };
     let good = hourly("work", Overlap::Forbid);
-    assert!(refused(&World::new(1), good.clone()).contains("feature level 2"));
     assert!(refused(&world(1), ServiceSpec { mode: ServiceMode::Global, ..good.clone() }).contains("only a job"));
     let schedule = Some(Schedule::default());
     assert!(refused(&world(1), ServiceSpec { schedule, ..good }).starts_with("Swarm.Schedule: invalid cron"));

@@ -59,13 +59,3 @@ fn a_scale_during_the_deploy_is_not_undone() {
     scale(&mut shop, 5);
     assert!(matches!(shop.world.commit(decided.txns[0].clone()), Err(Conflict::OutOfSequence { .. })));
 }
-
-#[test]
-fn the_count_is_kept_but_nothing_new_is_stored_while_an_older_node_is_a_member() {
-    let mut shop = shop(1);
-    scale(&mut shop, 5);
-    shop.deploy("one", web("web:2"));
-    assert_eq!(state(&shop).1, Some(5));
-    let view = shop.world.view();
-    assert!(view.stack_by_name("shop").unwrap().revisions.iter().all(|revision| revision.free_replicas.is_empty()));
-}
