@@ -12,13 +12,13 @@ use std::time::{Duration, Instant};
 const STUCK_REPLICAS: usize = 10;
 
 /// A FUSE mount whose server never responds. It covers a directory until it is dropped.
-struct HungMount {
+pub struct HungMount {
     path: PathBuf,
     _device: File,
 }
 
 impl HungMount {
-    fn over(path: PathBuf) -> Self {
+    pub fn over(path: PathBuf) -> Self {
         let device = File::options().read(true).write(true).open("/dev/fuse").expect("the kernel has FUSE");
         let options = format!("fd={},rootmode=40000,user_id=0,group_id=0,allow_other", device.as_raw_fd());
         mount(Some("hung"), &path, Some("fuse"), MsFlags::empty(), Some(options.as_str())).expect("root may mount");

@@ -18,6 +18,7 @@ use super::site::{Caller, HOSTS, Site, TARGET};
 use super::traits::TRAITS;
 use crate::full_host::StoppedShim;
 use crate::harness::{Probe as _, SOON, wait_until};
+use crate::hung_mount::HungMount;
 
 #[derive(Clone, Copy)]
 pub enum Act {
@@ -65,6 +66,7 @@ pub const EVENTS: &[(&str, Act)] = &[
     ("prune", Act::Cluster(prune)),
     ("daemon-kill", Act::Host(kill_daemon)),
     ("hung-shim", Act::Host(hang_a_shim)),
+    ("hung-mount", Act::Host(hang_a_mount)),
     ("power-cut", Act::Host(cut_power)),
     ("partition", Act::Host(partition)),
     ("drain", Act::Host(drain_and_return)),
@@ -294,6 +296,27 @@ fn hang_a_shim(site: &mut Site, projects: &mut [Project], host: u8) {
     succeeds(site, &Caller { host: Some(host), ..Caller::default() }, "ps");
     each(projects, |project| serves_after(site, project, "has restarted beside a hung shim"));
     projects.iter().zip(before).for_each(|(project, before)| keeps_tasks(site, project, &before, "a hung shim"));
+}
+
+/// Another service mounts a directory whose file system hangs. The projects must keep their tasks, and start new ones.
+fn hang_a_mount(site: &mut Site, projects: &mut [Project], host: u8) {
+    let Some(image) = projects.first().map(|project| format!("{}-db:0", project.name)) else { return };
+    let before = each(projects, |project| site.tasks(&format!("{}_db", project.name)));
+    let share = site.path("hung");
+    std::fs::create_dir_all(&share).expect("a directory");
+    let _hung = HungMount::over(share.clone().into());
+    let options =
+        format!("--constraint node.hostname=={} --mount type=bind,src={share},dst=/data", site.hostname(host));
+    site.must(host, &format!("service create --detach --no-resolve-image --name stuck --replicas 4 {options} {image}"));
+    wait_until("its tasks wait", SOON, || site.must(host, "service ps --no-trunc stuck").contains("does not respond"));
+
+    each(projects, |project| scale_up_and_down(site, project, 0));
+    for (project, before) in projects.iter().zip(before) {
+        if site.tasks(&format!("{}_db", project.name)) != before {
+            site.journal.fail(&project.name, Check::Unchanged, "a hung mount replaced the database's task".into());
+        }
+    }
+    site.must(host, "service rm stuck");
 }
 
 fn cut_power(site: &mut Site, projects: &mut [Project], host: u8) {
