@@ -217,10 +217,9 @@ test-lifecycle: ## take generated projects through deploys, faults and restores;
 	  $(call ignored,lifecycle) --no-capture
 
 .PHONY: test-ageing
-test-ageing: ## check that a node does not grow under health checks, restarts, deploys and aborted streams
+test-ageing: $(if $(BINARY),,build-optimized) ## check that a node does not grow under health checks, restarts, deploys, previews and aborted streams
 	scripts/setup.sh bench-metrics
-	$(if $(BINARY),,$(CARGO) build --locked --workspace --bin swarm)
-	$(AS_ROOT) scripts/isolate.sh python3 -B tests/bench/ageing.py $(or $(BINARY),target/debug/swarm)
+	$(AS_ROOT) scripts/isolate.sh python3 -B tests/bench/ageing.py $(or $(BINARY),target/optimized/swarm)
 
 .PHONY: test-fleet
 test-fleet: $(if $(BINARY),,build-optimized) ## 30 daemons with 600 containers: a deploy, a rolling update under requests, and a lost node

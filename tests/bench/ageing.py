@@ -16,13 +16,17 @@ from metrics import Node
 from proxy import print_row, run
 
 BATCHES = 10
-HEALTH_CHECKS, RESTARTS, DEPLOYS, STREAMS = 50_000, 2_000, 500, 5_000
+HEALTH_CHECKS, RESTARTS, DEPLOYS, STREAMS = 100_000, 2_000, 1_000, 5_000
 CHECKED = 4
 PAUSE_ATTEMPTS = 500
 # How many records the audit log keeps of changes to the cluster, and of access to data.
 AUDIT_CLUSTER, AUDIT_ACCESS = 10_000, 5_000
-# The allocator keeps some of what was freed, and stored numbers get more digits.
-TOLERANCE = {"Memory, kB": 0.05, "Store, bytes": 0.02}
+# How many removed volumes a node remembers.
+REMOVED_VOLUMES = 1024
+# Stored numbers get more digits. Resident memory also has what the allocators keep of freed blocks.
+TOLERANCE = {"Store, bytes": 0.02, "Allocated, kB": 0.02, "Daemon, kB": 0.1, "Shims, kB": 0.05, "Others, kB": 0.05}
+# It shows why the daemon's resident memory has changed, and has no limit of its own.
+FREE = "Free, kB"
 
 # `checked` counts its health checks. `crashing` is scaled up for each batch.
 BASE = f"""
@@ -46,6 +50,17 @@ services:
     x-routes: [{{host: '@.test', port: 8080, tls: 'off'}}]
     deploy: {{update_config: {{monitor: 1ms}}}}
 """
+PREVIEW = f"""
+services:
+  web:
+    image: {Node.IMAGE}
+    pull_policy: never
+    restart: always
+    stop_signal: SIGKILL
+    volumes: ['data:/data']
+    deploy: {{update_config: {{monitor: 1ms}}}}
+volumes: {{data: {{}}}}
+"""
 
 
 class Ageing:
@@ -65,6 +80,23 @@ class Ageing:
         paths += [f"/containers/{self.checked[0]}/archive?path=/etc/hostname"] * AUDIT_ACCESS
         with ThreadPoolExecutor(16) as pool:
             list(pool.map(self.node.get, paths))
+
+    def fill_removed_volumes(self) -> None:
+        """As with the audit log, their growth up to the limit would look like a leak."""
+        names = [f"filler-{number:04}_data" for number in range(REMOVED_VOLUMES)]
+        with ThreadPoolExecutor(4) as pool:
+            list(pool.map(lambda name: self.node.swarm("volume", "create", name), names))
+        self.node.swarm("volume", "rm", *names)
+
+    def preview(self, batch: int, count: int) -> None:
+        """Each has a stack and a volume with a name that was never used before."""
+        project = self.work / "project"
+        project.mkdir(exist_ok=True)
+        (project / "compose.yaml").write_text(PREVIEW)
+        for index in range(count):
+            stack = f"pr-{batch:02}-{index:03}"
+            self.node.swarm("deploy", "-f", project / "compose.yaml", "-p", stack, "--ttl", "1h")
+            self.node.swarm("compose", "-f", project / "compose.yaml", "-p", stack, "down", "--volumes")
 
     def redeploy(self, stack: str, port: int, count: int) -> None:
         for index in range(count):
@@ -108,7 +140,8 @@ class Ageing:
     def batch(self, number: int) -> None:
         with ThreadPoolExecutor(3) as pool:
             jobs = [pool.submit(self.restart, RESTARTS // BATCHES)]
-            jobs += [pool.submit(self.redeploy, f"r{number}-{it}", 8080 + it, DEPLOYS // BATCHES // 2) for it in (0, 1)]
+            jobs.append(pool.submit(self.redeploy, f"r{number:02}", 8080, DEPLOYS // BATCHES // 2))
+            jobs.append(pool.submit(self.preview, number, DEPLOYS // BATCHES // 2))
             for index in range(STREAMS // BATCHES):
                 self.abort_stream(index)
             for job in jobs:
@@ -140,12 +173,16 @@ class Ageing:
 
     def read(self) -> dict[str, int]:
         daemon = Path(f"/proc/{self.node.pid}")
-        processes, descriptors, memory = descendants(daemon), 0, 0
+        processes = descendants(daemon)
+        descriptors = 0
+        memory = {"Daemon, kB": 0, "Shims, kB": 0, "Others, kB": 0}
         for process in processes:
             # It may have exited meanwhile.
             with suppress(OSError, IndexError):
                 descriptors += len(list((process / "fd").iterdir()))
-                memory += int((process / "smaps_rollup").read_text().split("\nPss_Anon:")[1].split()[0])
+                kilobytes = int((process / "smaps_rollup").read_text().split("\nPss_Anon:")[1].split()[0])
+                memory[memory_column(process, daemon)] += kilobytes
+        metrics = self.node.get("/metrics")
         # The daemon's cgroup in each hierarchy, which has those of all containers.
         # Unlike a glob, the walk survives the removal of other programs' cgroups.
         cgroups = [Path(it) for it, _, _ in os.walk("/sys/fs/cgroup") if Path(it).name.startswith(self.checked[0])]
@@ -160,8 +197,22 @@ class Ageing:
             "Rules": len(run(*enter, "nft", "list", "ruleset").replace(",", "\n").splitlines()),
             "Links": len(run(*enter, "ip", "-oneline", "link").splitlines()),
             "Store, bytes": json.loads(self.node.get("/swarm/status"))["Store"]["Bytes"],
-            "Memory, kB": memory,
+            **memory,
+            "Allocated, kB": gauge(metrics, "swarm_heap_allocated_bytes") // 1024,
+            FREE: gauge(metrics, "swarm_heap_free_bytes") // 1024,
         }
+
+
+def memory_column(process: Path, daemon: Path) -> str:
+    """The others are the data path, the proxy, the relay and the containers."""
+    if process == daemon:
+        return "Daemon, kB"
+    return "Shims, kB" if b"shim" in (process / "cmdline").read_bytes() else "Others, kB"
+
+
+def gauge(metrics: bytes, name: str) -> int:
+    line = next(line for line in metrics.decode().splitlines() if line.startswith(name))
+    return int(float(line.split()[-1]))
 
 
 def descendants(process: Path) -> list[Path]:
@@ -189,6 +240,7 @@ def main() -> None:
         # With the default, the Raft log would not be compacted within the first half.
         node.swarm("update", "--snapshot-interval", "200")
         ageing = Ageing(node, work)
+        ageing.fill_removed_volumes()
         ageing.fill_audit_log()
         readings: list[dict[str, int]] = []
         for number in range(1, BATCHES + 1):
@@ -205,7 +257,8 @@ def main() -> None:
     grown = [
         name
         for name in readings[0]
-        if min(reading[name] for reading in readings[-2:])
+        if name != FREE
+        and min(reading[name] for reading in readings[-2:])
         > max(reading[name] for reading in readings[: BATCHES // 2]) * (1 + TOLERANCE.get(name, 0))
     ]
     if grown:

@@ -135,6 +135,9 @@ pub struct FilesystemSample {
 pub struct ProcessSample {
     pub cpu_seconds: f64,
     pub resident_bytes: u64,
+    /// The allocator's own figures: what the daemon uses, and what is free inside its arenas.
+    pub heap_allocated_bytes: u64,
+    pub heap_free_bytes: u64,
     /// Seconds since 1970.
     pub start_time_s: f64,
 }

@@ -116,11 +116,28 @@ fn filesystem(path: &Path) -> Option<FilesystemSample> {
 fn process(stat: &str, status: &str, boot_time_s: u64) -> ProcessSample {
     let fields: [f64; 20] = numbers(stat.rsplit_once(") ").map_or("", |(_, rest)| rest).split(' '));
     let seconds = |field: usize| fields[field - 3] / TICKS_PER_SECOND;
+    let (heap_allocated_bytes, heap_free_bytes) = heap_bytes();
     ProcessSample {
+        heap_allocated_bytes,
+        heap_free_bytes,
         cpu_seconds: seconds(14) + seconds(15),
         resident_bytes: sizes(status).get("VmRSS").copied().unwrap_or(0),
         start_time_s: boot_time_s as f64 + seconds(22),
     }
+}
+
+/// The allocated and the free bytes of glibc's allocator.
+#[cfg(target_env = "gnu")]
+fn heap_bytes() -> (u64, u64) {
+    // SAFETY: it takes no pointer and may be called from any thread.
+    let heap = unsafe { libc::mallinfo2() };
+    // Large blocks have mappings of their own, outside the arenas.
+    ((heap.uordblks + heap.hblkhd) as u64, heap.fordblks as u64)
+}
+
+#[cfg(not(target_env = "gnu"))]
+fn heap_bytes() -> (u64, u64) {
+    (0, 0)
 }
 
 #[cfg(test)]
