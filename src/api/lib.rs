@@ -17,7 +17,7 @@ pub mod json;
 mod peer;
 mod server;
 
-pub use api_types::{browser, detach};
+pub use api_types::browser;
 pub use axum::serve::Listener;
 pub use handlers::metrics::listener::serve as serve_metrics;
 pub use held_images::release_images_after_leaving;

@@ -5,7 +5,6 @@
 
 use crate::Server;
 use crate::backend::{ContainerRecord, ExecRequest, ExecSession, Failure};
-use crate::detach::DetachKeys;
 use crate::handlers::containers;
 use crate::json::{Fields, Object};
 use crate::peer;
@@ -13,6 +12,7 @@ use crate::server::error::ApiError;
 use crate::server::request::{Call, Outcome, created, empty, ok};
 use crate::server::stream::{self, Ended, Output, Pump};
 use crate::server::websocket::{self, Socket, Text};
+use api_types::detach::DetachKeys;
 use axum::http::StatusCode;
 use controller::Tasks;
 use futures_util::StreamExt as _;

@@ -1,10 +1,10 @@
 //! The two directions of a process' streams over a connection that was taken over, and their output alone as a body.
 
 use crate::backend::LogStream;
-use crate::detach::{DetachKeys, Watch};
 use crate::server::logs::{MULTIPLEXED_SINCE, framed, number};
 use crate::server::request::Call;
 use crate::server::version::ApiVersion;
+use api_types::detach::{DetachKeys, Watch};
 use axum::body::Body;
 use axum::http::header::{CONNECTION, CONTENT_TYPE, UPGRADE};
 use axum::http::{HeaderValue, StatusCode};

@@ -4,7 +4,7 @@ use super::error::ApiError;
 use super::request::Call;
 use super::stream::{Ended, Output, Pump};
 use crate::browser::{header, is_websocket};
-use crate::detach::Watch;
+use api_types::detach::Watch;
 use axum::http::StatusCode;
 use axum::http::header::{CONNECTION, SEC_WEBSOCKET_ACCEPT, SEC_WEBSOCKET_KEY, SEC_WEBSOCKET_VERSION, UPGRADE};
 use axum::response::{IntoResponse as _, Response};

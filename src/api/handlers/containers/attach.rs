@@ -2,13 +2,13 @@
 
 use super::find;
 use crate::backend::{AttachRequest, ContainerRecord, ContainerState, LogOptions, LogStream};
-use crate::detach::DetachKeys;
 use crate::server::error::ApiError;
 use crate::server::logs::not_kept;
 use crate::server::request::{Call, Outcome, empty};
 use crate::server::stream::{self, Ended, Pump};
 use crate::server::version::ApiVersion;
 use crate::server::websocket::{self, Socket, Text};
+use api_types::detach::DetachKeys;
 use axum::http::StatusCode;
 use bytes::Bytes;
 use futures_util::StreamExt as _;
