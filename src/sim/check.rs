@@ -116,7 +116,8 @@ impl Checks {
         self.started = Default::default();
         self.on_nodes.forget_contents(view);
         self.restored(view.index(), hash, view);
-        self.volumes.recovered(view);
+        let has_forgotten = self.volumes.recovered(view);
+        self.exemptions.excuse([("a recovery has forgotten a volume", has_forgotten)]);
     }
 
     pub fn is_violated(&self) -> bool {

@@ -19,6 +19,7 @@ use swarm_core::copies::{self, Discovery};
 use swarm_core::dependency;
 use swarm_core::leader::{Scope, step};
 use swarm_core::model::*;
+use swarm_core::plan::is_current;
 use swarm_core::store::{ObjectRef, View};
 use swarm_core::{NodeId, TaskId, volume};
 
@@ -253,20 +254,22 @@ impl World {
         let steady = |task: &Task| stays_up(view, &task.spec);
         let wanted: Vec<_> = view.tasks_of_service(service.id).filter(|task| task.is_wanted()).collect();
         let fails = wanted.iter().any(|task| !steady(task)) || !stays_up(view, &service.spec.task);
-        // A failing version may be tried for ever by a policy that says so, and one without a place waits.
-        let up = wanted.iter().all(|task| task.is_up());
+        // A failing version may be tried for ever by a policy that says so, and one without a place waits. A task of an
+        // earlier version is no reason to wait: the update has to replace it.
+        let is_new_and_down = |task: &&Arc<Task>| is_current(view, service, task) && !task.is_up();
+        let new_version_waits = !stays_up(view, &service.spec.task) || wanted.iter().any(is_new_and_down);
         // The update leaves a task alone whose node is away, or could not take a replacement that needs its volume.
         let is_blocked = wanted.iter().any(|task| {
             let node = task.node.and_then(|id| view.node(id));
             let next = Task { spec: Arc::new(service.spec.task.clone()), ..Task::clone(task) };
             let has_volume = !task.spec.container.mounts.is_empty();
             node.is_some_and(|node| node.status.state != NodeState::Ready || has_volume && !may_have(node, &next))
-                || has_volume && next.spec.container.mounts.len() > 1
+                || has_volume && waits_for_other_volume(view, &next).iter().any(|(_, waits)| *waits)
         });
         let exemptions = &self.check.exemptions;
         let cases = || {
             [
-                ("an update has tasks that fail or wait", fails || !up),
+                ("an update has new tasks that fail or wait", new_version_waits),
                 ("an update waits for its promotion", service.canaries().is_some()),
                 ("an update waits for a dependency", dependency::release::awaited(view, service).is_some()),
                 ("an update cannot replace a task where its node or volume is", is_blocked),
@@ -455,16 +458,21 @@ fn is_running_or_told(view: &View, task: &Task, exemptions: &Exemptions) -> bool
         has_room(view, &Task { node: Some(node), ..task.clone() })
             && at_its_volume(view, task).node.is_none_or(|own| own == node)
     };
-    let mut bound = pod.iter().chain([task]).filter_map(|it| volume::host_node(view, it));
+    let bound: BTreeSet<NodeId> = pod.iter().chain([task]).filter_map(|it| volume::host_node(view, it)).collect();
+    let homes_of = |sidecar| {
+        volume::claims(view, sidecar).into_iter().filter_map(move |claim| volume::home(view, sidecar, &claim))
+    };
+    let sidecar_homes: BTreeSet<NodeId> = pod.iter().flat_map(homes_of).collect();
     // The rest of its group may have taken a node that has no room for it.
     let group = view.service(task.service).map(|service| swarm_core::group::of(view, service)).unwrap_or_default();
     let mut taken =
         group.iter().filter(|_| group.len() > 1).flat_map(|it| view.tasks_of_service(it.id)).filter_map(|it| it.node);
     let wrongly = wrongly
         && !exemptions.excuse([
-            ("the node of a host directory has no room", !bound.all(has_room_on)),
+            ("the node of a host directory has no room", !bound.iter().copied().all(has_room_on)),
             ("the node of a task's group has no room", !taken.all(has_room_on)),
-            ("a sidecar has a volume", pod.iter().any(|it| !volume::claims(view, it).is_empty())),
+            ("the node of a sidecar's volume has no room", !sidecar_homes.iter().copied().all(has_room_on)),
+            ("a pod's data is on several nodes", bound.union(&sidecar_homes).count() > 1),
         ]);
     let wrongly = match task.spec.placement.scheduler.is_empty() {
         true => wrongly,

@@ -1,5 +1,4 @@
-//! The cases in which an invariant is not demanded. Each has a name and is counted, so that one which hides too much, or
-//! is no longer needed, shows.
+//! The cases in which an invariant is not demanded. Each has a name, and a [ceiling](crate::ceilings) on its use.
 
 use crate::check::Checks;
 use crate::controllers::rewritten;
@@ -20,6 +19,7 @@ impl Exemptions {
     /// Whether one of the cases applies. Call it only where the invariant would otherwise be violated.
     pub fn excuse<const N: usize>(&self, cases: [(&'static str, bool); N]) -> bool {
         let first = cases.into_iter().find(|(_, applies)| *applies);
+        assert!(first.is_none_or(|(name, _)| crate::ceilings::is_known(name)), "no ceiling for {first:?}");
         self.used.borrow_mut().extend(first.map(|(name, _)| name));
         first.is_some()
     }

@@ -10,6 +10,7 @@ mod attempts;
 mod binding;
 mod ca;
 mod call;
+mod ceilings;
 mod check;
 mod check_nodes;
 pub mod command;

@@ -1,5 +1,6 @@
 //! Many runs on all cores, and what is said of them.
 
+use crate::ceilings;
 use crate::command::LogKind;
 use crate::log::Sink;
 use crate::mutate::Mutation;
@@ -59,13 +60,17 @@ pub fn many(seeds: Range<u64>, mutation: Option<Mutation>, elected: bool, keep_g
         eprintln!("{}", summary(outcome));
         report(outcome);
     }
-    for (name, runs) in exemptions {
+    for (name, runs) in &exemptions {
         println!("{runs:>5} runs needed the exemption: {name}");
     }
-    if bad.is_empty() {
+    // The expected figures are those of the usual mix of runs.
+    let misused = if mutation.is_none() && !elected { ceilings::check(done, &exemptions) } else { Vec::new() };
+    misused.iter().for_each(|fault| eprintln!("violated: {fault}"));
+    let is_good = bad.is_empty() && misused.is_empty();
+    if is_good {
         println!("{done} runs from seed {} are good: {events} events, converged within {longest} s", seeds.start);
     }
-    bad.is_empty()
+    is_good
 }
 
 /// What was found once, again.

@@ -171,12 +171,15 @@ impl Volumes {
         data.write(host);
     }
 
-    /// The store has gone back to `view`.
-    pub fn recovered(&mut self, view: &View) {
+    /// The store has gone back to `view`. Returns whether that has lost all knowledge of a volume.
+    pub fn recovered(&mut self, view: &View) -> bool {
         let names = self.data.keys().filter(|name| view.volume_by_name(name).is_none_or(|it| it.current.is_none()));
-        self.forgotten.extend(names.cloned());
+        let forgotten: Vec<String> = names.cloned().collect();
+        let has_forgotten = !forgotten.is_empty();
+        self.forgotten.extend(forgotten);
         self.data.values_mut().for_each(|data| data.reported.clear());
         self.reported(view);
+        has_forgotten
     }
 
     /// The tasks that were given the volume on the host.
@@ -254,12 +257,11 @@ impl Checks {
             ),
             ("a volume was lost before its first tasks knew its copy", is_unchecked && is_lost),
         ];
-        if self.exemptions.excuse(cases) {
-            self.volumes.forgotten.insert(name.clone());
-            data.newest = 0;
-        }
         let found = data.on_disk.get(&host).copied().unwrap_or(0);
-        if data.newest != 0 && found != data.newest {
+        // An exemption covers this start alone. What the task finds is the volume's data from now on.
+        if data.newest != 0 && found != data.newest && self.exemptions.excuse(cases) {
+            data.write(host);
+        } else if data.newest != 0 && found != data.newest {
             let detail = format!("task {} on h{host} finds write {found} of {} in {name}", task.id, data.newest);
             self.fail(DATA_FOLLOWS, detail);
         }

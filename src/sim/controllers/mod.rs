@@ -68,6 +68,8 @@ pub enum Progress<R> {
     Done(R),
     /// With a message of this kind to a node, whose host then runs the function.
     Send(&'static str, NodeId, Callback<HostId, Progress<R>>),
+    /// The host's disk hangs for so many microseconds. The leader gives up, and the host runs the function afterwards.
+    Hang(u64, Callback<HostId, Progress<R>>),
 }
 
 /// A request of one message.
@@ -195,6 +197,16 @@ impl<E: Executor> Instance<E> {
                 return self.deliver(world, after, Input::Response(op, response));
             }
             Progress::Send(kind, node, handle) => (kind, node, handle),
+            Progress::Hang(duration, resume) => {
+                Rc::clone(&self).time_out(world, op, from);
+                let resumed = deferred(from, move |world| {
+                    if world.hosts[from].daemon.is_some() {
+                        let progress = resume(world, from);
+                        self.advance(world, op, from, progress);
+                    }
+                });
+                return world.push(duration, resumed);
+            }
         };
         let to = world.check.hosts[&node];
         if world.loses(leader, to) {

@@ -4,6 +4,7 @@ use super::{Executor, Leader, Progress, ResponseOf, rewritten, send};
 use crate::check::Checks;
 use crate::mutate::Mutation;
 use crate::net::HostId;
+use crate::settings::SECOND;
 use crate::world::World;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -17,6 +18,10 @@ use swarm_core::{NodeId, TaskId};
 pub const ALONE: &str = "no standby is promoted unattended while the old task may run";
 pub const WHOLE: &str = "a promotion takes complete copies of one freeze";
 pub const NEVER_OLDER: &str = "a standby is never replaced by older data, or by data that was given up";
+
+/// Of the writes to a standby's disk, the percentage at which it becomes full or hangs, and for how long.
+const DISK_FAULT_PERCENT: u32 = 1;
+const DISK_FAULT_US: (u64, u64) = (2 * SECOND, 20 * SECOND);
 
 #[derive(Debug, Default)]
 pub struct Standbys {
@@ -35,6 +40,14 @@ struct Host {
     generations: BTreeMap<(String, usize), Option<Content>>,
     /// With the round of each.
     shadows: BTreeMap<String, (u64, Content)>,
+    /// With the time at which it ends.
+    disk_fault: Option<(DiskFault, u64)>,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum DiskFault {
+    Full,
+    Hung,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -84,6 +97,11 @@ impl Executor for Rounds {
 
     fn execute(&mut self, _: &mut World, _: Leader, request: Request) -> Progress<ResponseOf<Self>> {
         match request {
+            Request::Node(node, operation @ (Operation::Open { .. } | Operation::Publish { .. })) => {
+                write("a standby operation", node, move |world, host| {
+                    world.standby_operation(host, operation).ok_or(superseded(node))
+                })
+            }
             Request::Node(node, operation) => send("a standby operation", node, move |world, host| {
                 world.standby_operation(host, operation).ok_or(superseded(node))
             }),
@@ -107,6 +125,24 @@ fn superseded(node: NodeId) -> CallError {
     CallError { node, kind: CallErrorKind::Unavailable, message: "superseded".to_owned() }
 }
 
+/// As [`send`], for a request that writes to the standby's disk.
+fn write(
+    kind: &'static str,
+    node: NodeId,
+    handle: impl FnOnce(&mut World, HostId) -> ResponseOf<Rounds> + 'static,
+) -> Progress<ResponseOf<Rounds>> {
+    let arrive = move |world: &mut World, host| match world.disk_fault(host) {
+        None => Progress::Done(handle(world, host)),
+        Some((DiskFault::Full, _)) => {
+            Progress::Done(Err(CallError { node, kind: CallErrorKind::Failed, message: "no space left".to_owned() }))
+        }
+        Some((DiskFault::Hung, until)) => {
+            Progress::Hang(until - world.now, Box::new(|world, host| Progress::Done(handle(world, host))))
+        }
+    };
+    Progress::Send(kind, node, Box::new(arrive))
+}
+
 /// The data arrives in two messages, so that anything may happen to a half-written generation.
 fn read(
     world: &mut World,
@@ -123,7 +159,7 @@ fn read(
             return Progress::Done(Err(superseded(to)));
         };
         host.generations.insert((name.clone(), spare), None);
-        send("the rest of a standby's data", to, move |world, target| {
+        write("the rest of a standby's data", to, move |world, target| {
             let host = world.standbys(target);
             host.rounds.end_write(&name, round, Labels::new()).ok_or(superseded(to))?;
             host.generations.insert((name, spare), Some(content));
@@ -136,6 +172,19 @@ fn read(
 impl World {
     fn standbys(&mut self, host: HostId) -> &mut Host {
         self.check.standbys.hosts.entry(host).or_default()
+    }
+
+    /// The fault of the host's disk, which may begin with this call.
+    fn disk_fault(&mut self, host: HostId) -> Option<(DiskFault, u64)> {
+        let now = self.now;
+        self.standbys(host).disk_fault.take_if(|(_, until)| *until <= now);
+        if self.standbys(host).disk_fault.is_none() && self.injects(DISK_FAULT_PERCENT) {
+            let fault = if self.chance(50) { DiskFault::Full } else { DiskFault::Hung };
+            let until = now + self.draw(DISK_FAULT_US.0, DISK_FAULT_US.1);
+            self.note(&format!("the standby disk of h{host} is {fault:?}"));
+            self.standbys(host).disk_fault = Some((fault, until));
+        }
+        self.standbys(host).disk_fault
     }
 
     fn standby_operation(&mut self, at: HostId, operation: Operation) -> Option<Reply> {
