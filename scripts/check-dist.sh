@@ -7,7 +7,6 @@ set -euo pipefail
 say() { printf 'check-dist: %s\n' "$*" >&2; }
 die() { say "FAILED: $*"; exit 1; }
 
-top=$(cd "$(dirname "$0")/.." && pwd)
 cd "${1:?usage: scripts/check-dist.sh DIR}"
 [ -f SHA256SUMS ] || die "no packages in $1; run: make dist"
 work=$(mktemp -d) server=''

@@ -53,13 +53,11 @@ impl Deployment {
                 missing.join(", ")
             ));
         }
-        if is_kept {
-            if file.bytes() > BYTES_MAX {
-                return spec::invalid(format!(
-                    "a file of more than {} KiB cannot be kept; deploy it without keeping it",
-                    BYTES_MAX >> 10
-                ));
-            }
+        if is_kept && file.bytes() > BYTES_MAX {
+            return spec::invalid(format!(
+                "a file of more than {} KiB cannot be kept; deploy it without keeping it",
+                BYTES_MAX >> 10
+            ));
         }
         self.pasted = Pasted::Yes(is_kept.then(|| file.clone()));
         Ok(())
