@@ -179,7 +179,7 @@ mod tests {
     use super::*;
     use std::future::pending;
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn a_task_that_panics_or_returns_is_reported_and_runs_again() {
         let (tasks, stop, began) = (Tasks::default(), CancellationToken::new(), Instant::now());
         let (running, mut seen) = tokio::sync::mpsc::unbounded_channel();
@@ -216,7 +216,7 @@ mod tests {
         assert_eq!(tasks.fatal().await, "api");
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn a_queue_outlives_the_panic_of_its_task() {
         let (tasks, stop) = (Tasks::default(), CancellationToken::new());
         let (jobs, queue) = tokio::sync::mpsc::unbounded_channel::<Option<tokio::sync::oneshot::Sender<()>>>();

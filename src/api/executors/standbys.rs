@@ -64,7 +64,7 @@ fn paced(stream: Archive, rate: u64, total: &Arc<AtomicU64>) -> Archive {
 mod tests {
     use super::*;
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn a_stream_keeps_to_its_rate_after_an_idle_time() {
         let total = Arc::default();
         let chunks = futures_util::stream::iter((0..100).map(|_| Ok(vec![0; 1000].into())));

@@ -109,7 +109,7 @@ mod tests {
         PullProgress { layer: Some(layer.to_owned()), state }
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn a_registry_that_is_silent_is_named_once_and_one_that_answers_is_not() {
         let (say, said) = tokio::sync::oneshot::channel();
         let said = telling_silence(said, "web:1", "reg.example", |text| drop(say.send(text))).await;

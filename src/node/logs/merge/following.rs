@@ -277,7 +277,7 @@ mod tests {
         names
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn the_past_of_all_comes_first_however_long_one_takes_and_then_what_is_new() {
         let (_open, new) = live(&[(9, "new")]);
         let late = async {
@@ -293,7 +293,7 @@ mod tests {
         assert_eq!(names(&mut merged, 6).await, ["a1", "b2", "b4", "a5", "present", "new"]);
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn what_is_new_waits_a_moment_for_what_was_earlier() {
         let (_a, first) = live(&[(20, "a20"), (15, "a15: its clock was set back")]);
         let ((_b, second), (_c, third)) = (live(&[(10, "b10")]), live(&[(30, "c30")]));
@@ -302,7 +302,7 @@ mod tests {
         assert_eq!(names(&mut merged, 5).await, ["present", "b10", "a20", "a15: its clock was set back", "c30"]);
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn a_flood_is_not_held_without_end() {
         let flood = vec![(1, "flood"); HELD_MAX];
         let ((_a, first), (_b, second)) = (live(&flood), live(&[]));
@@ -311,7 +311,7 @@ mod tests {
         assert_eq!(names(&mut merged, 2).await, ["present", "flood"]);
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn a_few_large_items_are_a_flood() {
         let ((_a, first), (_b, second)) = (live(&[(1, "large"); 4]), live(&[]));
         let sources = vec![past(&[]).chain(first).boxed(), past(&[]).chain(second).boxed()];
@@ -319,7 +319,7 @@ mod tests {
         assert_eq!(names(&mut merged, 5).await, ["present", "large", "large", "large", "large"]);
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn the_end_comes_when_all_have_ended() {
         let sources = vec![past(&[(1, "a")]), iter([Followed::Item((2, "b: without a mark"))]).boxed()];
         let mut merged = followed(sources, empty().boxed(), time, HOLD_BACK);

@@ -251,7 +251,7 @@ mod tests {
         (log.records().map(words).collect().await, place)
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn a_node_that_goes_away_is_named_once_and_asked_again_for_the_rest() {
         let first = iter([line(7, "a"), Followed::Present, line(9, "b"), Followed::Item(Err("reset".to_owned()))]);
         let again = iter([line(12, "c"), Followed::Present, line(13, "d")]);
@@ -261,7 +261,7 @@ mod tests {
         assert_eq!(*place.asked.lock().unwrap(), [(None, Some(5)), (Some(10), None), (Some(10), None)]);
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn nobody_waits_long_for_a_node_that_is_slow_or_away() {
         let slow = futures_util::stream::once(async {
             sleep(10 * IMPATIENCE.slow).await;
@@ -274,7 +274,7 @@ mod tests {
         assert_eq!(words, ["logs of node host3 are not available: no route", "present"]);
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn what_is_missing_of_a_log_with_an_end_is_an_error() {
         let stalls = iter([line(7, "a")]).chain(pending());
         let (words, _) = told(vec![Ok(stalls.boxed())], false).await;
