@@ -96,7 +96,7 @@ class Ageing:
         for index in range(count):
             stack = f"pr-{batch:02}-{index:03}"
             self.node.swarm("deploy", "-f", project / "compose.yaml", "-p", stack, "--ttl", "1h")
-            self.node.swarm("compose", "-f", project / "compose.yaml", "-p", stack, "down", "--volumes")
+            self.node.swarm("compose", "-f", project / "compose.yaml", "-p", stack, "down", "--volumes", "--yes")
 
     def redeploy(self, stack: str, port: int, count: int) -> None:
         for index in range(count):
