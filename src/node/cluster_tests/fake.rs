@@ -232,7 +232,7 @@ pub struct SharedFabric(pub Arc<FakeFabric>);
 
 impl Fabric for SharedFabric {
     fn follow_session(&self, connected: watch::Receiver<bool>) -> BoxFuture<'static, ()> {
-        *self.0.session.lock().unwrap() = Some(connected);
+        *self.0.session.lock().unwrap_or_else(PoisonError::into_inner) = Some(connected);
         Box::pin(std::future::ready(()))
     }
 

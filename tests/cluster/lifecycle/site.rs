@@ -171,7 +171,8 @@ impl Site {
         let root = tempfile::tempdir_in(&self.dir).expect("a temporary directory");
         let (root, archive) =
             (format!("{}/root", root.path().display()), format!("{}/image.tar", root.path().display()));
-        assert_success("cp", &Command::new("cp").args(["-al", &self.path("base"), &root]).output().expect("cp runs"));
+        // Not hard links: a new one changes the file for the `tar` of another project, which then fails.
+        assert_success("cp", &Command::new("cp").args(["-a", &self.path("base"), &root]).output().expect("cp runs"));
         let version = format!("{}\n", local.rsplit(':').next().unwrap_or_default());
         // With its full name inside, a pushed image differs from those that run, and so can be removed again.
         for (path, text) in [(PROGRAM, include_str!("app.sh")), ("/version", &version), ("/www/index.html", image)] {
