@@ -2,11 +2,17 @@
 //!
 //! Compose files and files of variables or labels all go through [`decode`]. Secrets and configs stay bytes.
 
-use swarm_model::text::{self, NotText};
+use swarm_model::text::{self, Fault, NotText};
 
 /// The file's text, with lines that end in `\n`.
 pub fn decode(bytes: &[u8]) -> Result<String, NotText> {
     let text = text::decode(bytes)?.replace("\r\n", "\n");
+    // What `echo A=1 >> .env` appends to a UTF-16 file decodes as one last line without any ASCII, which would pass for a name.
+    let is_utf16 = bytes.contains(&0);
+    let last_line = text.rsplit('\n').next().unwrap_or_default().trim_start_matches('\u{feff}');
+    if is_utf16 && !last_line.is_empty() && !last_line.contains(|character: char| character.is_ascii()) {
+        return Err(NotText { line: text.lines().count(), fault: Fault::Malformed });
+    }
     // Beside line feeds, a lone carriage return is part of a value.
     let text = if text.trim_end().contains('\n') { text } else { text.replace('\r', "\n") };
     // Concatenated files have a mark at the start of each part, and `copy` on Windows ends them with Ctrl-Z.
@@ -30,4 +36,19 @@ pub fn lookalike(line: &str) -> Option<(usize, String)> {
         };
         Some((at, format!("{name} (U+{:04X}) is read as ordinary text; {remedy}", u32::from(c))))
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_utf8_line_that_was_appended_to_a_utf16_file_is_refused() {
+        let utf16 = |text: &str| text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>();
+        for appended in ["TAG=2\n", "TAG=1.2\n", "TAG=22\n", "A=1\nB=2\n", "TAG=22"] {
+            let file = [utf16("\u{feff}TAG=1\r\n"), appended.into()].concat();
+            assert_eq!(decode(&file), Err(NotText { line: 2, fault: Fault::Malformed }), "{appended:?}");
+        }
+        assert_eq!(decode(&utf16("\u{feff}A=\u{65e5}")).as_deref(), Ok("A=\u{65e5}"));
+    }
 }
