@@ -89,8 +89,9 @@ impl DiskCheck {
 
     pub(super) fn problems(&self, node: &Node, now: WallTime) -> impl Iterator<Item = Problem> + use<> {
         let failed = self.failure().map(|message| {
-            let problem =
-                of_node(node, "disk", now, message, "see the kernel's log there, and repair or replace the disk");
+            let remedy = "if it is a network share, check its server; otherwise see the kernel's log there, and repair or \
+                          replace the disk";
+            let problem = of_node(node, "disk", now, message, remedy);
             Problem { severity: Severity::Unknown, ..problem }
                 .critical_if(self.error.is_some() || self.pending >= 2 * WRITE_DEADLINE)
         });
