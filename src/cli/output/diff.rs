@@ -145,7 +145,16 @@ fn lists(name: &str, field: &str, before: &Value, after: &Value) -> String {
     words.extend(
         new.iter().filter(|(key, item)| old.get(*key).is_some_and(|old| old != *item)).map(|(key, _)| key.clone()),
     );
-    if words.is_empty() { format!("{name} reordered") } else { format!("{name} {}", words.join(" ")) }
+    if !words.is_empty() {
+        return format!("{name} {}", words.join(" "));
+    }
+    // Items can share a key, as the backups of two volumes to one target do.
+    let sorted = |list: &Value| {
+        let mut texts: Vec<String> = list.as_array().into_iter().flatten().map(Value::to_string).collect();
+        texts.sort();
+        texts
+    };
+    format!("{name} {}", if sorted(before) == sorted(after) { "reordered" } else { "changed" })
 }
 
 fn key(field: &str, item: &Value) -> String {
@@ -191,6 +200,16 @@ mod tests {
         let all = all_differences(&before, &after);
         assert!(all.contains(&"UpdateConfig.Parallelism 1".to_owned()), "{all:?}");
         assert!(all.contains(&"Hostname removed".to_owned()), "{all:?}");
+    }
+
+    #[test]
+    fn a_list_is_reordered_only_if_it_keeps_its_items() {
+        let backups = |volumes: &[&str]| {
+            let items: Vec<Value> = volumes.iter().map(|volume| json!({"Volume": volume, "Target": "s3"})).collect();
+            json!({"Swarm": {"Backups": items}})
+        };
+        assert_eq!(differences(&backups(&["a", "b", "c"]), &backups(&["b", "a", "c"])), ["Backups reordered"]);
+        assert_eq!(differences(&backups(&["a", "b"]), &backups(&["b"])), ["Backups changed"]);
     }
 
     #[test]
