@@ -971,7 +971,7 @@ paths:
                   Untouched: {type: array, items: {type: string}, description: "Services of the files that this deploy leaves out. `Prune` keeps them."}
                   Recreate: {type: array, items: {type: string}, description: Services whose tasks are replaced even if nothing has changed}
                   Hostnames: {type: object, description: "The default hostnames of new services, by service name and slot"}
-                  Source: {type: object, description: "What a project is deployed from: its repository, and the names of its files and variables"}
+                  Source: {type: object, description: "What a project is deployed from: its repository, and the names of its files and variables. It is required once the project has been deployed with it."}
                   RegistryAuth:
                     type: object
                     description: A value of `X-Registry-Auth` for each service name

@@ -180,6 +180,7 @@ impl Wish {
         }
         let level = swarm_core::feature::level(&view);
         specs.iter_mut().for_each(|spec| spec.limit_compose_to(level));
+        deployment.require_source(&specs)?;
         deployment.services(specs, id)?;
         Ok((deployment.finish(&self.author, StackId(id()))?, warnings))
     }

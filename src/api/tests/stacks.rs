@@ -179,6 +179,21 @@ async fn a_hazard_is_refused_until_an_administrator_accepts_it_and_the_audit_log
 }
 
 #[tokio::test]
+async fn a_client_that_reports_no_source_cannot_deploy_a_project_that_has_one() {
+    let world = World::manager();
+    let mut by_old_client = body("web:1", "b25l");
+    by_old_client["Services"][0]["Swarm"] = json!({ "Compose": { "Service": "web" } });
+    deploy(&world, by_old_client.clone()).await;
+    let mut by_new_client = by_old_client.clone();
+    by_new_client["Source"] = json!({ "Project": { "Variables": ["PASSWORD"] } });
+    deploy(&world, by_new_client).await;
+
+    let refused = world.post("/stacks/shop/deploy", by_old_client).await;
+    assert_eq!(refused.status, StatusCode::BAD_REQUEST);
+    assert!(refused.text().contains("upgrade swarm on this machine"), "{}", refused.text());
+}
+
+#[tokio::test]
 async fn no_route_gives_a_database_a_second_replica() {
     let world = World::manager();
     let db = |name: &str, replicas: u64| {

@@ -29,6 +29,24 @@ impl Protection {
 }
 
 impl Deployment {
+    /// Refuses a project's deploy that does not say what it is deployed from, once an earlier one has. The gate could not
+    /// tell that it lacks a file or a variable.
+    pub fn require_source(&self, specs: &[ServiceSpec]) -> Result<(), Refusal> {
+        let recorded = match self.start.stack_by_name(&self.name) {
+            Some(stack) => stack.source.as_ref(),
+            None => self.start.removed_project(&self.name).and_then(|removed| removed.source.as_ref()),
+        };
+        let is_project = specs.iter().any(|spec| spec.compose.is_some());
+        if is_project && recorded.is_some() && self.protection.source.is_none() {
+            return spec::invalid(format!(
+                "stack {} was last deployed by a newer client, and this one cannot show that it has the same files and \
+                 variables; upgrade swarm on this machine",
+                self.name
+            ));
+        }
+        Ok(())
+    }
+
     /// Records what the project is deployed from. Older managers would drop the record.
     pub fn record_source(&mut self, source: &ProjectSource) -> Result<(), Refusal> {
         if serde_json::to_vec(source).is_ok_and(|json| json.len() > SOURCE_BYTES_MAX) {
