@@ -258,10 +258,11 @@ impl Checks {
             ("a volume was lost before its first tasks knew its copy", is_unchecked && is_lost),
         ];
         let found = data.on_disk.get(&host).copied().unwrap_or(0);
+        let is_stale = data.newest != 0 && found != data.newest;
         // An exemption covers this start alone. What the task finds is the volume's data from now on.
-        if data.newest != 0 && found != data.newest && self.exemptions.excuse(cases) {
+        if is_stale && self.exemptions.excuse(cases) {
             data.write(host);
-        } else if data.newest != 0 && found != data.newest {
+        } else if is_stale {
             let detail = format!("task {} on h{host} finds write {found} of {} in {name}", task.id, data.newest);
             self.fail(DATA_FOLLOWS, detail);
         }

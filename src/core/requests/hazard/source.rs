@@ -63,7 +63,7 @@ fn is_same_project(recorded: &ProjectSource, report: &SourceReport) -> Option<bo
 }
 
 /// Of the stack's last deploy, even if it has been removed since.
-fn last_source<'a>(view: &'a View, stack: &str) -> Option<&'a ProjectSource> {
+pub(crate) fn last_source<'a>(view: &'a View, stack: &str) -> Option<&'a ProjectSource> {
     match view.stack_by_name(stack) {
         Some(record) => record.source.as_ref(),
         None => view.removed_project(stack)?.source.as_ref(),

@@ -5,7 +5,7 @@ use crate::control::{Refusal, RollbackGuards};
 use crate::guard::{self, Exposure};
 use crate::model::{Guard, ProjectSource, ServiceSpec, Stack};
 use crate::warning::{Warning, WarningCode};
-use crate::{feature, spec};
+use crate::{feature, hazard, spec};
 use std::collections::BTreeSet;
 
 /// It is part of each write of the stack.
@@ -32,10 +32,7 @@ impl Deployment {
     /// Refuses a project's deploy that does not say what it is deployed from, once an earlier one has. The gate could not
     /// tell that it lacks a file or a variable.
     pub fn require_source(&self, specs: &[ServiceSpec]) -> Result<(), Refusal> {
-        let recorded = match self.start.stack_by_name(&self.name) {
-            Some(stack) => stack.source.as_ref(),
-            None => self.start.removed_project(&self.name).and_then(|removed| removed.source.as_ref()),
-        };
+        let recorded = hazard::last_source(&self.start, &self.name);
         let is_project = specs.iter().any(|spec| spec.compose.is_some());
         if is_project && recorded.is_some() && self.protection.source.is_none() {
             return spec::invalid(format!(
