@@ -29,9 +29,10 @@ impl From<Warnings> for Lists {
 impl From<Lists> for Warnings {
     fn from(lists: Lists) -> Self {
         let mut codes = lists.warning_codes.iter();
-        let typed = |text: String| {
-            let code = codes.next().and_then(|name| WarningCode::named(name));
-            code.unwrap_or(WarningCode::Other).with(text)
+        let typed = |text: String| match codes.next() {
+            Some(name) => WarningCode::named(name).unwrap_or(WarningCode::Other).with(text),
+            // A daemon of 0.4.0 sends no codes, and some texts with the label that clients now add.
+            None => WarningCode::Other.with(text.trim_start_matches("warning: ")),
         };
         Self(lists.warnings.into_iter().flatten().map(typed).collect())
     }
@@ -93,6 +94,12 @@ mod tests {
         let read = Warnings::of(&json!({ "Warnings": ["one", "two"], "WarningCodes": ["from-a-later-release"] }));
         assert_eq!(read, Warnings::all(WarningCode::Other, ["one", "two"].map(str::to_owned)));
         assert_eq!(Warnings::of(&json!({ "Warnings": null })).0, []);
+    }
+
+    #[test]
+    fn a_warning_of_the_last_release_loses_its_label() {
+        let read = Warnings::of(&json!({ "Warnings": ["warning: service web: one"] }));
+        assert_eq!(read.0, [WarningCode::Other.with("service web: one")]);
     }
 
     #[test]
