@@ -148,7 +148,7 @@ fn lists(name: &str, field: &str, before: &Value, after: &Value) -> String {
     if !words.is_empty() {
         return format!("{name} {}", words.join(" "));
     }
-    // Items can share a key, as the backups of two volumes to one target do.
+    // Items can share a key, as the backups of one volume to two targets do.
     let sorted = |list: &Value| {
         let mut texts: Vec<String> = list.as_array().into_iter().flatten().map(Value::to_string).collect();
         texts.sort();
@@ -162,7 +162,7 @@ fn key(field: &str, item: &Value) -> String {
         let shown = if field == "Env" { text.split('=').next().unwrap_or(text) } else { text };
         return ellipsis(shown, VALUE_WIDTH);
     }
-    let names = ["/SecretName", "/ConfigName", "/Name", "/Target", "/Service", "/TargetPort"];
+    let names = ["/SecretName", "/ConfigName", "/Name", "/Volume", "/Target", "/Service", "/TargetPort"];
     let found = names.iter().filter_map(|path| item.pointer(path));
     let mut found = found.filter(|value| value.as_str().is_none_or(|text| !text.is_empty()));
     let named = found.next().map(|value| value.as_str().map_or_else(|| value.to_string(), str::to_owned));
@@ -204,12 +204,12 @@ mod tests {
 
     #[test]
     fn a_list_is_reordered_only_if_it_keeps_its_items() {
-        let backups = |volumes: &[&str]| {
-            let items: Vec<Value> = volumes.iter().map(|volume| json!({"Volume": volume, "Target": "s3"})).collect();
-            json!({"Swarm": {"Backups": items}})
-        };
-        assert_eq!(differences(&backups(&["a", "b", "c"]), &backups(&["b", "a", "c"])), ["Backups reordered"]);
-        assert_eq!(differences(&backups(&["a", "b"]), &backups(&["b"])), ["Backups changed"]);
+        let [db, uploads, second] = [("db", "s3"), ("uploads", "s3"), ("db", "nas")]
+            .map(|(volume, target)| json!({"Volume": volume, "Target": target}));
+        let backups = |items: &[&Value]| json!({"Swarm": {"Backups": items}});
+        assert_eq!(differences(&backups(&[&db, &uploads]), &backups(&[&uploads, &db])), ["Backups reordered"]);
+        assert_eq!(differences(&backups(&[&db, &uploads]), &backups(&[&uploads])), ["Backups -db"]);
+        assert_eq!(differences(&backups(&[&second, &db]), &backups(&[&db])), ["Backups changed"]);
     }
 
     #[test]
