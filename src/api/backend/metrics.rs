@@ -135,11 +135,17 @@ pub struct FilesystemSample {
 pub struct ProcessSample {
     pub cpu_seconds: f64,
     pub resident_bytes: u64,
-    /// The allocator's own figures: what the daemon uses, and what is free inside its arenas.
-    pub heap_allocated_bytes: u64,
-    pub heap_free_bytes: u64,
+    /// `None` if the allocator reports no figures.
+    pub heap: Option<HeapSample>,
     /// Seconds since 1970.
     pub start_time_s: f64,
+}
+
+/// What the daemon has allocated, and what is free inside the allocator's arenas.
+#[derive(Clone, Copy, Debug)]
+pub struct HeapSample {
+    pub allocated_bytes: u64,
+    pub free_bytes: u64,
 }
 
 /// What this node's data plane has counted. `None`: that part did not respond.

@@ -50,8 +50,10 @@ pub fn add(series: &mut Series, sample: &NodeSample, info: &HostInfo) {
     devices(&mut of, host, &info.data_dir);
     of.add("process_cpu_seconds_total", "CPU time of the daemon.", host.process.cpu_seconds);
     of.add("process_resident_memory_bytes", "Resident memory of the daemon.", host.process.resident_bytes);
-    of.add("swarm_heap_allocated_bytes", "Memory that the daemon has allocated.", host.process.heap_allocated_bytes);
-    of.add("swarm_heap_free_bytes", "Freed memory that the daemon's allocator keeps.", host.process.heap_free_bytes);
+    if let Some(heap) = host.process.heap {
+        of.add("swarm_heap_allocated_bytes", "Memory that the daemon has allocated.", heap.allocated_bytes);
+        of.add("swarm_heap_free_bytes", "Freed memory that the daemon's allocator keeps.", heap.free_bytes);
+    }
     of.add("process_start_time_seconds", "When the daemon started.", host.process.start_time_s);
     of.add("swarm_containers_running", "Running and paused containers.", sample.containers.len());
 }

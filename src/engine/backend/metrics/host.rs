@@ -1,7 +1,7 @@
 //! Samples the host from `/proc`. What cannot be read is left empty.
 
 use crate::backend::containers::stats::network;
-use api::backend::{BlockStats, FilesystemSample, HostSample, ProcessSample};
+use api::backend::{BlockStats, FilesystemSample, HeapSample, HostSample, ProcessSample};
 use runtime::container::network_devices;
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -116,28 +116,25 @@ fn filesystem(path: &Path) -> Option<FilesystemSample> {
 fn process(stat: &str, status: &str, boot_time_s: u64) -> ProcessSample {
     let fields: [f64; 20] = numbers(stat.rsplit_once(") ").map_or("", |(_, rest)| rest).split(' '));
     let seconds = |field: usize| fields[field - 3] / TICKS_PER_SECOND;
-    let (heap_allocated_bytes, heap_free_bytes) = heap_bytes();
     ProcessSample {
-        heap_allocated_bytes,
-        heap_free_bytes,
+        heap: heap(),
         cpu_seconds: seconds(14) + seconds(15),
         resident_bytes: sizes(status).get("VmRSS").copied().unwrap_or(0),
         start_time_s: boot_time_s as f64 + seconds(22),
     }
 }
 
-/// The allocated and the free bytes of glibc's allocator.
 #[cfg(target_env = "gnu")]
-fn heap_bytes() -> (u64, u64) {
+fn heap() -> Option<HeapSample> {
     // SAFETY: it takes no pointer and may be called from any thread.
     let heap = unsafe { libc::mallinfo2() };
     // Large blocks have mappings of their own, outside the arenas.
-    ((heap.uordblks + heap.hblkhd) as u64, heap.fordblks as u64)
+    Some(HeapSample { allocated_bytes: (heap.uordblks + heap.hblkhd) as u64, free_bytes: heap.fordblks as u64 })
 }
 
 #[cfg(not(target_env = "gnu"))]
-fn heap_bytes() -> (u64, u64) {
-    (0, 0)
+fn heap() -> Option<HeapSample> {
+    None
 }
 
 #[cfg(test)]
