@@ -314,7 +314,10 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
     ("feature", &["spec", "store"]),
     ("group", &["copies", "feature", "spec", "store", "template", "volume"]),
     ("guard", &["calendar", "database", "spec", "store"]),
-    ("hazard", &["constraint", "copies", "database", "guard", "plan", "spec", "store", "template", "volume"]),
+    (
+        "hazard",
+        &["constraint", "copies", "database", "feature", "guard", "plan", "spec", "store", "template", "volume"],
+    ),
     (
         "health",
         &[

@@ -54,6 +54,8 @@ pub enum Harm {
         now: Vec<String>,
     },
     GuardRemoved(Guard),
+    /// A backup would end while the cluster's level is too low to store `x-backup: false`, which the file may have.
+    BackupEndedBeforeUpgrade(Guard),
     /// `through` is the address or the port that would be open.
     GuardBypassed {
         guard: Guard,
@@ -123,7 +125,10 @@ impl Harm {
             | Self::StackLeftBehind { .. } => Code::DataLeftBehind,
             Self::DataShared { .. } => Code::DataShared,
             Self::FileMissing { .. } | Self::OtherVariableFiles { .. } => Code::FileMissing,
-            Self::GuardRemoved(_) | Self::GuardBypassed { .. } | Self::RetentionRemoved { .. } => Code::GuardRemoved,
+            Self::GuardRemoved(_)
+            | Self::BackupEndedBeforeUpgrade(_)
+            | Self::GuardBypassed { .. }
+            | Self::RetentionRemoved { .. } => Code::GuardRemoved,
             Self::HostPathUnclear { .. } => Code::HostPathUnclear,
             Self::LocalOverride { .. } => Code::LocalOverride,
             Self::NetworkOpen { .. } => Code::NetworkOpen,
@@ -182,6 +187,9 @@ impl Harm {
             }
             Self::GuardBypassed { through, .. } => format!("protect {through} in the same way, or leave it out"),
             Self::FileMissing { .. } => "name the files with -f, or copy the missing one here".to_owned(),
+            Self::BackupEndedBeforeUpgrade(_) => {
+                "keep the backup in the file; \"x-backup: false\" ends it only once every node is upgraded".to_owned()
+            }
             Self::GuardRemoved(guard) => match guard.kind {
                 GuardKind::Password => "add basic_auth to the route",
                 GuardKind::AllowList => "add allow to the route",
@@ -271,7 +279,7 @@ impl fmt::Display for Harm {
             Self::FileMissing { path } => {
                 write!(f, "the last deploy used {path}, and this one would drop its settings")
             }
-            Self::GuardRemoved(guard) => write!(f, "this would remove {guard}"),
+            Self::GuardRemoved(guard) | Self::BackupEndedBeforeUpgrade(guard) => write!(f, "this would remove {guard}"),
             Self::HostPathUnclear { path, doubt } => match doubt {
                 PathDoubt::Unanswered(node) => {
                     write!(f, "cannot tell whether {node} has {path}, which is empty or absent elsewhere")

@@ -165,6 +165,9 @@ fn removed_guards(proposal: &Proposal<'_>) -> Vec<Hazard> {
             Loss::Backup { volume, how: BackupLoss::Ended } if !needs_backup(&proposal.after, &service, &volume) => {
                 return None;
             }
+            Loss::Backup { how: BackupLoss::Ended, .. } if crate::feature::level(proposal.before) < 5 => {
+                Harm::BackupEndedBeforeUpgrade(removed?)
+            }
             Loss::Backup { .. } | Loss::Route { .. } => Harm::GuardRemoved(removed?),
         };
         Some(Hazard { stack, service, harm })

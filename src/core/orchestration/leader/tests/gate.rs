@@ -490,6 +490,19 @@ fn falling_back_to_a_shorter_default_retention_is_a_hazard() {
 }
 
 #[test]
+fn the_end_of_a_backup_names_the_upgrade_while_backups_cannot_be_declined() {
+    for (mut world, names_upgrade) in [(World::new(1), true), (World::upgraded(1), false)] {
+        world.change(vec![crate::store::Change::Create(BackupTarget::new("s3", TargetAccess::default()).into())]);
+        let plain = mounting(server("web:1"), "uploads", "/uploads");
+        let backups = vec![BackupPolicy::new("uploads", "s3")];
+        Project::of([ServiceSpec { backups, ..plain.clone() }]).deploy(&mut world);
+        let [harm] = &Project::of([plain]).harms(&mut world)[..] else { panic!("one hazard is expected") };
+        assert_eq!(harm.code(), Code::GuardRemoved);
+        assert_eq!(harm.remedy().contains("once every node is upgraded"), names_upgrade);
+    }
+}
+
+#[test]
 fn an_automatic_rollback_opens_no_port_around_the_guard_that_it_keeps() {
     let mut world = World::upgraded(1);
     Project::of([publishing(site("web:1", ""), 8080, "")]).deploy(&mut world);
