@@ -74,6 +74,7 @@ pub async fn run(context: &Context, args: UpgradeArgs) -> Result<()> {
         return Ok(());
     }
     if args.dry_run {
+        eprintln!("the binary's version is not checked yet: a real run does that before it changes a node");
         return Ok(());
     }
     eprintln!("copying {} (SHA-256 {}) to the nodes", binary_size(offer.size.cast_signed()), offer.sha256);
