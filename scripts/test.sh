@@ -21,8 +21,11 @@ build() {
 }
 
 run_profile() {
+    local options=(--profile "$1")
+    # These tests spend half of their time waiting for timers, so one at a time on each core would leave it half idle.
+    [ "$1" != quick ] || options+=(--test-threads $(($(nproc) * 3 / 2)))
     rm -f "target/nextest/$1/junit.xml"
-    stage "$1" "$cargo" nextest run "${built[@]}" --profile "$1"
+    stage "$1" "$cargo" nextest run "${built[@]}" "${options[@]}"
     cp "target/nextest/$1/junit.xml" "$SWARM_TEST_RUN/$1.xml"
 }
 

@@ -29,7 +29,9 @@ mod docker_socket;
 mod doctor;
 mod encryption;
 mod exclusive;
-mod failover;
+mod failover {
+    mod long;
+}
 mod firewall;
 mod full_host;
 mod harness;

@@ -8,6 +8,7 @@ use crate::harness::{Cluster, Probe as _, SOON, http, wait_for, wait_until};
 use crate::project::Laptop;
 
 #[test]
+#[ignore = "takes about a minute, most of it waiting"]
 fn a_context_takes_another_manager_of_its_own_cluster_for_cluster_commands() {
     let (cluster, other) = (Cluster::up("context", 3), Cluster::up("other", 1));
     let mut laptop = Laptop::new(&cluster);
@@ -32,6 +33,7 @@ fn a_context_takes_another_manager_of_its_own_cluster_for_cluster_commands() {
 }
 
 #[test]
+#[ignore = "takes about a minute, most of it waiting"]
 fn the_floating_address_leaves_a_node_that_is_cut_off_and_stays_on_the_last_one() {
     prereq::require!("keepalived");
     let cluster = Cluster::up("float", 3);
