@@ -19,8 +19,8 @@ BATCHES = 10
 HEALTH_CHECKS, RESTARTS, DEPLOYS, STREAMS = 100_000, 2_000, 1_000, 5_000
 CHECKED = 4
 PAUSE_ATTEMPTS = 500
-# How many records the audit log keeps of changes to the cluster, and of access to data.
-AUDIT_CLUSTER, AUDIT_ACCESS = 10_000, 5_000
+# How many records the audit log keeps of changes to the cluster, of changes to a host, and of access to data.
+AUDIT_CLUSTER, AUDIT_HOST, AUDIT_ACCESS = 10_000, 5_000, 5_000
 # How many removed volumes a node remembers.
 REMOVED_VOLUMES = 1024
 # Stored numbers get more digits. Resident memory also has what the allocators keep of freed blocks.
@@ -75,14 +75,15 @@ class Ageing:
         self.node.swarm("stack", "deploy", "--resolve-image=never", "-c", self.work / f"{stack}.yml", stack)
 
     def fill_audit_log(self) -> None:
-        """The log is in memory. The batches alone would not fill it, and its growth would look like a leak."""
-        paths = ["/swarm/unlockkey"] * AUDIT_CLUSTER
-        paths += [f"/containers/{self.checked[0]}/archive?path=/etc/hostname"] * AUDIT_ACCESS
+        """The log is in memory, and its size depends on its records. So each reading is taken with the same ones."""
+        requests = [("GET", "/swarm/unlockkey")] * AUDIT_CLUSTER
+        requests += [("POST", "/build/prune")] * AUDIT_HOST
+        requests += [("GET", f"/containers/{self.checked[0]}/archive?path=/etc/hostname")] * AUDIT_ACCESS
         with ThreadPoolExecutor(16) as pool:
-            list(pool.map(self.node.get, paths))
+            list(pool.map(lambda request: self.node.request(*request), requests))
 
     def fill_removed_volumes(self) -> None:
-        """As with the audit log, their growth up to the limit would look like a leak."""
+        """Their growth up to the limit would look like a leak."""
         names = [f"filler-{number:04}_data" for number in range(REMOVED_VOLUMES)]
         with ThreadPoolExecutor(4) as pool:
             list(pool.map(lambda name: self.node.swarm("volume", "create", name), names))
@@ -164,6 +165,7 @@ class Ageing:
         """The least of several readings while no health check runs."""
         for container in self.checked:
             self.pause_between_checks(container)
+        self.fill_audit_log()
         readings = []
         for _ in range(4):
             time.sleep(4)
@@ -232,6 +234,8 @@ def count_files(top: Path) -> int:
 def main() -> None:
     if len(sys.argv) != 2:
         sys.exit("usage: ageing.py SWARM_BINARY")
+    # glibc counts the freed blocks in each thread's cache as allocated. Those caches fill slowly, by up to 235 kB each.
+    os.environ["GLIBC_TUNABLES"] = "glibc.malloc.tcache_count=0"
     with ExitStack() as cleanup:
         work = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="ageing", dir="/var/tmp"))).resolve()
         work.chmod(0o755)
@@ -241,7 +245,6 @@ def main() -> None:
         node.swarm("update", "--snapshot-interval", "200")
         ageing = Ageing(node, work)
         ageing.fill_removed_volumes()
-        ageing.fill_audit_log()
         readings: list[dict[str, int]] = []
         for number in range(1, BATCHES + 1):
             ageing.batch(number)

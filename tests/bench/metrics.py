@@ -66,13 +66,16 @@ class Node:
         return connection
 
     def get(self, path: str) -> bytes:
+        return self.request("GET", path)
+
+    def request(self, method: str, path: str) -> bytes:
         client = HTTPConnection("swarm")
         with self.connect() as client.sock:
-            client.request("GET", path)
+            client.request(method, path)
             response = client.getresponse()
             body = response.read()
         if response.status != 200:
-            sys.exit(f"GET {path} failed: {response.status} {body.decode()}")
+            sys.exit(f"{method} {path} failed: {response.status} {body.decode()}")
         return body
 
     def pss_megabytes(self) -> float:
