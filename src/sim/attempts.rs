@@ -17,12 +17,7 @@ impl Checks {
         if let Some(policy) = service.map(|service| &service.spec.task.restart).filter(|_| ended) {
             let counts = |at: &WallTime, then: WallTime| policy.window.is_zero() || then.since(*at) < policy.window;
             let used = attempts.iter().filter(|at| counts(at, old.ended.unwrap_or(now))).count() as u64;
-            // A task keeps only the times that its policy needed.
-            let case = (
-                "the restart policy got its window after the attempts",
-                !policy.window.is_zero() && old.spec.restart != *policy,
-            );
-            if policy.max_attempts > 0 && used >= policy.max_attempts && !self.exemptions.excuse([case]) {
+            if policy.max_attempts > 0 && used >= policy.max_attempts {
                 let (name, slot, most) = (&new.service_name, new.slot, policy.max_attempts);
                 self.fail(ATTEMPTS, format!("task {} {name}.{slot}: attempt {} of {most}", new.id, used + 1));
             }

@@ -12,7 +12,6 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use swarm_core::audit::{Violation, audit, audit_resting, audit_settled};
 use swarm_core::model::*;
-use swarm_core::spec::local_volumes;
 use swarm_core::store::{Change, Conflict, Event, Object, Store, Txn, View};
 use swarm_core::{NodeId, ServiceId, TaskId};
 
@@ -404,13 +403,7 @@ impl Checks {
             self.release_decided(view, change);
             let Change::TaskAssigned { task: id, node: Some(node), .. } = change else { continue };
             let Some(task) = made.get(id).copied().or_else(|| view.task(*id)) else { continue };
-            let has_own_data =
-                || local_volumes(task).iter().any(|it| view.volume(it.id).is_some_and(|record| record.node == *node));
-            if crate::places::directory_node(view, task).is_some_and(|home| home != *node)
-                && !self
-                    .exemptions
-                    .excuse([("a task stays with its volume, away from a host directory", has_own_data())])
-            {
+            if crate::places::directory_node(view, task).is_some_and(|home| home != *node) {
                 self.fail(WITH_GROUP, format!("task {id} on node {node}"));
             }
             let fits = view.node(*node).is_some_and(|node| may_have(node, task));

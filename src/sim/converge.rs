@@ -198,13 +198,6 @@ impl World {
         self.hosts[host].daemon.as_ref().is_some_and(|daemon| daemon.manager.is_some())
     }
 
-    /// Whether the voters but `leaving` would have a quorum.
-    fn can_spare(&self, view: &View, leaving: &Node) -> bool {
-        let others = || view.nodes().filter(|node| node.id != leaving.id && node.raft.is_some_and(|raft| raft.voter));
-        let living = others().filter(|node| self.nodes.get(&node.id).is_some_and(|host| self.has_manager(*host)));
-        living.count() > others().count() / 2
-    }
-
     fn nodes_settled(&self, view: &View, found: &mut Vec<String>) {
         for node in view.nodes() {
             let Some(host) = self.nodes.get(&node.id).copied() else { continue };
@@ -215,13 +208,6 @@ impl World {
             let manager = node.spec.role == NodeRole::Manager;
             let is_voter = node.raft.is_some_and(|raft| raft.voter);
             let lives = self.hosts[host].daemon.is_some();
-            // Its demotion was on its way when others were lost for good: it has to stay.
-            if !manager
-                && is_voter
-                && self.check.exemptions.excuse([("the quorum needs a demoted voter", !self.can_spare(view, node))])
-            {
-                continue;
-            }
             if lives && (manager != is_voter || manager != self.has_manager(host)) {
                 found.push(format!("h{host} is to be {:?}, it is {:?}", node.spec.role, node.raft));
             }
@@ -284,17 +270,9 @@ impl World {
             let has_problem = |it: &Arc<Volume>| copies::problem(view, it).is_some();
             let is_in_doubt = self.check.recovery.has_happened
                 && volume::placed_volumes(task).any(|it| view.volume(it.id).is_some_and(has_problem));
-            // An update that ends at-most-one is held: the old version still runs only while nothing else does.
-            let yields = task.spec.at_most_one.is_some()
-                && service.spec.task.at_most_one.is_none()
-                && going_on.is_some()
-                && wanted.iter().any(|other| other.id != task.id && other.desired == TaskState::Running);
             if steady(task)
                 && !is_running_or_told(view, task, exemptions)
-                && !exemptions.excuse([
-                    ("at-most-one yields to a newer version", yields),
-                    ("a task waits for a copy that is in doubt", is_in_doubt),
-                ])
+                && !exemptions.excuse([("a task waits for a copy that is in doubt", is_in_doubt)])
             {
                 let status = &task.status;
                 let on = task.node.and_then(|node| self.nodes.get(&node));
@@ -482,18 +460,7 @@ fn is_running_or_told(view: &View, task: &Task, exemptions: &Exemptions) -> bool
         }
     };
     let told = task.status.state < TaskState::Assigned && !task.status.err.is_empty() && !wrongly;
-    // One that must be alone stays prepared while one of another version may start as soon as it has a place.
-    let may_start = |other: &Arc<Task>| {
-        other.spec.at_most_one.is_none()
-            && (other.desired, other.status.state) == (TaskState::Running, TaskState::Pending)
-    };
-    let gives_way = task.spec.at_most_one.is_some()
-        && task.desired == TaskState::Ready
-        && view.tasks_of_service(task.service).any(may_start);
-    task.status.state == TaskState::Running
-        || told
-        || down
-        || exemptions.excuse([("at-most-one waits for a pending task", gives_way)])
+    task.status.state == TaskState::Running || told || down
 }
 
 /// Whether another service of its pod has a lasting reason to hold back the service's update.

@@ -99,13 +99,9 @@ pub struct Binaries;
 impl Executor for Binaries {
     type Controller = UpgradeCleanup;
 
-    fn execute(&mut self, world: &mut World, _: Leader, request: Discard) -> Progress<ResponseOf<Self>> {
-        let recoveries = world.check.recovery.count;
+    fn execute(&mut self, _: &mut World, _: Leader, request: Discard) -> Progress<ResponseOf<Self>> {
         send("a binary to discard", request.node, move |world, host| {
-            let case = ("a recovery has reopened a finished upgrade", world.check.recovery.count != recoveries);
-            if active(world.check.newest()).is_some_and(|run| run.id.to_string() == request.sha256)
-                && !world.check.exemptions.excuse([case])
-            {
+            if active(world.check.newest()).is_some_and(|run| run.id.to_string() == request.sha256) {
                 world.check.fail(BINARY_KEPT, format!("on h{host}"));
             }
             Ok(())

@@ -41,14 +41,12 @@ pub struct Recovery {
     pub rewound: BTreeSet<String>,
     /// Whether there was one of this module's faults.
     pub has_happened: bool,
-    /// How often the store has gone back.
-    pub count: u64,
 }
 
 impl Recovery {
     pub fn went_back(&mut self, lost: &View, view: &View) {
         self.checkpoints.clear();
-        (self.has_happened, self.count) = (true, self.count + 1);
+        self.has_happened = true;
         let is_changed =
             |old: &&Arc<Volume>| view.volume(old.id).is_none_or(|new| new.node != old.node) || old.moving.is_some();
         self.rewound.extend(lost.volumes().filter(is_changed).map(|volume| volume.name.clone()));
@@ -269,25 +267,14 @@ impl World {
             let holders = self.check.volumes.newest_holders(&record.name);
             let is_right = self.nodes.get(&record.node).is_some_and(|host| holders.contains(host));
             let problem = copies::problem(&view, record);
-            // Nobody can tell whether a holder that is down went on writing after it had delivered a copy.
             let is_delivered = |host: &HostId| {
                 self.check.disks.copies(*host).get(&record.name).is_some_and(|it| it.stamp.origin == CopyOrigin::Move)
             };
-            let is_unknowable = view.is_node_lost(record.node) && holders.iter().all(is_delivered);
-            // A disk that is lost during a volume's first start gets a new copy when that task starts again. The first
-            // may have been written to without a report, so a user has to adopt the second.
-            let is_made_again = record.current.as_ref().is_some_and(|current| {
-                let is_recorded = |(_, copy): (_, &HeldCopy)| copy.stamp.lineage == current.lineage;
-                current.generation == 0 && !view.copies(&record.name).any(is_recorded)
-            });
             // With its source gone, a delivered copy looks like that of a cancelled move.
             let is_offered = problem.as_ref().is_some_and(|it| it.contains("uses a copy from a move"));
-            let has_joined_again = problem.as_ref().is_some_and(|it| it.contains("which has joined again"));
             let cases = [
                 ("a user has to adopt a delivered copy", is_offered && holders.iter().all(is_delivered)),
                 ("the newest data is on a host that is down or no member", !holders.iter().all(is_member)),
-                ("a holder that is down may have written after a move", is_unknowable),
-                ("a volume was made again during its first start", (is_right || has_joined_again) && is_made_again),
             ];
             if !holders.is_empty() && (!is_right || problem.is_some()) && !self.check.exemptions.excuse(cases) {
                 found.push(format!(

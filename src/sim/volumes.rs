@@ -95,11 +95,6 @@ struct Data {
     reported: BTreeSet<u64>,
     /// Tasks that were given a node, with its host.
     assigned: BTreeMap<TaskId, Option<HostId>>,
-    /// Whether a node has ever reported a copy.
-    was_reported: bool,
-    /// Whether its record has ever named a copy, and the tasks that were given a node before that.
-    was_named: bool,
-    early: BTreeSet<TaskId>,
     /// Containers that were started with it: their host and slot.
     started: BTreeMap<TaskId, (HostId, String, u64)>,
 }
@@ -147,7 +142,6 @@ impl Volumes {
                     let Some(name) = volume_of(task).filter(|_| !self.given_up.contains(&task.id)) else { continue };
                     let data = self.data.entry(name).or_default();
                     data.assigned.insert(task.id, task.node.and_then(|node| hosts.get(&node).copied()));
-                    data.early.extend((!data.was_named).then_some(task.id));
                     data.is_known |= matches!(task.status.state, TaskState::Starting | TaskState::Running);
                 }
                 (_, Object::Volume(volume))
@@ -210,8 +204,6 @@ impl Volumes {
                 .is_some_and(|copy| copy.content == CopyContent::Data && Some(copy.stamp.lineage) == lineage(record));
             if let Some(data) = self.data.get_mut(&record.name) {
                 data.reported.extend(lineage(record).filter(|_| has_data));
-                data.was_reported |= view.copies(&record.name).next().is_some();
-                data.was_named |= record.current.is_some();
             }
         }
     }
@@ -247,22 +239,8 @@ impl Checks {
         let is_watched = |name: &String| !self.volumes.given_up.contains(&task.id) && !self.volumes.is_forgotten(name);
         let Some(name) = volume_of(task).filter(is_watched) else { return };
         let mut data = self.volumes.data.remove(&name).unwrap_or_default();
-        // It was assigned before there was a copy to name, so its node cannot check the one that it finds now.
-        let is_unchecked = data.early.contains(&task.id) && !task.volumes.contains_key(&name);
-        let is_lost = data.was_reported && data.newest != 0 && data.on_disk.get(&host) == Some(&0);
-        let cases = [
-            (
-                "a volume's first task was started again",
-                !task.volumes.contains_key(&name) && data.started.contains_key(&task.id),
-            ),
-            ("a volume was lost before its first tasks knew its copy", is_unchecked && is_lost),
-        ];
         let found = data.on_disk.get(&host).copied().unwrap_or(0);
-        let is_stale = data.newest != 0 && found != data.newest;
-        // An exemption covers this start alone. What the task finds is the volume's data from now on.
-        if is_stale && self.exemptions.excuse(cases) {
-            data.write(host);
-        } else if is_stale {
+        if data.newest != 0 && found != data.newest {
             let detail = format!("task {} on h{host} finds write {found} of {} in {name}", task.id, data.newest);
             self.fail(DATA_FOLLOWS, detail);
         }

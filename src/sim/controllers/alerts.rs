@@ -23,8 +23,6 @@ const REFUSED_PERCENT: u32 = 30;
 pub struct Receiver {
     opened: BTreeSet<u64>,
     resolved: BTreeSet<u64>,
-    /// It was told that the queue had overflowed.
-    has_missed: bool,
 }
 
 /// One host's disk never works, and another's does not until the faults stop.
@@ -88,7 +86,6 @@ impl World {
         }
         let broken =
             self.check.newest().node(self.hosts[BROKEN].node).map(|it| format!("node/{}/disk", it.display_name()));
-        self.check.receiver.has_missed |= message.dropped > 0;
         for notice in message.notices {
             if notice.event == NoticeEvent::Opened {
                 self.check.receiver.opened.insert(notice.incident);
@@ -114,15 +111,9 @@ impl World {
                 found.push(format!("the disk of {} is recorded as failed: {is_recorded}", node.display_name()));
             }
         }
-        let Receiver { opened, resolved, has_missed } = &self.check.receiver;
+        let Receiver { opened, resolved } = &self.check.receiver;
         let (told, open) = (opened - resolved, BTreeSet::from_iter(record.incidents.iter().map(|it| it.number)));
-        if view.cluster().is_some_and(|cluster| !cluster.alerting.channels.is_empty())
-            && told != open
-            && !self
-                .check
-                .exemptions
-                .excuse([("a full queue has dropped a resolution", *has_missed && open.is_subset(&told))])
-        {
+        if view.cluster().is_some_and(|cluster| !cluster.alerting.channels.is_empty()) && told != open {
             found.push(format!("the incidents {open:?} are open, and the receiver knows {told:?}"));
         }
         found

@@ -299,15 +299,10 @@ impl Checks {
     fn begins_to_install(&mut self, view: &View, run: &RestoreRun, stack: &StackRestore) {
         let of_db = || stack.volumes.iter().filter(|it| it.name.starts_with("db-")).map(|it| &it.source.snapshot);
         let freezes: BTreeSet<u64> = of_db().map(|id| self.target.contents[id].1).collect();
-        let has_warned = run.warnings.iter().any(|it| it.contains("may not fit"));
-        let cases = [
-            ("two volumes of a task were apart during their backups", of_db().any(|id| self.target.apart.contains(id))),
-            (
-                "a restore has warned that no backup has two volumes together",
-                has_warned && self.target.repositories.get("stacks/shop").is_some_and(|all| !all.is_empty()),
-            ),
-        ];
-        if freezes.len() > 1 && !self.exemptions.excuse(cases) {
+        let were_apart = of_db().any(|id| self.target.apart.contains(id));
+        if freezes.len() > 1
+            && !self.exemptions.excuse([("two volumes of a task were apart during their backups", were_apart)])
+        {
             self.fail(TOGETHER, format!("restore {} takes {:?}", run.id, stack.volumes));
         }
         let tasks = stack.held.iter().flat_map(|id| view.tasks_of_service(*id));

@@ -33,8 +33,6 @@ pub struct Disks {
     hosts: BTreeMap<HostId, Disk>,
     /// Volumes that were released, or had no service, at some time. Pruning may rightly remove them.
     abandoned: BTreeSet<String>,
-    /// The log index of each volume's last adoption.
-    adopted: BTreeMap<String, u64>,
 }
 
 #[derive(Debug, Default)]
@@ -59,10 +57,6 @@ struct Directory {
     /// The ID of a move.
     installed_by: Option<String>,
     was_reserved: bool,
-    /// The last list came before the store knew that the host has it.
-    is_unlisted: bool,
-    /// The last list is from before a user adopted this copy, or from before a recovery.
-    is_list_stale: bool,
     /// Each container that was ever given the volume.
     users: Vec<TaskId>,
     /// The pass that may write to the staged copy.
@@ -134,7 +128,6 @@ impl Disks {
         for volume in
             after.volumes().filter(|it| adopted(after, it.id).is_some_and(|new| adopted(before, it.id) != Some(new)))
         {
-            self.adopted.insert(volume.name.clone(), after.index());
             for disk in self.hosts.values_mut().filter(|disk| !disk.reservations.names.contains(&volume.name)) {
                 if let Some(directory) = disk.directories.get_mut(&volume.name) {
                     (directory.was_reserved, directory.installed_by) = (false, None);
@@ -153,11 +146,11 @@ impl Executor for Moves {
     type Controller = Mover;
 
     fn execute(&mut self, world: &mut World, _: Leader, request: Request) -> Progress<ResponseOf<Self>> {
-        let (mutation, recoveries) = (world.settings.mutation, world.check.recovery.count);
+        let mutation = world.settings.mutation;
         match request {
             Request::Expect { .. } if mutation == Some(Mutation::SkipReservation) => Progress::Done(Ok(Response::Done)),
             Request::Expect { node, expected } => send("a reservation", node, move |world, host| {
-                world.apply_list(host, expected, recoveries);
+                world.apply_list(host, expected);
                 Ok(Response::Done)
             }),
             Request::FetchImage { node, .. } => send("an image to fetch", node, |_, _| Ok(Response::Done)),
@@ -283,9 +276,8 @@ impl Executor for Lists {
                 view.volume_by_name(name).is_some_and(|record| record.node == list.node || record.moving.is_some())
             });
         }
-        let recoveries = world.check.recovery.count;
         send(LIST, list.node, move |world, host| {
-            world.apply_list(host, list.expected, recoveries);
+            world.apply_list(host, list.expected);
             Ok(list.inventory.then(|| world.inventory(host)))
         })
     }
@@ -409,19 +401,9 @@ impl World {
         }
     }
 
-    /// `recoveries`: how many there had been when the list was sent.
-    fn apply_list(&mut self, host: HostId, list: Expected, recoveries: u64) {
-        let is_from_lost_state = recoveries != self.check.recovery.count;
-        let index = list.version.map(|version| version.index);
-        let is_stale =
-            |name: &str| index.is_some_and(|index| self.check.disks.adopted.get(name).is_some_and(|at| index < *at));
-        let stale: BTreeSet<String> = self.check.disks.adopted.keys().filter(|name| is_stale(name)).cloned().collect();
-        let report = self.check.newest().disk(self.hosts[host].node).cloned();
+    fn apply_list(&mut self, host: HostId, list: Expected) {
         let disk = self.check.disks.hosts.entry(host).or_default();
         for (name, directory) in &mut disk.directories {
-            directory.is_unlisted =
-                directory.was_gone && report.as_ref().is_some_and(|it| !it.copies.contains_key(name));
-            directory.is_list_stale = is_from_lost_state || stale.contains(name);
             directory.was_reserved |= list.reserved.contains(name);
             if !disk.reservations.is_outdated(&list) && !list.incoming.contains(name) {
                 (directory.pass, directory.ready) = Default::default();
@@ -487,13 +469,6 @@ impl World {
                 // A new volume is protected only by its container until the first list arrives.
                 } else if (directory.was_reserved || directory.installed_by.is_some())
                     && !self.check.volumes.is_forgotten(&name)
-                    && !self.check.exemptions.excuse([
-                        (
-                            "a rejoined host's disk returned while a list was under way",
-                            directory.is_unlisted && record.node != node && !has_arrived,
-                        ),
-                        ("an adoption or a recovery has overtaken a list", directory.is_list_stale),
-                    ])
                 {
                     self.check.fail(LIVE_KEPT, format!("{name} on h{host}"));
                 }
