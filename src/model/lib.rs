@@ -12,7 +12,7 @@ pub mod rules;
 pub mod state;
 
 // Code names a module by its short path, without the directory.
-pub use base::{backoff, database_files, error, ids, platform, sensitive, text, time, units, warning};
+pub use base::{backoff, database_files, error, ids, platform, reason, sensitive, text, time, units, warning};
 pub use host::{connections, standalone};
 pub use network::{dns, fabric, location, path, readiness, route, route_auth};
 pub use protocol::{
@@ -28,5 +28,6 @@ pub use ids::{
     AccessId, CertificateId, ClusterId, ConfigId, DiskId, ImageNameId, NetworkId, NodeId, RepositoryId, SecretId,
     ServiceId, StackId, TargetId, TaskId, VolumeId,
 };
+pub use reason::{Cause, Reason};
 pub use sensitive::Sensitive;
 pub use time::{Mono, Stamp, WallTime};

@@ -19,8 +19,6 @@ use swarm_core::model::{Task, TaskState, TaskStatus};
 use swarm_core::worker::{Effects, Input, Observation, Worker, has_run};
 use swarm_core::{Mono, TaskId};
 
-/// Exit code of a container that nobody saw end.
-const LOST_EXIT_CODE: i32 = 255;
 /// Statuses in one report at most.
 const REPORT_TASKS_MAX: usize = 1000;
 
@@ -82,11 +80,7 @@ impl World {
                 Some(Err(exit)) if !ended => Some(exited(&exit)),
                 Some(Err(_)) => None,
                 None if ended => Some(Observation::FoundUnstarted),
-                None if has_run(&task.status) => Some(Observation::Exited {
-                    code: LOST_EXIT_CODE,
-                    oom_killed: false,
-                    error: "the container was lost while the daemon was away".to_owned(),
-                }),
+                None if has_run(&task.status) => Some(Observation::Lost),
                 None => {
                     self.remove_container(host, task.id);
                     known.remove(&task.id);

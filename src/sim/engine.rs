@@ -231,20 +231,20 @@ impl Container {
 
 impl World {
     /// Why the host cannot pull an image of this fate now.
-    pub fn pull_error(&mut self, host: HostId, fate: Fate) -> Option<&'static str> {
+    pub fn pull_error(&mut self, host: HostId, fate: Fate) -> Option<swarm_core::Reason> {
         let flaky = fate == Fate::Flaky && !self.calm && self.chance(20);
         if fate == Fate::NoImage {
-            return Some("no such image");
+            return Some(swarm_core::Cause::ImageMissing.with("no such image"));
         }
-        (flaky || self.hosts[host].engine.offline && !self.calm).then_some("the registry does not answer")
+        (flaky || self.hosts[host].engine.offline && !self.calm).then(|| "the registry does not answer".into())
     }
 
     /// Makes a container ready, or says why not.
     pub fn prepare_container(&mut self, host: HostId, task: &Arc<Task>) -> Observation {
         let fate = Fate::of(&task.spec.container.image);
-        let refused = |why: &str| Observation::NotPrepared(why.to_owned());
+        let refused = |why: &str| Observation::NotPrepared(why.into());
         if let Some(error) = self.pull_error(host, fate) {
-            return refused(error);
+            return Observation::NotPrepared(error);
         }
         if let Some(reason) = self.without_files(host, task) {
             return refused(&reason);

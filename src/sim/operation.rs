@@ -61,9 +61,9 @@ impl World {
             Command::Clean(id) => self.operate(host, id, Work::Clean),
             Command::Pull { task, request } => {
                 let fate = Fate::of(&task.spec.container.image);
-                let error = self.pull_error(host, fate).unwrap_or_default().to_owned();
+                let error = self.pull_error(host, fate).unwrap_or_default();
                 let after = self.draw(5 * MS, 200 * MS) + if fate == Fate::SlowPull { 4 * SECOND } else { 0 };
-                let what = Observation::Pulled(PullResult { request, error });
+                let what = Observation::Pulled(PullResult { request, error: error.text, cause: error.cause });
                 self.wake(host, after, Wake::Seen(Seen { task: task.id, what }));
             }
             // Beside whatever operation is under way.
@@ -146,7 +146,7 @@ impl World {
     fn finish(&mut self, host: HostId, id: u64, operation: Operation) {
         let task = operation.task;
         let what = match operation.work {
-            Work::Prepare { fetched: false, .. } => Some(Observation::NotPrepared("it was given up".to_owned())),
+            Work::Prepare { fetched: false, .. } => Some(Observation::NotPrepared("it was given up".into())),
             Work::Prepare { task, .. } => Some(self.prepare_container(host, &task)),
             Work::Start { lease } => Some(self.start_container(host, task, lease)),
             Work::Stop { .. } => None,

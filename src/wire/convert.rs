@@ -56,6 +56,17 @@ macro_rules! same {
 }
 same!(u64, i64, i32, u32, f32, bool, String, Vec<u8>);
 
+/// By name, so that a node of a later release can report a cause that this one does not know.
+impl Wire for swarm_model::Cause {
+    type Pb = String;
+    fn to_wire(&self) -> String {
+        if self.is_other() { String::new() } else { self.name().to_owned() }
+    }
+    fn from_wire(pb: String) -> Result<Self, WireError> {
+        Ok(pb.into())
+    }
+}
+
 impl Wire for u16 {
     type Pb = u32;
     fn to_wire(&self) -> u32 {

@@ -254,8 +254,9 @@ enumeration!(UpdateState => pb::UpdateState {
 });
 message!(UpdateStatus => pb::UpdateStatus {
     state, started, completed, message, spec_version, slots, failures, canary_since, promoted,
-    started_index, canary_step, canary_note, is_automatic
+    started_index, canary_step, canary_note, is_automatic, verdict
 });
+message!(swarm_model::Reason => pb::Reason { cause, text });
 message!(JobStatus => pb::JobStatus { iteration, last_execution });
 message!(SpecRecord => pb::SpecRecord { spec_version, revision; spec, written });
 message!(Scaled => pb::Scaled { replicas, at, reason, node });
@@ -316,11 +317,11 @@ enumeration!(TaskState => pb::TaskState {
 enumeration!(Health => pb::Health { None, Starting, Healthy, Unhealthy });
 message!(ContainerStatus => pb::ContainerStatus { container_id, pid, exit_code, oom_killed, health, ready, endpoints });
 message!(TaskStatus => pb::TaskStatus {
-    state, timestamp, message, err, container, host_ports, pulled, image_volumes, conflicts, addresses; ; pause
+    state, timestamp, message, err, cause, container, host_ports, pulled, image_volumes, conflicts, addresses; ; pause
 });
 enumeration!(PauseState => pb::PauseState { Unpaused, Changing, Paused });
 message!(ImagePull => pb::ImagePull { request, image, policy, auth, restricted, init_images });
-message!(PullResult => pb::PullResult { request, error });
+message!(PullResult => pb::PullResult { request, error, cause });
 message!(TaskAttachment => pb::TaskAttachment { network, addr, addr6, aliases });
 enumeration!(TaskOrigin => pb::TaskOrigin { Scale, Restart, Update, Move });
 message!(RestartHistory => pb::RestartHistory { attempts, total, in_a_row });

@@ -159,7 +159,8 @@ impl Wire for Change {
                     task: task.to_wire(),
                     node: node.to_wire(),
                     message: message.clone(),
-                    reason: reason.clone(),
+                    reason: reason.text.clone(),
+                    cause: reason.cause.to_wire(),
                     resources: resources.to_wire(),
                     reserved: reserved.to_wire(),
                 })
@@ -238,11 +239,12 @@ impl Wire for Change {
                     status: Some(status.to_wire()),
                 })
             }
-            Change::ServiceRollback { service, failed_version, message } => {
+            Change::ServiceRollback { service, failed_version, reason } => {
                 Kind::ServiceRollback(pb::ServiceRollbackChange {
                     service: service.to_wire(),
                     failed_version: *failed_version,
-                    message: message.clone(),
+                    message: reason.text.clone(),
+                    cause: reason.cause.to_wire(),
                 })
             }
             Change::ServiceScaled { service, spec_written, scaled } => Kind::ServiceScaled(pb::ServiceScaledChange {
@@ -299,7 +301,7 @@ impl Wire for Change {
                 task: Wire::from_wire(c.task)?,
                 node: Wire::from_wire(c.node)?,
                 message: c.message,
-                reason: c.reason,
+                reason: swarm_model::Cause::from(c.cause).with(c.reason),
                 resources: Wire::from_wire(c.resources)?,
                 reserved: Wire::from_wire(c.reserved)?,
             },
@@ -361,7 +363,7 @@ impl Wire for Change {
             Kind::ServiceRollback(c) => Change::ServiceRollback {
                 service: Wire::from_wire(c.service)?,
                 failed_version: c.failed_version,
-                message: c.message,
+                reason: swarm_model::Cause::from(c.cause).with(c.message),
             },
             Kind::ServiceScaled(c) => Change::ServiceScaled {
                 service: Wire::from_wire(c.service)?,

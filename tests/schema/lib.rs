@@ -27,6 +27,7 @@ pub struct Answer<'a> {
 /// Fields of ours, beyond the API.
 const OURS: &[&str] = &[
     ".Canary",
+    ".Status.Cause",
     ".ContainerSpec.Privileged",
     ".ContainerSpec.ShmSize",
     ".ContainerStatus.Endpoints",

@@ -144,6 +144,7 @@ fn status(task: &Task, err: &str, fields: Fields) -> Fields {
         .set("State", status.state.as_str())
         .set("Message", status.message.as_str())
         .filled("Err", err)
+        .opt("Cause", (!status.cause.is_other()).then(|| status.cause.name()))
         .filled("Pause", pause_word(status));
     let fields = match &status.container {
         Some(container) => fields.nest("ContainerStatus", |fields| {

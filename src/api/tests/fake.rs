@@ -131,7 +131,7 @@ impl FakeCluster {
             reports.extend(view.tasks().filter(ending).map(|task| report(task, TaskState::Shutdown)));
             let pulled = |task: &Arc<Task>| {
                 let request = task.pull.as_ref().filter(|_| task.is_wanted())?.request;
-                let pulled = model::PullResult { request, error: String::new() };
+                let pulled = model::PullResult { request, error: String::new(), cause: Default::default() };
                 let status = TaskStatus { pulled: Some(pulled), ..task.status.clone() };
                 (status != task.status).then_some(Change::TaskStatus { task: task.id, status })
             };

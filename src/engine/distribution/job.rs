@@ -2,7 +2,7 @@
 //! names a source. A source that fails is reported with the next query, which ends at the registry.
 
 use super::peer::{self, Offer};
-use super::policy::not_here;
+use super::policy::{not_here, registry_failure};
 use super::progress::{Pulling, megabytes, telling_silence};
 use super::{Inner, blocking, lock};
 use node::tracker::{NoTracker, TrackerClient, TrackerStream};
@@ -13,8 +13,8 @@ use runtime::image::{
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
-use swarm_core::NodeId;
 use swarm_core::distribution::{Need, Query, STALL_TIMEOUT};
+use swarm_core::{NodeId, Reason};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use wire::Wire;
@@ -121,7 +121,7 @@ impl Job {
         }
     }
 
-    pub(super) async fn run(mut self) -> Result<Image, String> {
+    pub(super) async fn run(mut self) -> Result<Image, Reason> {
         if self.wanted.sources != Sources::Registry {
             let mut tracker = self.inner.tracker.subscribe();
             let member = async { tracker.wait_for(Option::is_some).await.ok()?.clone() };
@@ -130,8 +130,10 @@ impl Job {
         let image = match self.download().await {
             Ok(image) => image,
             Err(error) => {
-                tracing::warn!(image = self.wanted.need.image, error, "cannot pull an image");
-                return Err([error].into_iter().chain(self.failures).collect::<Vec<_>>().join("; "));
+                tracing::warn!(image = self.wanted.need.image, error = error.text, "cannot pull an image");
+                return Err(
+                    error.reworded(|text| [text].into_iter().chain(self.failures).collect::<Vec<_>>().join("; "))
+                );
             }
         };
         if let Some(stream) = self.stream {
@@ -145,7 +147,7 @@ impl Job {
         Ok(image)
     }
 
-    async fn download(&mut self) -> Result<Image, String> {
+    async fn download(&mut self) -> Result<Image, Reason> {
         let mut tried = Vec::new();
         let incoming = loop {
             let step = match self.wanted.sources.clone() {
@@ -153,7 +155,7 @@ impl Job {
                 Sources::Any | Sources::ClusterImage => self.ask(&[], &tried).await?,
                 Sources::NewerCopy(own) => match timeout(NEWER_COPY_WAIT, self.ask(&[], &tried)).await {
                     Ok(Ok(Step::Peer(offer))) if offer.source.grant.image != own.as_str() => Step::Peer(offer),
-                    _ => return self.inner.images.inspect(own.as_str()).map_err(|error| error.one_line()),
+                    _ => return self.inner.images.inspect(own.as_str()).map_err(|error| error.one_line().into()),
                 },
             };
             // Another download of this node may have brought it meanwhile.
@@ -162,7 +164,7 @@ impl Job {
             }
             let Step::Peer(offer) = step else { break self.describe_from_registry().await? };
             if self.wanted.sources == Sources::ClusterImage && !offer.source.cluster_image {
-                return Err(not_here(&self.wanted.need.image));
+                return Err(not_here(&self.wanted.need.image).into());
             }
             (self.is_cluster_image, self.is_public) = (offer.source.cluster_image, offer.source.public);
             match self.describe_from(&offer).await {
@@ -173,7 +175,7 @@ impl Job {
         let (mut incoming, began) = (Arc::new(incoming), Instant::now());
         tracing::info!(image = self.wanted.need.image, "pulling an image");
         let result = match self.layers(&mut incoming).await {
-            Ok(()) => self.commit(incoming.clone()).await,
+            Ok(()) => self.commit(incoming.clone()).await.map_err(Reason::from),
             Err(error) => Err(error),
         };
         match &result {
@@ -186,7 +188,7 @@ impl Job {
         result
     }
 
-    async fn layers(&mut self, incoming: &mut Arc<Incoming>) -> Result<(), String> {
+    async fn layers(&mut self, incoming: &mut Arc<Incoming>) -> Result<(), Reason> {
         let mut tried = Vec::new();
         loop {
             let missing = incoming.missing(&self.wanted.need);
@@ -345,15 +347,15 @@ impl Job {
         reference.filter(|_| is_allowed).ok_or_else(|| not_here(&self.wanted.need.image))
     }
 
-    async fn describe_from_registry(&mut self) -> Result<Incoming, String> {
+    async fn describe_from_registry(&mut self) -> Result<Incoming, Reason> {
         let (reference, name) = (self.in_registry()?, &self.wanted.need.image);
         self.is_public = self.wanted.auth.is_none();
         let pull = self.inner.images.pull_description(&reference, self.wanted.auth.as_ref());
         let described = telling_silence(pull, name, reference.registry(), |text| say(&self.status, text)).await;
-        described.map_err(|error| error.one_line())
+        described.map_err(|error| registry_failure(&error))
     }
 
-    async fn layers_from_registry(&mut self, incoming: &Arc<Incoming>, layers: &[Digest]) -> Result<(), String> {
+    async fn layers_from_registry(&mut self, incoming: &Arc<Incoming>, layers: &[Digest]) -> Result<(), Reason> {
         let reference = self.in_registry()?;
         let (status, activity) = (self.status.clone(), self.activity.clone());
         let pulling = Mutex::new(Pulling::new(&self.wanted.need.image));
@@ -370,7 +372,7 @@ impl Job {
         };
         let Wanted { auth, need, .. } = &self.wanted;
         let work = self.inner.images.pull_layers(&reference, auth.as_ref(), (incoming, layers), need, progress);
-        Self::transfer(&mut self.stream, &self.activity, work).await.map_err(|error| error.one_line())
+        Self::transfer(&mut self.stream, &self.activity, work).await.map_err(|error| registry_failure(&error))
     }
 }
 

@@ -20,7 +20,7 @@ use std::sync::{Arc, Mutex};
 use swarm_core::TaskId;
 use tokio::sync::watch;
 
-type Outcome = BoxFuture<'static, Result<Image, String>>;
+type Outcome = BoxFuture<'static, Result<Image, swarm_core::Reason>>;
 
 /// A download that tasks share, and its status text. It stops when no task waits for it.
 struct Running {

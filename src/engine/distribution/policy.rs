@@ -8,7 +8,7 @@ use node::agent::engine::{EngineError, Progress};
 use runtime::image::{Image, ImageError, Naming, Reference, RegistryAuth, Usable};
 use swarm_core::distribution::{Need, is_image_id};
 use swarm_core::model::{PullPolicy, Task};
-use swarm_core::{Sensitive, TaskId};
+use swarm_core::{Cause, Reason, Sensitive, TaskId};
 use tokio::sync::{mpsc, watch};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -18,7 +18,7 @@ const RESTRICTED_HINT: &str = "; a stack token can use only images that a regist
 
 impl Distribution {
     /// Makes the task's image and its project files available on this node.
-    pub async fn fetch(&self, task: &Task, progress: &Progress) -> Result<(), EngineError> {
+    pub async fn fetch(&self, task: &Task, progress: &Progress) -> Result<(), Reason> {
         let (container, name) = (&task.spec.container, &task.spec.container.image);
         let group = match container.pull_policy {
             PullPolicy::Always => task.id.to_string(),
@@ -28,17 +28,16 @@ impl Distribution {
             self.resolve(Need::of(task), container.pull_policy, container.pull_auth.as_ref(), &group, &progress.words);
         // Dropping a download ends it; a registry that does not answer would hold it for minutes.
         let Some(result) = progress.given_up.run_until_cancelled(resolve).await else {
-            return Err(EngineError(format!("the pull of {name} was cancelled")));
+            return Err(format!("the pull of {name} was cancelled").into());
         };
         let hint = if task.restricted_image { RESTRICTED_HINT } else { "" };
-        let image = result.map_err(|error| EngineError(error + hint))?;
+        let image = result.map_err(|error| error.reworded(|text| text + hint))?;
         for files in &container.files {
             let need = Need { image: files.image.clone(), restricted: false, ..Need::of(task) };
             let fetch = self.resolve(need, PullPolicy::Never, None, "", &progress.words);
-            let fetched = progress.given_up.run_until_cancelled(fetch).await.unwrap_or(Err("cancelled".to_owned()));
-            fetched.map_err(|error| {
-                EngineError(format!("cannot get {}: {error}; \"swarm deploy\" uploads it again", files.source))
-            })?;
+            let fetched = progress.given_up.run_until_cancelled(fetch).await.unwrap_or(Err("cancelled".into()));
+            fetched
+                .map_err(|error| format!("cannot get {}: {error}; \"swarm deploy\" uploads it again", files.source))?;
         }
         let mut resolved = lock(&self.0.resolved);
         let of_task = resolved.entry(task.id).or_default();
@@ -72,7 +71,7 @@ impl Distribution {
         if self.0.images.local_for(&need, policy).is_some() {
             return Ok(());
         }
-        self.resolve(need, policy, auth.as_ref(), "", &mpsc::channel(1).0).await.map(drop)
+        self.resolve(need, policy, auth.as_ref(), "", &mpsc::channel(1).0).await.map(drop).map_err(|error| error.text)
     }
 
     /// Pulls an image that belongs to no task, unless it is here. The leader would refuse to name a source for it.
@@ -83,7 +82,7 @@ impl Distribution {
         }
         let reference = Some(Reference::parse(name).map_err(|error| error.one_line())?);
         let wanted = Wanted { need, reference, digest: None, auth: None, sources: Sources::Registry };
-        self.download(wanted, &mpsc::channel(1).0).await.map(drop)
+        self.download(wanted, &mpsc::channel(1).0).await.map(drop).map_err(|error| error.text)
     }
 
     /// Gets a pinned image with the manifests that lead to it. An image that was pushed from this node may lack them.
@@ -98,7 +97,7 @@ impl Distribution {
         };
         let image = match wanted.local(images) {
             Some(image) => image,
-            None => self.download(wanted, &mpsc::channel(1).0).await?,
+            None => self.download(wanted, &mpsc::channel(1).0).await.map_err(|error| error.text)?,
         };
         if reference.digest().is_some_and(|digest| images.has_proof(&image.id, digest)) {
             return Ok(image);
@@ -115,7 +114,7 @@ impl Distribution {
         auth: Option<&Sensitive<String>>,
         group: &str,
         words: &mpsc::Sender<String>,
-    ) -> Result<Image, String> {
+    ) -> Result<Image, Reason> {
         let (name, images) = (&need.image.clone(), &self.0.images);
         images.touch(name);
         let local = images.local_for(&need, policy);
@@ -125,7 +124,7 @@ impl Distribution {
             // What an ID or a digest names does not change.
             (Some(local), _) if tag.is_none() || policy == PullPolicy::Never => return Ok(local.image.clone()),
             // Only a digest can name a cluster image, which is fetched whatever the policy.
-            (None, PullPolicy::Never) if tag.is_some() || reference.is_none() => return Err(not_here(name)),
+            (None, PullPolicy::Never) if tag.is_some() || reference.is_none() => return Err(not_here(name).into()),
             _ => {}
         }
         let auth = auth.map(|auth| RegistryAuth::from_auth_config(auth.expose()));
@@ -144,12 +143,12 @@ impl Distribution {
             (None, None) => {}
         }
         let result = match wanted.local(images) {
-            Some(image) => self.retag(&wanted, image).await,
+            Some(image) => self.retag(&wanted, image).await.map_err(Reason::from),
             None => self.download(wanted, words).await,
         };
         match (result, local) {
             (Err(error), Some(local)) if policy == PullPolicy::Missing => {
-                tracing::warn!(image = name, error, "failed to get the newer image; using the local one");
+                tracing::warn!(image = name, error = error.text, "failed to get the newer image; using the local one");
                 Ok(local.image)
             }
             (result, _) => result,
@@ -168,7 +167,7 @@ impl Distribution {
     }
 
     /// Starts the download or joins an equal one, and passes its status on.
-    async fn download(&self, wanted: Wanted, words: &mpsc::Sender<String>) -> Result<Image, String> {
+    async fn download(&self, wanted: Wanted, words: &mpsc::Sender<String>) -> Result<Image, Reason> {
         let (outcome, mut status) = {
             let mut running = lock(&self.0.running);
             running.retain(|other| other.outcome.upgrade().is_some_and(|outcome| outcome.peek().is_none()));
@@ -176,8 +175,10 @@ impl Distribution {
             equal.and_then(|other| Some((other.outcome.upgrade()?, other.status.clone()))).unwrap_or_else(|| {
                 let (sender, status) = watch::channel(String::new());
                 let job = AbortOnDropHandle::new(tokio::spawn(Job::new(self.0.clone(), wanted.clone(), sender).run()));
-                let outcome =
-                    job.map(|ended| ended.unwrap_or_else(|e| Err(format!("internal error: {e}")))).boxed().shared();
+                let outcome = job
+                    .map(|ended| ended.unwrap_or_else(|e| Err(format!("internal error: {e}").into())))
+                    .boxed()
+                    .shared();
                 running.extend(outcome.downgrade().map(|outcome| Running { wanted, outcome, status: status.clone() }));
                 (outcome, status)
             })
@@ -195,6 +196,16 @@ impl Distribution {
             never = forward => never,
         }
     }
+}
+
+/// Of an error of a registry. One that cannot be reached may come back, so it has no cause that ends a wait.
+pub(super) fn registry_failure(error: &ImageError) -> Reason {
+    let cause = match error {
+        ImageError::Unauthorized { .. } => Cause::ImageRefused,
+        ImageError::NotInRegistry { .. } => Cause::ImageMissing,
+        _ => Cause::Other,
+    };
+    cause.with(error.one_line())
 }
 
 pub(super) fn not_here(name: &str) -> String {

@@ -208,7 +208,7 @@ impl Engine for LocalEngine {
         Box::pin(async move { bind::await_sources(&volumes, &task, &progress).await })
     }
 
-    fn fetch(&self, task: Arc<Task>, progress: Progress) -> BoxFuture<'static, Result<(), EngineError>> {
+    fn fetch(&self, task: Arc<Task>, progress: Progress) -> BoxFuture<'static, Result<(), swarm_core::Reason>> {
         let engine = self.clone();
         Box::pin(async move {
             engine.distribution.fetch(&task, &progress).await?;
@@ -219,7 +219,7 @@ impl Engine for LocalEngine {
                 engine.check_task_image(&task).await
             };
             let checked = progress.given_up.run_until_cancelled(check).await;
-            checked.unwrap_or_else(|| Err(EngineError("the check of the image was cancelled".to_owned())))
+            Ok(checked.unwrap_or_else(|| Err(EngineError("the check of the image was cancelled".to_owned())))?)
         })
     }
 

@@ -6,6 +6,7 @@ pub mod database_files;
 pub mod error;
 pub mod ids;
 pub mod platform;
+pub mod reason;
 pub mod sensitive;
 pub mod text;
 pub mod time;

@@ -19,6 +19,12 @@ use tokio_util::sync::CancellationToken;
 #[error("{0}")]
 pub struct EngineError(pub String);
 
+impl From<EngineError> for swarm_core::Reason {
+    fn from(error: EngineError) -> Self {
+        error.0.into()
+    }
+}
+
 /// What a task refers to: contents, the networks it is on, and the node.
 #[derive(Clone, Debug, Default)]
 pub struct Contents {
@@ -142,7 +148,7 @@ pub type LogLines = Source<Result<LogLine, EngineError>>;
 /// Runs the containers of tasks. One operation per task at a time, `wait` and probes excepted.
 pub trait Engine: Send + Sync + 'static {
     /// Has the task's image here, however long its registry takes. When it is given up it ends soon, with an error.
-    fn fetch(&self, task: Arc<Task>, progress: Progress) -> BoxFuture<'static, Result<(), EngineError>>;
+    fn fetch(&self, task: Arc<Task>, progress: Progress) -> BoxFuture<'static, Result<(), swarm_core::Reason>>;
 
     /// Waits until the file systems of the task's bind mounts respond. When it is given up it ends soon, with an error.
     fn await_host_paths(&self, _task: Arc<Task>, _progress: Progress) -> BoxFuture<'static, Result<(), EngineError>> {

@@ -30,6 +30,7 @@ use session::{FromSession, Report, SessionWish};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
+use swarm_core::Reason;
 use swarm_core::autoscale::Sampling;
 use swarm_core::dispatch::Assignments;
 use swarm_core::fabric::{Doubts, FabricState};
@@ -53,8 +54,6 @@ const LOADS: usize = 16;
 const REPORT_TASKS_MAX: usize = 1000;
 /// Progress words of one pull that may wait.
 const PROGRESS: usize = 8;
-/// Exit code of a container that nobody saw end (as Docker's of a container that could not be watched).
-const LOST_EXIT_CODE: i32 = 255;
 
 /// The parts an agent works with.
 pub struct AgentParts {
@@ -369,10 +368,7 @@ impl Shell {
                 Found::Exited(_) => (None, None),
                 Found::Nothing if ended => (Some(Observation::FoundUnstarted), None),
                 // A task runs once: its container was lost, by a reboot for example, and its exit code with it.
-                Found::Nothing if has_run(&task.status) || task.spec.autonomous => {
-                    let error = "the container was lost while the daemon was not running".to_owned();
-                    (Some(Observation::Exited { code: LOST_EXIT_CODE, oom_killed: false, error }), None)
-                }
+                Found::Nothing if has_run(&task.status) || task.spec.autonomous => (Some(Observation::Lost), None),
                 // The daemon ended while it was made ready: it is made ready anew when it is assigned again. What there
                 // is of it goes before its record, which alone tells of it.
                 Found::Nothing => {
@@ -489,8 +485,12 @@ impl Shell {
                 let progress = Progress { words: mpsc::channel(1).0, given_up: Default::default() };
                 tokio::spawn(async move {
                     let id = task.id;
-                    let error = engine.fetch(task, progress).await.err().map(|error| error.0).unwrap_or_default();
-                    let pulled = Observation::Pulled(swarm_core::model::PullResult { request, error });
+                    let error = engine.fetch(task, progress).await.err().unwrap_or_default();
+                    let pulled = Observation::Pulled(swarm_core::model::PullResult {
+                        request,
+                        error: error.text,
+                        cause: error.cause,
+                    });
                     let _ = observations.send(Seen::Worker(id, pulled)).await;
                 });
             }
@@ -543,14 +543,14 @@ impl Shell {
             let fetched = async {
                 let progress = Progress { words, given_up: given_up.clone() };
                 fetch(&*engine, &task, progress.clone()).await?;
-                engine.await_host_paths(task.clone(), progress).await
+                engine.await_host_paths(task.clone(), progress).await.map_err(Reason::from)
             };
             let fetched = fetched.await;
             let _ = telling.await;
             let result = match fetched {
                 Ok(()) => match given_up.run_until_cancelled(operations.acquire(task.service, false)).await {
-                    Some(_permit) => engine.prepare(task, contents).await,
-                    None => Err(EngineError("the task was cancelled before it was prepared".to_owned())),
+                    Some(_permit) => engine.prepare(task, contents).await.map_err(Reason::from),
+                    None => Err("the task was cancelled before it was prepared".into()),
                 },
                 Err(error) => Err(error),
             };
@@ -856,7 +856,7 @@ impl Shell {
 
 /// Fetches the task's image. A task that a request has woken on the node where its service last ran takes the local
 /// image, without waiting for the registry to say whether the tag has moved.
-async fn fetch(engine: &dyn Engine, task: &Arc<Task>, progress: Progress) -> Result<(), EngineError> {
+async fn fetch(engine: &dyn Engine, task: &Arc<Task>, progress: Progress) -> Result<(), Reason> {
     let is_woken = task.wake_port.is_some() && task.origin == TaskOrigin::Scale && task.preferred_node == task.node;
     if is_woken && task.spec.container.pull_policy == PullPolicy::Missing {
         let mut local = Task::clone(task);
@@ -879,14 +879,14 @@ fn tell_progress(id: TaskId, observations: mpsc::Sender<Seen>) -> (mpsc::Sender<
     (sender, telling)
 }
 
-fn prepared(id: TaskId, result: Result<Prepared, EngineError>) -> Seen {
+fn prepared(id: TaskId, result: Result<Prepared, Reason>) -> Seen {
     match result {
         Ok(prepared) => {
             let health_checked = probing::is_on(prepared.health.as_ref());
             let observation = Observation::Prepared { container_id: prepared.container_id, health_checked };
             Seen::Checked(id, observation, prepared.health)
         }
-        Err(error) => Seen::Worker(id, Observation::NotPrepared(error.0)),
+        Err(error) => Seen::Worker(id, Observation::NotPrepared(error)),
     }
 }
 

@@ -79,7 +79,7 @@ impl FakeEngine {
 pub struct Shared(pub Arc<FakeEngine>);
 
 impl Engine for Shared {
-    fn fetch(&self, task: Arc<Task>, progress: Progress) -> BoxFuture<'static, Result<(), EngineError>> {
+    fn fetch(&self, task: Arc<Task>, progress: Progress) -> BoxFuture<'static, Result<(), swarm_core::Reason>> {
         let engine = self.0.clone();
         Box::pin(async move {
             let _ = progress.words.try_send("pulling".to_owned());
@@ -88,7 +88,7 @@ impl Engine for Shared {
                 engine.pulling.send_modify(|count| *count += 1);
                 progress.given_up.cancelled().await;
                 engine.pulling.send_modify(|count| *count -= 1);
-                return Err(EngineError("given up".to_owned()));
+                return Err("given up".into());
             }
             Ok(())
         })

@@ -8,11 +8,11 @@ use crate::mutate::Mutation;
 use crate::world::World;
 use std::sync::Arc;
 use std::time::Duration;
-use swarm_core::canary::{Analyst, Outcomes, PROMOTED, Reading, Sample};
+use swarm_core::canary::{Analyst, Outcomes, Reading, Sample};
 use swarm_core::controller::CallError;
-use swarm_core::model::{CanaryAnalysis, ROLLED_BACK_BY_ANALYSIS, Service, ServiceSpec};
+use swarm_core::model::{CanaryAnalysis, Service, ServiceSpec};
 use swarm_core::store::{Event, Object, View};
-use swarm_core::{Mono, NodeId};
+use swarm_core::{Cause, Mono, NodeId};
 
 pub const JUDGED_RIGHTLY: &str = "the canary analysis promotes only good releases, and rolls back only bad ones";
 
@@ -96,9 +96,10 @@ impl Checks {
             let Event::Updated { old: Object::Service(old), new: Object::Service(new) } = event else { continue };
             let Some(status) = new.update_status.as_ref().filter(|_| old.canary_analysis().is_some()) else { continue };
             let (release, name) = (Release::of(old), &old.spec.name);
-            if status.canary_note.starts_with(PROMOTED) && release != Release::Good {
+            let cause = status.verdict.as_ref().map(|verdict| verdict.cause);
+            if cause == Some(Cause::CanaryPromoted) && release != Release::Good {
                 self.fail(JUDGED_RIGHTLY, format!("{name}, {release:?}: {}", status.canary_note));
-            } else if status.message.starts_with(ROLLED_BACK_BY_ANALYSIS) && release != Release::Bad {
+            } else if cause == Some(Cause::CanaryRejected) && release != Release::Bad {
                 self.fail(JUDGED_RIGHTLY, format!("{name}, {release:?}: {}", status.message));
             }
         }

@@ -63,7 +63,7 @@ pub const GROUP_OUTLASTS_LEADER: Scenario = Scenario {
             create(gang),
             until("they wait", |view| all(view, "gang", |task| task.status.err.contains(SCHEDULER))),
             bind([3, 3, 3, 4]),
-            until("none is placed", |view| all(view, "gang", |task| task.status.err.contains(scheduler::REFUSED))),
+            until("none is placed", |view| all(view, "gang", |task| task.status.err.contains("was refused"))),
             delay_next_decision(5),
             bind([4, 4, 3, 3]),
             lose_leader(),

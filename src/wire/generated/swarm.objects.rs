@@ -1340,6 +1340,17 @@ pub struct UpdateStatus {
     /// Feature level 4.
     #[prost(bool, tag = "13")]
     pub is_automatic: bool,
+    /// Feature level 5.
+    #[prost(message, optional, tag = "14")]
+    pub verdict: ::core::option::Option<Reason>,
+}
+/// Here and elsewhere, `cause` is a name that `swarm_model::Cause` knows. Any other stands for "other".
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Reason {
+    #[prost(string, tag = "1")]
+    pub cause: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub text: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct JobStatus {
@@ -1714,6 +1725,9 @@ pub struct TaskStatus {
     /// Feature level 3.
     #[prost(message, repeated, tag = "142")]
     pub addresses: ::prost::alloc::vec::Vec<TaskAttachment>,
+    /// Feature level 5.
+    #[prost(string, tag = "150")]
+    pub cause: ::prost::alloc::string::String,
 }
 /// Feature level 2: the node of a running task pulls the image of its replacement. `error` is empty on success.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1738,6 +1752,9 @@ pub struct PullResult {
     pub request: u64,
     #[prost(string, tag = "2")]
     pub error: ::prost::alloc::string::String,
+    /// Feature level 5.
+    #[prost(string, tag = "3")]
+    pub cause: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TaskAttachment {

@@ -114,6 +114,9 @@ pub struct TaskAssignedChange {
     /// Feature level 3.
     #[prost(message, optional, tag = "140")]
     pub reserved: ::core::option::Option<super::objects::Resources>,
+    /// Of `reason`. Feature level 5.
+    #[prost(string, tag = "150")]
+    pub cause: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct TaskAllocatedChange {
@@ -178,6 +181,9 @@ pub struct ServiceRollbackChange {
     pub failed_version: u64,
     #[prost(string, tag = "3")]
     pub message: ::prost::alloc::string::String,
+    /// Of `message`. Feature level 5.
+    #[prost(string, tag = "4")]
+    pub cause: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ServiceScaledChange {

@@ -317,6 +317,7 @@ fn service(text: &str, number: u64) -> Service {
             canary_step: 2,
             is_automatic: true,
             canary_note: text.into(),
+            verdict: Some(swarm_model::Cause::CanaryRejected.with(text)),
             started_index: number,
         }),
         job: Some(JobStatus { iteration: 1, last_execution: WallTime(3) }),
@@ -441,7 +442,8 @@ fn stamp(index: u64) -> Stamp {
 fn changes(text: &str, number: u64) -> Vec<Change> {
     let service = service(text, number);
     let status = TaskStatus {
-        pulled: Some(PullResult { request: number, error: text.into() }),
+        cause: swarm_model::Cause::Exited,
+        pulled: Some(PullResult { request: number, error: text.into(), cause: swarm_model::Cause::ImageRefused }),
         pause: PauseState::Changing,
         state: TaskState::Failed,
         timestamp: WallTime(1),
@@ -723,7 +725,11 @@ fn changes(text: &str, number: u64) -> Vec<Change> {
         },
         Change::ContentDropped { content: ContentId::Secret(SecretId(2)), version: number },
         Change::ContentDropped { content: ContentId::Config(ConfigId(2)), version: 1 },
-        Change::ServiceRollback { service: ServiceId(1), failed_version: 7, message: text.into() },
+        Change::ServiceRollback {
+            service: ServiceId(1),
+            failed_version: 7,
+            reason: swarm_model::Cause::Exited.with(text),
+        },
         Change::ServiceScaled {
             service: ServiceId(1),
             spec_written: number,

@@ -245,7 +245,7 @@ impl<'a> Watch<'a> {
         match &self.failed {
             Some(message) if !self.asked => Err(CliError::hinted(
                 format!("service rolled back: {message}"),
-                match message.contains(swarm_model::model::ROLLED_BACK_BY_ANALYSIS) {
+                match message.contains("canary analysis") {
                     true => "\"swarm route logs --errors\" and \"swarm service logs\" show the canaries' requests",
                     false => "\"swarm service ps --no-trunc\" shows why the new tasks failed",
                 },

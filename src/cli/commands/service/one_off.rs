@@ -235,7 +235,9 @@ impl<'a> Job<'a> {
         let error = Some(text(&task, "/Status/Err")).filter(|error| !error.is_empty()).unwrap_or("it was stopped");
         match (text(&task, "/Status/State"), code) {
             ("complete", _) => Ok(Ended::Output),
-            (_, Some(code)) if error.contains("non-zero exit") => Err(CliError::exit(code)),
+            (_, Some(code)) if text(&task, "/Status/Cause") == swarm_model::Cause::Exited.name() => {
+                Err(CliError::exit(code))
+            }
             (_, code) => Err(CliError::Coded {
                 message: format!("the command did not complete: {error}"),
                 code: code.and_then(|code| u8::try_from(code).ok()).unwrap_or(EXIT_NOT_RUN),

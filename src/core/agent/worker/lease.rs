@@ -5,7 +5,7 @@
 
 use super::{Command, Effects, Managed, Phase, Worker};
 use crate::model::TaskState;
-use crate::{Mono, TaskId, WallTime};
+use crate::{Cause, Mono, Reason, TaskId, WallTime};
 use std::time::Duration;
 
 impl Worker {
@@ -94,9 +94,10 @@ impl Managed {
         !self.task.paused && (self.lease_time().is_none() || is_leased)
     }
 
-    pub(super) fn lapse_reason(&self) -> String {
+    pub(super) fn lapse_reason(&self) -> Reason {
         let lease = self.lease_time().unwrap_or_default();
         let kind = crate::lease::kind(&self.task);
-        format!("{kind} lease expired: no contact with a manager for {lease:?}, so the task was stopped")
+        Cause::LeaseExpired
+            .with(format!("{kind} lease expired: no contact with a manager for {lease:?}, so the task was stopped"))
     }
 }

@@ -18,10 +18,13 @@ mod volumes;
 pub use drain::CONFIRM_TIMEOUT;
 
 use crate::model::{ContainerStatus, Health, PauseState, PortConfig, PullResult, Task, TaskState, TaskStatus};
-use crate::{Mono, TaskId, WallTime};
+use crate::{Cause, Mono, Reason, TaskId, WallTime};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
+
+/// Of a container whose real one is unknown.
+const LOST_EXIT_CODE: i32 = 255;
 
 /// What can happen.
 #[derive(Clone, Debug)]
@@ -56,7 +59,7 @@ pub enum Observation {
     /// Image, volumes, network and container are there. `health_checked`: it is running only when healthy.
     Prepared { container_id: String, health_checked: bool },
     /// It can't be made ready: the task is rejected.
-    NotPrepared(String),
+    NotPrepared(Reason),
     /// Its first process runs.
     Started { pid: u32, host_ports: Vec<PortConfig> },
     /// It can't be started: the task has failed. The exit code is that of a shell where its command is the reason:
@@ -74,6 +77,8 @@ pub enum Observation {
     NotAlive(String),
     /// The container's first process ended.
     Exited { code: i32, oom_killed: bool, error: String },
+    /// After a restart of the daemon, a task that was running has no container, as after a reboot.
+    Lost,
     /// Nothing of the task is left on this node.
     Cleaned,
     /// A container of this task was found running after a restart of the daemon.
@@ -306,11 +311,11 @@ impl Worker {
         if task.desired < TaskState::Running && task.spec.container.uses_volume_plugin() {
             return;
         }
-        let status = TaskStatus { err: String::new(), ..task.status.clone() };
+        let status = TaskStatus { err: String::new(), cause: Cause::Other, ..task.status.clone() };
         self.tasks.insert(id, Managed::new(task.clone(), status));
         if has_run(&task.status) {
             // A task runs once: what ran here and is not known any more is not run again.
-            let reason = "the node lost the task's container".to_owned();
+            let reason = Cause::ContainerLost.with("the node lost the task's container");
             self.report(wall, id, TaskState::Failed, "started", reason, out);
             out.commands.push(Command::Clean(id));
             return;
@@ -410,7 +415,8 @@ impl Worker {
             }
             Observation::NotStarted { reason, exit_code } => {
                 managed.status.container.get_or_insert_default().exit_code = exit_code;
-                self.end(wall, id, TaskState::Failed, "starting failed", reason, out);
+                let cause = if matches!(exit_code, Some(126 | 127)) { Cause::CannotExec } else { Cause::Other };
+                self.end(wall, id, TaskState::Failed, "starting failed", cause.with(reason), out);
             }
             Observation::Pulled(result) => self.pulled(wall, id, result, out),
             Observation::Hooked { failed } => self.hooked(now, wall, id, failed, out),
@@ -422,7 +428,13 @@ impl Worker {
             Observation::Endpoint { name, passes } => self.endpoint(wall, id, name, passes, out),
             Observation::Readiness { ready, words } => self.readiness(wall, id, ready, &words, out),
             Observation::NotAlive(words) => self.condemn(now, wall, id, format!("liveness probe failed: {words}"), out),
-            Observation::Exited { code, oom_killed, error } => self.exited(wall, id, code, oom_killed, error, out),
+            Observation::Exited { code, oom_killed, error } => {
+                self.exited(wall, id, code, oom_killed, error.into(), out)
+            }
+            Observation::Lost => {
+                let reason = Cause::ContainerLost.with("the container was lost while the daemon was not running");
+                self.exited(wall, id, LOST_EXIT_CODE, false, reason, out);
+            }
             Observation::Cleaned => {
                 if managed.dropped {
                     self.tasks.remove(&id);
@@ -438,7 +450,7 @@ impl Worker {
         }
     }
 
-    fn exited(&mut self, wall: WallTime, id: TaskId, code: i32, oom: bool, error: String, out: &mut Effects) {
+    fn exited(&mut self, wall: WallTime, id: TaskId, code: i32, oom: bool, error: Reason, out: &mut Effects) {
         let Some(managed) = self.tasks.get_mut(&id) else { return };
         let container = managed.status.container.get_or_insert_default();
         container.exit_code = Some(code);
@@ -447,32 +459,32 @@ impl Worker {
         let told = managed.dropped || managed.task.desired > TaskState::Running;
         let condemned = managed.condemned.take();
         let (state, words, reason) = if told {
-            (TaskState::Shutdown, "shutdown", String::new())
+            (TaskState::Shutdown, "shutdown", Reason::default())
         } else if managed.lapsed {
             (TaskState::Failed, "started", managed.lapse_reason())
         } else if let Some(reason) = condemned {
-            (TaskState::Failed, "started", reason)
-        } else if !error.is_empty() {
+            (TaskState::Failed, "started", Cause::Unhealthy.with(reason))
+        } else if !error.text.is_empty() {
             (TaskState::Failed, "started", error)
         } else if code == 0 {
-            (TaskState::Complete, "finished", String::new())
+            (TaskState::Complete, "finished", Reason::default())
         } else if oom {
             let reason = format!("task: out of memory: the container was killed at its limit (exit {code})");
-            (TaskState::Failed, "started", reason)
+            (TaskState::Failed, "started", Cause::OutOfMemory.with(reason))
         } else {
-            (TaskState::Failed, "started", format!("task: non-zero exit ({code})"))
+            (TaskState::Failed, "started", Cause::Exited.with(format!("task: non-zero exit ({code})")))
         };
         self.end(wall, id, state, words, reason, out);
     }
 
     /// The task has ended: what it held on the node is given back. Logs stay until it is removed.
-    fn end(&mut self, wall: WallTime, id: TaskId, state: TaskState, words: &str, reason: String, out: &mut Effects) {
+    fn end(&mut self, wall: WallTime, id: TaskId, state: TaskState, words: &str, reason: Reason, out: &mut Effects) {
         let Some(managed) = self.tasks.get_mut(&id) else { return };
         managed.phase = if managed.dropped { Phase::Cleaning } else { Phase::Ended };
         let told = managed.task.desired > TaskState::Running;
         let (state, words, reason) = match state {
             TaskState::Rejected | TaskState::Failed if told => {
-                (TaskState::Shutdown, "shut down before it was started", String::new())
+                (TaskState::Shutdown, "shut down before it was started", Reason::default())
             }
             state => (state, words, reason),
         };
@@ -526,7 +538,15 @@ impl Worker {
     }
 
     /// Records and reports a status, unless the task is not ours any more. States only rise.
-    fn report(&mut self, wall: WallTime, id: TaskId, state: TaskState, words: &str, reason: String, out: &mut Effects) {
+    fn report(
+        &mut self,
+        wall: WallTime,
+        id: TaskId,
+        state: TaskState,
+        words: &str,
+        reason: impl Into<Reason>,
+        out: &mut Effects,
+    ) {
         let Some(managed) = self.tasks.get_mut(&id) else { return };
         let status = &mut managed.status;
         if state < status.state {
@@ -541,7 +561,7 @@ impl Worker {
             status.pause = PauseState::Unpaused;
         }
         status.message = words.to_owned();
-        status.err = reason;
+        status.set_reason(reason.into());
         status.bound();
         if !managed.dropped {
             out.statuses.push((id, managed.status.clone()));

@@ -5,13 +5,11 @@
 
 use super::{Command, Effects, Managed, Phase, Worker};
 use crate::model::PauseState;
-use crate::{Mono, TaskId};
+use crate::{Cause, Mono, Reason, TaskId};
 use std::time::Duration;
 
 /// Between attempts, when the kernel could not freeze or thaw a container.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
-/// How the status of such a task begins.
-const FAILED: [&str; 2] = ["cannot unpause the task: ", "cannot pause the task: "];
 
 /// The state of [`Command::Freeze`] for one task.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -64,13 +62,14 @@ impl Worker {
         let Some(managed) = self.tasks.get_mut(&id).filter(|managed| managed.phase == Phase::Running) else { return };
         if let Some(error) = error {
             managed.freezing = Freezing::RetryAt(now + RETRY_INTERVAL);
-            managed.status.err = format!("{}{error}", FAILED[usize::from(frozen)]);
+            let verb = if frozen { "pause" } else { "unpause" };
+            managed.status.set_reason(Cause::Freezer.with(format!("cannot {verb} the task: {error}")));
             managed.status.bound();
             return managed.set_pause(PauseState::Changing, out);
         }
         managed.freezing = Freezing::Idle;
-        if FAILED.iter().any(|prefix| managed.status.err.starts_with(prefix)) {
-            managed.status.err.clear();
+        if managed.status.cause == Cause::Freezer {
+            managed.status.set_reason(Reason::default());
         }
         managed.set_pause(state_of(frozen), out);
     }

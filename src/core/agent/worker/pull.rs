@@ -33,7 +33,7 @@ impl Worker {
         };
         managed.status.pulled = Some(result);
         let (state, message, error) =
-            (managed.status.state, managed.status.message.clone(), managed.status.err.clone());
+            (managed.status.state, managed.status.message.clone(), managed.status.reason().unwrap_or_default());
         self.report(wall, id, state, &message, error, out);
     }
 }

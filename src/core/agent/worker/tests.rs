@@ -209,7 +209,7 @@ fn a_task_that_is_no_longer_assigned_is_stopped_and_cleaned_without_a_report() {
 
 #[test]
 fn a_task_dropped_while_it_is_prepared_is_cleaned_when_that_ends() {
-    for what in [prepared(), Observation::NotPrepared("no such image".to_owned())] {
+    for what in [prepared(), Observation::NotPrepared("no such image".into())] {
         let mut bench = Bench::new();
         bench.assign(&task(1, TaskState::Running));
         let out = bench.give(Input::Assigned { complete: true, tasks: vec![], removed: vec![] });
@@ -226,7 +226,7 @@ fn a_task_stopped_while_it_is_prepared_is_given_up_and_shut_down() {
     bench.assign(&task(1, TaskState::Running));
     let out = bench.assign(&task(1, TaskState::Shutdown));
     assert!(matches!(out.commands[..], [Command::GiveUp(TaskId(1))]), "{out:?}");
-    let out = bench.see(1, Observation::NotPrepared("given up".to_owned()));
+    let out = bench.see(1, Observation::NotPrepared("given up".into()));
     assert_eq!(states(&out), [TaskState::Shutdown]);
     assert_eq!(out.statuses[0].1.err, "", "nothing failed");
 }
@@ -246,7 +246,7 @@ fn a_task_stopped_while_it_is_started_is_stopped_when_it_runs() {
 fn a_task_that_cannot_be_prepared_is_rejected_with_the_reason() {
     let mut bench = Bench::new();
     bench.assign(&task(1, TaskState::Running));
-    let out = bench.see(1, Observation::NotPrepared("no such image: x".to_owned()));
+    let out = bench.see(1, Observation::NotPrepared("no such image: x".into()));
     assert_eq!(states(&out), [TaskState::Rejected]);
     assert_eq!(out.statuses[0].1.err, "no such image: x");
 }
@@ -573,7 +573,7 @@ fn a_task_found_running_that_is_to_stop_is_stopped_without_being_told_again() {
 fn long_words_are_cut() {
     let mut bench = Bench::new();
     bench.assign(&task(1, TaskState::Running));
-    let out = bench.see(1, Observation::NotPrepared("ä".repeat(10_000)));
+    let out = bench.see(1, Observation::NotPrepared("ä".repeat(10_000).into()));
     assert_eq!(out.statuses[0].1.err.len(), TaskStatus::TEXT_BYTES_MAX);
 }
 
@@ -680,7 +680,7 @@ fn an_image_is_pulled_once_per_request_and_only_the_newest_result_is_reported() 
         };
         Arc::new(Task { pull: Some(Arc::new(pull)), ..Task::clone(&task(1, TaskState::Running)) })
     };
-    let result = |request| PullResult { request, error: String::new() };
+    let result = |request| PullResult { request, error: String::new(), cause: Default::default() };
     let mut bench = Bench::new();
     bench.run(1);
     let out = bench.assign(&asking(8));

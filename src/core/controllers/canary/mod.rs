@@ -8,9 +8,9 @@ mod verdict;
 pub use verdict::{Outcomes, REQUESTS_MIN, Sample};
 
 use crate::controller::{Controller, Effects, Input, Now, OpId};
-use crate::model::{CanaryAnalysis, NodeState, ROLLED_BACK_BY_ANALYSIS, Service, UpdateState, UpdateStatus};
+use crate::model::{CanaryAnalysis, NodeState, Service, UpdateState, UpdateStatus};
 use crate::store::{Change, ObjectRef, Precondition, Txn, View};
-use crate::{Mono, NodeId, ServiceId};
+use crate::{Cause, Mono, NodeId, ServiceId};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use verdict::{Verdict, judge};
@@ -122,29 +122,34 @@ impl Step {
             Verdict::Bad => {
                 let lacking = service.previous_spec.as_ref().map(|previous| view.missing(&previous.task));
                 if matches!(lacking, Some(None)) {
-                    let message = format!("{ROLLED_BACK_BY_ANALYSIS}: {figures}");
+                    let reason =
+                        Cause::CanaryRejected.with(format!("update rolled back by the canary analysis: {figures}"));
                     let (service, failed_version) = (service.id, service.spec_version);
-                    return Some(Change::ServiceRollback { service, failed_version, message });
+                    return Some(Change::ServiceRollback { service, failed_version, reason });
                 }
                 status.state = UpdateState::Paused;
                 status.message =
                     format!("update paused by the canary analysis, since it cannot be rolled back: {figures}");
+                status.verdict = Some(Cause::CanaryRejected.with(&status.message));
             }
             Verdict::Good if is_over && status.canary_step as usize + 1 >= self.analysis.steps.len() => {
                 status.promote();
-                status.canary_note = format!("{PROMOTED}: {figures}");
+                status.canary_note = format!("promoted by the canary analysis: {figures}");
+                status.verdict = Some(Cause::CanaryPromoted.with(&status.canary_note));
             }
             Verdict::Good if is_over => {
                 status.canary_step += 1;
                 status.canary_note = figures;
+                status.verdict = None;
             }
             Verdict::Open if now >= self.next_note => {
                 self.next_note = now + self.analysis.interval;
-                status.canary_note = format!("{NO_VERDICT}: {figures}");
+                status.canary_note = format!("no verdict yet: {figures}");
                 let is_starved = self.sum.canary.requests < REQUESTS_MIN && self.sum.stable.requests > 0;
                 if is_starved && service.spec.endpoint.routes.iter().any(|route| route.options.sticky.is_some()) {
                     status.canary_note += "; sticky sessions keep returning clients on the old version";
                 }
+                status.verdict = Some(Cause::CanaryUndecided.with(&status.canary_note));
             }
             Verdict::Good | Verdict::Open => return None,
         }
@@ -152,7 +157,3 @@ impl Step {
             .then_some(Change::ServiceUpdateStatus { service: service.id, status })
     }
 }
-
-/// Starts of [`UpdateStatus::canary_note`].
-pub const PROMOTED: &str = "promoted by the canary analysis";
-pub const NO_VERDICT: &str = "no verdict yet";

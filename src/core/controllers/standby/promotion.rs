@@ -133,6 +133,7 @@ pub fn with_host_off(view: &View, group: &Group, now: WallTime) -> Result<Txn, R
             timestamp: now,
             message: "orphaned".to_owned(),
             err: "a user has confirmed that its node is off".to_owned(),
+            cause: crate::Cause::NodeDown,
             ..task.status.clone()
         };
         Change::TaskStatus { task: task.id, status }

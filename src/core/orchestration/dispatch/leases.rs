@@ -100,6 +100,7 @@ impl Dispatch {
                 timestamp: wall,
                 message: "orphaned".to_owned(),
                 err: format!("its node is unreachable and its {} lease has expired", crate::lease::kind(task)),
+                cause: crate::Cause::LeaseExpired,
                 ..task.status.clone()
             };
             changes.push(Change::TaskStatus { task: task.id, status });

@@ -715,7 +715,7 @@ impl Dispatch {
         waiting
             .map(|task| {
                 let mut status = task.status.clone();
-                status.err = "the node is down".to_owned();
+                status.set_reason(crate::Cause::NodeDown.with("the node is down"));
                 Change::TaskStatus { task: task.id, status }
             })
             .collect()

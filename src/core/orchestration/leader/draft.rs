@@ -88,7 +88,9 @@ pub(super) fn bytes(change: &Change) -> usize {
         Change::Create(_) | Change::Replace(_) | Change::SecretSpec { .. } | Change::ConfigSpec { .. } => TXN_BYTES_MAX,
         Change::TaskStatus { status, .. } => status_bytes(status),
         Change::TaskAssigned { message, reason, resources, .. } => {
-            message.len() + reason.len() + resources.iter().map(|(kind, names)| unit_bytes(kind, names)).sum::<usize>()
+            message.len()
+                + reason.text.len()
+                + resources.iter().map(|(kind, names)| unit_bytes(kind, names)).sum::<usize>()
         }
         Change::TaskAllocated { attachments, reason, .. }
         | Change::AttachmentAllocated { addresses: attachments, reason, .. } => {
@@ -101,7 +103,7 @@ pub(super) fn bytes(change: &Change) -> usize {
         }
         Change::ServiceUpdateStatus { status, .. } => status.message.len(),
         Change::ServiceRuns { runs, .. } => serde_json::to_vec(runs).map_or(TXN_BYTES_MAX, |runs| runs.len()),
-        Change::ServiceRollback { message, .. } => message.len(),
+        Change::ServiceRollback { reason, .. } => reason.text.len(),
         Change::NetworkAllocated { allocation, reason, .. } => {
             reason.len() + allocation.as_ref().map_or(0, |given| given.further.len() * 2 * ENTRY_BYTES)
         }

@@ -117,7 +117,7 @@ impl Oversize {
                 task,
                 node: None,
                 message: view.task(task).map(|task| task.status.message.clone()).unwrap_or_default(),
-                reason: format!("its node assignment is {words}"),
+                reason: format!("its node assignment is {words}").into(),
                 resources: BTreeMap::new(),
                 reserved: None,
             }]),

@@ -6,7 +6,7 @@
 use super::{Plan, sidecars};
 use crate::model::{ImagePull, Node, NodeState, PullPolicy, Service, Task, TaskState};
 use crate::store::{Change, View};
-use crate::{group, spec, volume};
+use crate::{Reason, group, spec, volume};
 use std::sync::Arc;
 
 /// Slots beyond the next batch whose nodes pull already. Enough to hide a pull behind the slots before it, and few
@@ -19,7 +19,7 @@ pub(super) enum Pull {
     NotNeeded,
     Pending,
     Done,
-    Failed(String),
+    Failed(Reason),
 }
 
 /// Why the update must leave `old` alone for now, though other slots may go on.
@@ -92,7 +92,7 @@ pub(super) fn pull(view: &View, service: &Service, old: &Task, plan: &mut Plan) 
         Some(result) => {
             let image = init_images.iter().fold(new.container.image.clone(), |all, init| format!("{all} or {init}"));
             let name = node.display_name();
-            return Pull::Failed(format!("cannot pull {image} on node {name}: {}", result.error));
+            return Pull::Failed(result.cause.with(format!("cannot pull {image} on node {name}: {}", result.error)));
         }
         None => {}
     }

@@ -142,7 +142,7 @@ fn missing_image(view: &View, service: &Service, main: &Task) -> Option<String> 
         let is_needed = is_open(view, sidecar) || sidecar.spec_written.index >= service.spec_written.index;
         // The sidecar's own update asks for the pull.
         match preflight::pull(view, sidecar, task, &mut Plan::default()) {
-            Pull::Failed(error) => is_needed.then_some(error),
+            Pull::Failed(error) => is_needed.then_some(error.text),
             Pull::Pending if is_open(view, sidecar) => Some(format!("pulling the image of {}", sidecar.spec.name)),
             Pull::Pending | Pull::Done | Pull::NotNeeded => None,
         }

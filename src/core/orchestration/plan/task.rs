@@ -101,7 +101,13 @@ pub(super) fn desire(task: &Task, desired: TaskState) -> Change {
 
 /// A status written by the leader, for a task no node has or whose node is gone.
 pub(super) fn end(task: &Task, state: TaskState, message: &str, err: &str, now: WallTime) -> Change {
-    let status =
-        TaskStatus { state, timestamp: now, message: message.to_owned(), err: err.to_owned(), ..task.status.clone() };
+    let status = TaskStatus {
+        state,
+        timestamp: now,
+        message: message.to_owned(),
+        err: err.to_owned(),
+        cause: crate::Cause::Other,
+        ..task.status.clone()
+    };
     Change::TaskStatus { task: task.id, status }
 }

@@ -12,12 +12,10 @@ use super::slots::{Slot, SlotKey};
 use super::task::{create, desire, fresh};
 use super::version::{is_current, same_container};
 use super::{Plan, canary, moves};
-use crate::WallTime;
-use crate::canary::PROMOTED;
 use crate::dependency::release;
-use crate::model::ROLLED_BACK_BY_ANALYSIS;
 use crate::model::*;
 use crate::store::{Change, View};
+use crate::{Cause, Reason, WallTime};
 use rand::RngCore;
 use std::sync::Arc;
 use std::time::Duration;
@@ -128,7 +126,8 @@ impl Failures {
                 (FailureAction::Rollback, false, Some(None)) => {
                     let message = format!("update rolled back due to failure or early termination of task {}", task.id);
                     let failed_version = service.spec_version;
-                    self.rollback = Some(Change::ServiceRollback { service: service.id, failed_version, message });
+                    let reason = task.status.cause.with(message);
+                    self.rollback = Some(Change::ServiceRollback { service: service.id, failed_version, reason });
                 }
                 (action @ (FailureAction::Pause | FailureAction::Rollback), rolling_back, lacking) => {
                     let what = if rolling_back { "rollback" } else { "update" };
@@ -138,6 +137,7 @@ impl Failures {
                     if let Some(lacking) = lacking {
                         status.message += &format!("; cannot roll back: {lacking} no longer exists");
                     }
+                    status.verdict = Some(task.status.cause.with(&status.message));
                 }
             }
         }
@@ -347,7 +347,7 @@ pub fn roll_back_overdue(view: &View, service: &Service) -> Option<Change> {
         task.status.is_overdue().then(|| task.status.err.clone()).or_else(|| sidecars::failed_beside(view, task))
     };
     let (task, error) = tasks.find_map(|task| Some((task.id, error(task)?)))?;
-    Some(halt(view, service, status.clone(), &format!("task {task}: {error}")))
+    Some(halt(view, service, status.clone(), &Cause::NotReady.with(format!("task {task}: {error}"))))
 }
 
 /// Nobody can tell how the tasks of a global service are there.
@@ -408,17 +408,18 @@ fn begin(status: Option<&UpdateStatus>, service: &Service, dirty: u64, now: Wall
 }
 
 /// Ends an update that cannot succeed. Going on would only stop tasks that work, so `continue` pauses too.
-fn halt(view: &View, service: &Service, status: UpdateStatus, error: &str) -> Change {
+fn halt(view: &View, service: &Service, status: UpdateStatus, error: &Reason) -> Change {
     let can_go_back = service.previous_spec.as_ref().is_some_and(|previous| view.missing(&previous.task).is_none());
     let (state, what) = match is_rollback(service) {
         true => (UpdateState::RollbackPaused, "rollback"),
         false if config(service).failure_action == FailureAction::Rollback && can_go_back => {
-            let (failed_version, message) = (service.spec_version, format!("update rolled back: {error}"));
-            return Change::ServiceRollback { service: service.id, failed_version, message };
+            let reason = error.cause.with(format!("update rolled back: {error}"));
+            return Change::ServiceRollback { service: service.id, failed_version: service.spec_version, reason };
         }
         false => (UpdateState::Paused, "update"),
     };
-    let status = UpdateStatus { state, message: format!("{what} paused: {error}"), ..status };
+    let message = format!("{what} paused: {error}");
+    let status = UpdateStatus { state, verdict: Some(error.cause.with(&message)), message, ..status };
     Change::ServiceUpdateStatus { service: service.id, status }
 }
 
@@ -432,7 +433,7 @@ fn advance<R: RngCore>(
     now: WallTime,
     rng: &mut R,
     plan: &mut Plan,
-) -> Result<(), String> {
+) -> Result<(), Reason> {
     let config = config(service);
     let busy = progress.iter().filter(|slot| slot.is_busy(&config, now, plan)).count() as u64;
     let budget = match config.parallelism {
@@ -515,8 +516,8 @@ fn complete(
         true => (UpdateState::RollbackCompleted, "rollback completed"),
         false => (UpdateState::Completed, "update completed"),
     };
-    let is_verdict = |text: &&str| text.starts_with(ROLLED_BACK_BY_ANALYSIS) || text.starts_with(PROMOTED);
-    let verdict = [status.message.as_str(), status.canary_note.as_str()].into_iter().find(is_verdict);
+    let is_of_analysis = |verdict: &&Reason| matches!(verdict.cause, Cause::CanaryPromoted | Cause::CanaryRejected);
+    let verdict = status.verdict.as_ref().filter(is_of_analysis).map(|verdict| verdict.text.as_str());
     let message = [message].into_iter().chain(verdict).chain(behind.as_deref()).collect::<Vec<_>>().join("; ");
     let status = UpdateStatus { state, message, completed: Some(now), ..status };
     plan.add(vec![Change::ServiceUpdateStatus { service: service.id, status }]);

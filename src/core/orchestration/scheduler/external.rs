@@ -9,22 +9,18 @@ use super::tally::Tally;
 use super::volumes::{Binding, NewHomes};
 use crate::model::{Proposal, Task};
 use crate::store::{Change, View};
-use crate::{NodeId, WallTime, pod, volume};
+use crate::{NodeId, pod, volume};
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
-
-/// Between the reason of a waiting task and why its group was refused.
-pub const REFUSED: &str = "; its last binding was refused: ";
 
 fn waiting_for(task: &Task) -> String {
     format!("waiting for scheduler {}", task.spec.placement.scheduler)
 }
 
 /// The reason for a task without a proposal. One that tells of a refusal stays.
-pub(super) fn wait(task: &Task, now: WallTime) -> Option<Change> {
-    let reason = waiting_for(task);
-    if task.status.err.contains(&reason) { None } else { explained(task, reason, now) }
+pub(super) fn wait(task: &Task) -> Option<Change> {
+    if task.status.err.is_empty() { explained(task, waiting_for(task).into()) } else { None }
 }
 
 /// The verdict on the tasks of one group. They must be written in one transaction.
@@ -41,10 +37,17 @@ pub(super) fn judge(view: &View, nodes: &mut NodeTable, homes: &mut NewHomes, gr
         }
         Err(why) => {
             let refuse = |task: &&Arc<Task>| {
-                let mut reason = format!("{}{REFUSED}{why}", waiting_for(task));
+                let mut reason = format!("{}; its last binding was refused: {why}", waiting_for(task));
                 crate::model::TaskStatus::cut(&mut reason);
                 let (message, resources) = (task.status.message.clone(), BTreeMap::new());
-                Change::TaskAssigned { task: task.id, node: None, message, reason, resources, reserved: None }
+                Change::TaskAssigned {
+                    task: task.id,
+                    node: None,
+                    message,
+                    reason: reason.into(),
+                    resources,
+                    reserved: None,
+                }
             };
             group.iter().map(refuse).collect()
         }
@@ -77,11 +80,11 @@ fn check(
         let info = match filled.entry(node) {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(new) => {
-                new.insert(nodes.get(node).cloned().ok_or_else(|| refused(why_none(nodes, &demand)))?)
+                new.insert(nodes.get(node).cloned().ok_or_else(|| refused(why_none(nodes, &demand).text))?)
             }
         };
         if !filter::accepts(&demand, info) {
-            return Err(refused(Tally::of([&*info].into_iter(), &demand).words(&demand)));
+            return Err(refused(Tally::of([&*info].into_iter(), &demand).words(&demand).text));
         }
         bound.assigned_resources = info.units_for(bound.reservations());
         info.hold(&bound);

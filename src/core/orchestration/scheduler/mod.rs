@@ -29,7 +29,6 @@ mod volumes;
 
 pub use board::Board;
 pub use demand::{Demand, spread_path};
-pub use external::REFUSED;
 pub use filter::takes_tasks;
 pub use nodes::NodeInfo;
 pub use place::{place, takes};

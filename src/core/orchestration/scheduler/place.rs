@@ -9,12 +9,12 @@ use super::resume::Resume;
 use super::spread::{Found, Tree};
 use super::stuck::Stuck;
 use super::table::NodeTable;
-use super::tally::{NO_NODE, Tally};
+use super::tally::Tally;
 use super::volumes::{Binding, NewHomes, is_new, with_sharers_constraints};
 use super::{external, filter};
 use crate::model::{Task, TaskOrigin, TaskStatus};
 use crate::store::{Change, View};
-use crate::{NodeId, WallTime, pod, volume};
+use crate::{Cause, NodeId, Reason, WallTime, pod, volume};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -50,7 +50,7 @@ pub fn place(
     while is_whole && let Some(first) = waiting.next() {
         if changes.len() < limit && !first.spec.placement.scheduler.is_empty() && first.node.is_none() {
             match first.proposal.map(|proposal| proposal.group) {
-                None => changes.extend(external::wait(first, now)),
+                None => changes.extend(external::wait(first)),
                 Some(group) if judged.insert(group) => {
                     let tasks = all.values().filter(|task| task.proposal.is_some_and(|it| it.group == group));
                     changes.extend(external::judge(view, nodes, &mut homes, &tasks.collect::<Vec<_>>()));
@@ -70,7 +70,7 @@ pub fn place(
                     let run = Run::of(view, nodes, stuck, &task, binpack, now);
                     Run { context, ..run }.place(nodes, stuck, resume, &task, room.as_mut())
                 }
-                Err(reason) => explained(first, reason, now),
+                Err(reason) => explained(first, Cause::Volume.with(reason)),
             };
             if let Some(Change::TaskAssigned { node: Some(node), .. }) = &change {
                 homes.note_pod(view, &claims, &members, *node);
@@ -167,7 +167,7 @@ struct Run<'a> {
     tree: Option<Tree>,
     tried_avoided: bool,
     /// Why nothing is left; stays so.
-    reason: Option<String>,
+    reason: Option<Reason>,
     /// No room can be made either.
     is_hopeless: bool,
     /// Put before the reason of a task that waits.
@@ -224,8 +224,13 @@ impl<'a> Run<'a> {
                 Some(assigned(&task, found.node))
             }
             Err(reason) => {
-                let reason = room.and_then(|room| self.make_room(nodes, task, room)).unwrap_or(reason);
-                explained(task, format!("{}{reason}", self.context), self.now)
+                let preempting = room.and_then(|room| self.make_room(nodes, task, room));
+                let has_amounts = preempting.is_none();
+                let mut reason = preempting.map_or(reason, |text| Cause::Resources.with(text));
+                if !self.context.is_empty() {
+                    reason = Cause::Volume.with(format!("{}{reason}", self.context));
+                }
+                explained(task, reason).filter(|change| !has_amounts || !is_told_again_soon(task, change, self.now))
             }
         }
     }
@@ -258,8 +263,8 @@ impl<'a> Run<'a> {
         stuck: &mut Stuck,
         resume: &mut Resume,
         task: &Arc<Task>,
-    ) -> Result<Found, String> {
-        let demand = self.demand.as_ref().map_err(Clone::clone)?;
+    ) -> Result<Found, Reason> {
+        let demand = self.demand.as_ref().map_err(|text| Cause::Constraints.with(text))?;
         if let Some(id) = demand.task.node {
             let fits = nodes.get(id).is_some_and(|info| filter::accepts(demand, info));
             return if fits { Ok(Found::bound(id)) } else { Err(why_none(nodes, demand)) };
@@ -289,7 +294,7 @@ pub(super) fn assigned(task: &Task, node: NodeId) -> Change {
         task: task.id,
         node: Some(node),
         message: ASSIGNED_MESSAGE.to_owned(),
-        reason: String::new(),
+        reason: Reason::default(),
         resources: task.assigned_resources.clone(),
         reserved: task.reserved.clone(),
     }
@@ -306,41 +311,40 @@ pub(super) fn with_units(nodes: &NodeTable, node: NodeId, task: &Arc<Task>) -> A
 }
 
 /// The change that tells why a task waits; `None` when it says so already.
-pub(super) fn explained(task: &Task, reason: String, now: WallTime) -> Option<Change> {
-    let mut reason = match task.preempted_by.as_str() {
-        "" => reason,
-        by => format!("preempted by {by}; {reason}"),
-    };
+pub(super) fn explained(task: &Task, mut reason: Reason) -> Option<Change> {
+    if !task.preempted_by.is_empty() {
+        reason.text = format!("preempted by {}; {reason}", task.preempted_by);
+    }
     // It names what the user wrote, which may be of any length.
-    TaskStatus::cut(&mut reason);
-    let told = Change::TaskAssigned {
+    TaskStatus::cut(&mut reason.text);
+    (reason.text != task.status.err).then(|| Change::TaskAssigned {
         task: task.id,
         node: None,
         message: task.status.message.clone(),
-        reason: reason.clone(),
+        reason,
         resources: BTreeMap::new(),
         reserved: None,
-    };
-    (reason != task.status.err && !is_told_again_soon(task, &reason, now)).then_some(told)
+    })
 }
 
 /// The task says the same but for amounts, and does so since lately. Each task that ends changes what is free: it would
 /// be a write for every task that waits.
-fn is_told_again_soon(task: &Task, reason: &str, now: WallTime) -> bool {
+fn is_told_again_soon(task: &Task, change: &Change, now: WallTime) -> bool {
+    let Change::TaskAssigned { reason, .. } = change else { return false };
     let written = task.meta.updated.wall;
     let lately = now.since(written) < AMOUNTS_EVERY && written.since(now) <= AMOUNTS_EVERY;
     let words =
         |text: &str| -> String { text.replace(" and less", "").chars().filter(|c| c.is_alphabetic()).collect() };
-    lately && reason.contains(NO_NODE) && words(reason) == words(&task.status.err)
+    lately && words(&reason.text) == words(&task.status.err)
 }
 
 /// Why no node takes a task, in words: what each filter left out, each node counted under the first.
-pub(super) fn why_none(nodes: &NodeTable, demand: &Demand) -> String {
+pub(super) fn why_none(nodes: &NodeTable, demand: &Demand) -> Reason {
     let words = match demand.task.node {
         Some(bound) => Tally::of(nodes.get(bound).into_iter(), demand).words(demand),
         None => Tally::of(nodes.all(), demand).words(demand),
     };
-    match demand.task.network_of {
+    words.reworded(|words| match demand.task.network_of {
         Some(_) => {
             format!(
                 "{words}; it must run on the node of {}, whose network namespace it shares",
@@ -349,5 +353,5 @@ pub(super) fn why_none(nodes: &NodeTable, demand: &Demand) -> String {
         }
         None if demand.task.reserved.is_some() => format!("{words}; the amounts include its sidecars"),
         None => words,
-    }
+    })
 }

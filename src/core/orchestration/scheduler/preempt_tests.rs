@@ -162,7 +162,7 @@ fn room_that_is_being_made_is_waited_for_and_kept() {
     assert_eq!(evictions, []);
     let told = changes.iter().any(|change| match change {
         Change::TaskAssigned { task, node: None, reason, .. } => {
-            *task == waiting && reason.starts_with("waiting for preempted tasks to stop on")
+            *task == waiting && reason.text.starts_with("waiting for preempted tasks to stop on")
         }
         _ => false,
     });

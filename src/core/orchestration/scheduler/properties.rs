@@ -138,7 +138,7 @@ fn want(spec: &mut TaskSpec, task: &mut Task, wants: &Wants) {
 fn placed(view: &View, board: &mut Board) -> Vec<(TaskId, Result<NodeId, String>)> {
     let changes = place(view, board, NOW, usize::MAX, &mut Vec::new());
     let outcome = |change| match change {
-        Change::TaskAssigned { task, node, reason, .. } => (task, node.ok_or(reason)),
+        Change::TaskAssigned { task, node, reason, .. } => (task, node.ok_or(reason.text)),
         other => panic!("the scheduler does not write {other:?}"),
     };
     changes.into_iter().map(outcome).collect()

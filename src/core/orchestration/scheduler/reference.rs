@@ -35,7 +35,7 @@ pub fn place_one(view: &View, board: &Board, task: &Task, now: WallTime) -> Resu
     let candidates = board.nodes.all().filter(|info| task.node.is_none_or(|bound| bound == info.id()));
     let fitting = candidates.filter(|info| filter::accepts(&demand, info));
     let best = fitting.min_by_key(|info| rank(view, board, &demand, info, now));
-    best.map(NodeInfo::id).ok_or_else(|| why_none(&board.nodes, &demand))
+    best.map(NodeInfo::id).ok_or_else(|| why_none(&board.nodes, &demand).text)
 }
 
 /// Order of preference, smallest first: few recent failures, an even spread over the wanted labels, the score.

@@ -8,8 +8,8 @@ use super::demand::Demand;
 use super::place::is_alike;
 use super::table::{Mark, NodeTable};
 use super::tally::Tally;
-use crate::ServiceId;
 use crate::model::Task;
+use crate::{Reason, ServiceId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -29,7 +29,7 @@ struct Kind {
     /// One of them.
     task: Arc<Task>,
     tally: Tally,
-    reason: String,
+    reason: Reason,
     /// Where the nodes were when they were counted.
     mark: Mark,
     #[cfg(test)]
@@ -45,7 +45,7 @@ pub(super) struct Stuck {
 
 impl Stuck {
     /// Why no node takes tasks like `task`, as the nodes are now; `None` when one may, or nothing is known.
-    pub fn reason(&mut self, nodes: &mut NodeTable, task: &Task, demand: &Demand) -> Option<String> {
+    pub fn reason(&mut self, nodes: &mut NodeTable, task: &Task, demand: &Demand) -> Option<Reason> {
         let kind = self.kinds.get_mut(&key(task))?;
         if is_alike(&kind.task, task) && kind.follow(nodes, demand) {
             self.asked.insert(key(task));
@@ -56,7 +56,7 @@ impl Stuck {
     }
 
     /// No node takes tasks like `task`; says why.
-    pub fn remember(&mut self, nodes: &mut NodeTable, task: &Arc<Task>, demand: &Demand) -> String {
+    pub fn remember(&mut self, nodes: &mut NodeTable, task: &Arc<Task>, demand: &Demand) -> Reason {
         let tally = Tally::of(nodes.all(), demand);
         let reason = tally.words(demand);
         if self.kinds.len() < KINDS_MAX || self.kinds.contains_key(&key(task)) {

@@ -5,10 +5,8 @@
 use super::demand::Demand;
 use super::filter::{Blame, Cause, blame};
 use super::nodes::NodeInfo;
+use crate::Reason;
 use std::collections::BTreeMap;
-
-/// Begins the words of a task that fits on no node.
-pub(super) const NO_NODE: &str = "no node fits: ";
 
 /// Amounts that are told of what nodes have free: the largest.
 pub(super) const FREES_TOLD_MAX: usize = 5;
@@ -102,13 +100,24 @@ impl Tally {
     }
 
     /// In words, in the order the filters are asked.
-    pub fn words(&self, demand: &Demand) -> String {
+    pub fn words(&self, demand: &Demand) -> Reason {
         let mut reasons: Vec<String> =
             self.causes.iter().map(|(cause, left_out)| cause.words(demand, left_out)).collect();
         if self.nodes == 0 {
             let what = if demand.task.node.is_some() { "its node was removed" } else { "the cluster has no nodes" };
             reasons.push(what.to_owned());
         }
-        format!("{NO_NODE}{}", reasons.join(", "))
+        self.cause().with(format!("no node fits: {}", reasons.join(", ")))
+    }
+
+    /// That of the nodes which are closest to taking the task: one that lacks resources has passed the constraints.
+    fn cause(&self) -> crate::Cause {
+        let of_filter = |cause: &Cause| match cause {
+            Cause::TaskLimit | Cause::Lack(_) => crate::Cause::Resources,
+            Cause::HostPort(_) => crate::Cause::Ports,
+            Cause::Platform | Cause::Offer(..) | Cause::Constraint(_) | Cause::MaxReplicas => crate::Cause::Constraints,
+            Cause::Ready(_) => crate::Cause::NoNode,
+        };
+        self.causes.keys().map(of_filter).min().unwrap_or(crate::Cause::NoNode)
     }
 }

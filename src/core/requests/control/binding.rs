@@ -4,7 +4,7 @@ use super::{Refusal, txn};
 use crate::model::{Proposal, Task, TaskState};
 use crate::spec::invalid;
 use crate::store::{Change, Object, ObjectRef, Precondition, Txn, View};
-use crate::{NodeId, TaskId, WallTime, scheduler};
+use crate::{NodeId, TaskId, WallTime};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -57,6 +57,7 @@ pub fn binding_verdict(view: &View, bindings: &BTreeMap<TaskId, NodeId>, group: 
     if tasks().next().is_some() && tasks().all(|task| task.node.as_ref() == bindings.get(&task.id)) {
         return Some(Ok(()));
     }
-    let why = tasks().find_map(|task| Some(task.status.err.split_once(scheduler::REFUSED)?.1));
-    Some(Err(why.unwrap_or("a task of the group no longer waits").to_owned()))
+    let refused = tasks().find(|task| task.is_wanted() && task.node.is_none());
+    let why = refused.and_then(|task| task.status.reason());
+    Some(Err(why.map_or_else(|| "a task of the group no longer waits".to_owned(), |reason| reason.text)))
 }

@@ -1,8 +1,8 @@
 //! Recognises restart loops from the ended tasks that the store keeps for each slot.
 
-use crate::WallTime;
 use crate::model::{Service, Task, TaskState};
 use crate::store::View;
+use crate::{Cause, WallTime};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -39,7 +39,7 @@ fn is_crash(task: &Task) -> bool {
     match task.status.state {
         TaskState::Complete => task.job_iteration.is_none() && !is_recycled(task),
         TaskState::Rejected => true,
-        TaskState::Failed => !task.status.err.contains("container was lost") && !task.status.err.contains("node lost"),
+        TaskState::Failed => task.status.cause != Cause::ContainerLost,
         _ => false,
     }
 }

@@ -2,13 +2,13 @@
 
 use super::restarts::{self, FAST_PERIOD, RestartLoop};
 use super::{Findings, Kind, Problem, down_node, is_serving, replicas};
-use crate::WallTime;
 use crate::control::conflict_warning;
 use crate::dependency::release;
 use crate::model::*;
 use crate::plan::{ended_slots, held_back, is_current, service_reason, serving, waiting_reason};
 use crate::store::View;
 use crate::units::rough_duration;
+use crate::{Cause, WallTime};
 use std::time::Duration;
 
 /// Distinct reasons shown for one service.
@@ -376,12 +376,6 @@ pub fn permanent_failure(view: &View, service: &Service) -> Option<String> {
     }
     let last =
         failed().max_by_key(|task| task.ended_index).filter(|task| task.ended_index > service.spec_written.index)?;
-    let cannot_start = last.status.message == "starting failed"
-        && last.status.container.as_ref().is_some_and(|it| matches!(it.exit_code, Some(126 | 127)));
-    // Registries also refuse what does not exist. One that cannot be reached may come back.
-    let error = &last.status.err;
-    let is_refused = error.contains("registry ") && error.contains(" refused ") && !error.contains("cannot be reached");
-    let has_no_image =
-        last.status.state == TaskState::Rejected && (is_refused || error.contains("no such image in registry"));
-    (up == 0 && (cannot_start || has_no_image)).then(|| error.clone())
+    let is_hopeless = matches!(last.status.cause, Cause::CannotExec | Cause::ImageRefused | Cause::ImageMissing);
+    (up == 0 && is_hopeless).then(|| last.status.err.clone())
 }

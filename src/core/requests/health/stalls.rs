@@ -6,7 +6,7 @@ use super::{Findings, Kind, Problem, of_service, see_tasks};
 use crate::dependency::release;
 use crate::model::*;
 use crate::store::View;
-use crate::{WallTime, canary, maintenance};
+use crate::{Cause, WallTime, maintenance};
 use std::time::Duration;
 
 /// Without a step forward, beyond the waits that the user has configured.
@@ -72,7 +72,8 @@ pub(super) fn examine(view: &View, now: WallTime, found: &mut Findings) {
 }
 
 fn analysis(view: &View, service: &Service) -> Option<(Duration, Problem)> {
-    let status = service.update_status.as_ref().filter(|it| it.canary_note.starts_with(canary::NO_VERDICT))?;
+    let status = service.update_status.as_ref()?;
+    let verdict = status.verdict.as_ref().filter(|verdict| verdict.cause == Cause::CanaryUndecided)?;
     let (analysis, name) =
         (service.canary_analysis().filter(|_| !service.removing && service.stopped.is_none())?, &service.spec.name);
     let remedy = advise!(
@@ -80,7 +81,7 @@ fn analysis(view: &View, service: &Service) -> Option<(Duration, Problem)> {
         Advice::service_promote(name),
         Advice::service_rollback(name)
     );
-    let message = format!("the canary analysis has {}", status.canary_note);
+    let message = format!("the canary analysis has {verdict}");
     let problem = of_service(view, service, "canary", status.canary_since.unwrap_or(status.started), message, remedy);
     Some((analysis.interval * (status.canary_step + 1) + VERDICT_TIME, problem))
 }

@@ -2,11 +2,11 @@
 //! [`waiting_reason`](crate::plan::waiting_reason) gives the full text.
 
 use super::down_node;
-use crate::WallTime;
 use crate::dependency::gate;
 use crate::dispatch::conditions::has_dead_ports;
 use crate::model::{Service, Task, TaskState};
 use crate::store::View;
+use crate::{Cause, WallTime};
 use std::collections::BTreeMap;
 
 /// Every reason that [`waiting_tasks`] can return.
@@ -30,19 +30,6 @@ pub const WAITING_REASONS: [&str; 17] = [
     "exited",
 ];
 
-/// The scheduler stores only its message, which may list several causes. The first match counts: a node that lacks
-/// resources has passed the constraints, so it is closest to taking the task.
-const SCHEDULER_MESSAGES: [(&str, &str); 8] = [
-    ("their task limit", "resources"),
-    ("waiting for preempted", "resources"),
-    ("have host port", "ports"),
-    (" lack ", "resources"),
-    ("reached max replicas", "constraints"),
-    ("do not match", "constraints"),
-    ("different platform", "constraints"),
-    ("no node fits", "no_node"),
-];
-
 /// The number of wanted tasks that are not up, by reason.
 pub fn waiting_tasks(view: &View, service: &Service, now: WallTime) -> BTreeMap<&'static str, u64> {
     let is_gated = gate(view, service).is_err();
@@ -56,16 +43,19 @@ pub fn waiting_tasks(view: &View, service: &Service, now: WallTime) -> BTreeMap<
 }
 
 fn reason(view: &View, task: &Task, is_gated: bool, now: WallTime) -> Option<&'static str> {
-    let message = task.status.err.as_str();
     Some(match task.status.state {
         state if state.is_terminal() && task.job_iteration.is_some() => return None,
         _ if down_node(view, task).is_some() => "node_down",
         TaskState::New if is_gated || !task.spec.network_of.is_empty() => "dependency",
         TaskState::New => "allocation",
-        TaskState::Pending if message.starts_with("volume ") || message.contains("waiting for volume ") => "volume",
-        TaskState::Pending => {
-            SCHEDULER_MESSAGES.iter().find(|(text, _)| message.contains(text)).map_or("scheduling", |found| found.1)
-        }
+        TaskState::Pending => match task.status.cause {
+            Cause::Volume => "volume",
+            Cause::Resources => "resources",
+            Cause::Ports => "ports",
+            Cause::Constraints => "constraints",
+            Cause::NoNode => "no_node",
+            _ => "scheduling",
+        },
         TaskState::Assigned | TaskState::Accepted | TaskState::Preparing => "preparing",
         TaskState::Ready if task.paused => "paused",
         TaskState::Ready if task.start_after.is_some_and(|due| due > now) => "restart_delay",

@@ -27,12 +27,23 @@ fn next(view: &View, task: &Task) -> Option<TaskStatus> {
     }
     let become_ = |state: TaskState| {
         let message = state.as_str().to_owned();
-        Some(TaskStatus { state, message, err: String::new(), container: well(task), ..task.status.clone() })
+        Some(TaskStatus {
+            state,
+            message,
+            err: String::new(),
+            cause: crate::Cause::Other,
+            container: well(task),
+            ..task.status.clone()
+        })
     };
     if !task.is_wanted() {
         return become_(TaskState::Shutdown);
     }
-    let pulled = task.pull.as_ref().map(|pull| PullResult { request: pull.request, error: String::new() });
+    let pulled = task.pull.as_ref().map(|pull| PullResult {
+        request: pull.request,
+        error: String::new(),
+        cause: crate::Cause::Other,
+    });
     if pulled.as_ref().is_some_and(|new| task.status.pulled.as_ref().is_none_or(|old| old.request != new.request)) {
         return Some(TaskStatus { pulled, ..task.status.clone() });
     }

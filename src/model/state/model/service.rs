@@ -4,7 +4,7 @@
 //! (`api/defaults/service.go`).
 
 use super::{ContainerSpec, ContentVersion, Endpoint, EndpointSpec, Labels, Meta, Platform, Resources, Runs, Schedule};
-use crate::{NetworkId, NodeId, ServiceId, Stamp, WallTime};
+use crate::{NetworkId, NodeId, Reason, ServiceId, Stamp, WallTime};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -378,6 +378,9 @@ pub struct UpdateStatus {
     /// It is the rollback of an update that failed, and no user asked for it. Feature level 4.
     #[serde(default)]
     pub is_automatic: bool,
+    /// Why it was paused or rolled back, or else the last finding of its canary analysis. Feature level 5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub verdict: Option<Reason>,
 }
 
 impl UpdateStatus {
@@ -397,6 +400,7 @@ impl UpdateStatus {
             canary_step: 0,
             canary_note: String::new(),
             is_automatic: false,
+            verdict: None,
         }
     }
 
@@ -409,6 +413,7 @@ impl UpdateStatus {
     pub fn promote(&mut self) {
         self.promoted = true;
         self.canary_note.clear();
+        self.verdict = None;
         self.canary_since = None;
         self.message = "update in progress".to_owned();
     }
@@ -676,6 +681,3 @@ impl Service {
         autoscale.map(|autoscale| Scaled { replicas: autoscale.clamp(scaled.replicas), node, ..scaled })
     }
 }
-
-/// The start of the message of an update that the analysis has rolled back.
-pub const ROLLED_BACK_BY_ANALYSIS: &str = "update rolled back by the canary analysis";

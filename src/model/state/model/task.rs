@@ -5,7 +5,7 @@
 //! for a node that is gone).
 
 use super::{CurrentCopy, Labels, Meta, PortConfig, PullPolicy, ResourceNames, TaskSpec};
-use crate::{NetworkId, NodeId, Sensitive, ServiceId, TaskId, WallTime};
+use crate::{Cause, NetworkId, NodeId, Reason, Sensitive, ServiceId, TaskId, WallTime};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -132,6 +132,9 @@ pub struct TaskStatus {
     pub message: String,
     /// What went wrong or what it waits for, in words a person can act on; empty otherwise.
     pub err: String,
+    /// Of `err`. Feature level 5.
+    #[serde(default, skip_serializing_if = "Cause::is_other")]
+    pub cause: Cause,
     pub container: Option<ContainerStatus>,
     /// Published host-mode ports as bound on the node.
     pub host_ports: Vec<PortConfig>,
@@ -174,6 +177,9 @@ pub struct PullResult {
     pub request: u64,
     /// Empty: the node has the image.
     pub error: String,
+    /// Of `error`. Feature level 5.
+    #[serde(default, skip_serializing_if = "Cause::is_other")]
+    pub cause: Cause,
 }
 
 impl Default for TaskStatus {
@@ -183,6 +189,7 @@ impl Default for TaskStatus {
             timestamp: WallTime(0),
             message: String::new(),
             err: String::new(),
+            cause: Cause::Other,
             container: None,
             host_ports: Vec::new(),
             pulled: None,
@@ -222,6 +229,28 @@ impl TaskStatus {
         self.addresses.iter_mut().for_each(|place| place.aliases.clear());
         self.conflicts.truncate(Self::IMAGE_VOLUMES_MAX);
         self.conflicts.iter_mut().for_each(|path| path.truncate(path.floor_char_boundary(Self::PATH_BYTES_MAX)));
+    }
+
+    /// What went wrong or what the task waits for, if anything.
+    pub fn reason(&self) -> Option<Reason> {
+        (!self.err.is_empty()).then(|| self.cause.with(&self.err))
+    }
+
+    pub fn set_reason(&mut self, reason: Reason) {
+        self.err = reason.text;
+        self.cause = reason.cause;
+    }
+
+    /// The status as a cluster at this feature level stores it. Managers of level 4 drop the causes, and all managers
+    /// must reach the same state.
+    #[must_use]
+    pub fn stored_at(&self, feature_level: u32) -> Self {
+        let mut status = self.clone();
+        if feature_level < 5 {
+            status.cause = Cause::Other;
+            status.pulled.iter_mut().for_each(|pulled| pulled.cause = Cause::Other);
+        }
+        status
     }
 
     /// Cuts one text to its size.

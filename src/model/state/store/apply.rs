@@ -4,7 +4,7 @@ use super::index::{get, name_of, put, references, remove, service_of};
 use super::{Change, Conflict, Event, Object, ObjectRef, Precondition, View, hostnames, pods, volumes};
 use crate::constraint::Constraint;
 use crate::model::*;
-use crate::{ConfigId, NetworkId, NodeId, SecretId, ServiceId, Stamp, TaskId, feature};
+use crate::{ConfigId, NetworkId, NodeId, Reason, SecretId, ServiceId, Stamp, TaskId, feature};
 use std::sync::Arc;
 
 /// Other tasks of its service a new one is compared with: while an update goes on some are of another spec.
@@ -50,6 +50,7 @@ pub(super) fn change(view: &mut View, stamp: Stamp, change: &Change, events: &mu
             Ok(())
         }
         Change::TaskStatus { task, status } => {
+            let status = status.stored_at(feature::level(view));
             edit_task(view, stamp, *task, events, |task| {
                 let regresses = status.state < task.status.state;
                 let ended_otherwise = task.status.state.is_terminal() && status.state != task.status.state;
@@ -165,6 +166,7 @@ pub(super) fn change(view: &mut View, stamp: Stamp, change: &Change, events: &mu
             }
             let is_manager = node.and_then(|id| view.node(id)).is_some_and(|node| node.spec.role == NodeRole::Manager);
             let expected = node.zip(view.task(*task)).map(|(node, task)| volumes::expected(view, task, node));
+            let reason = if feature::level(view) >= 5 { reason.clone() } else { reason.text.clone().into() };
             edit_task(view, stamp, *task, events, |task| {
                 if task.status.state == TaskState::Pending && node.is_some() {
                     task.volumes = expected.unwrap_or_default();
@@ -213,19 +215,20 @@ pub(super) fn change(view: &mut View, stamp: Stamp, change: &Change, events: &mu
             Ok(())
         }
         Change::ServiceUpdateStatus { service, status } => {
+            let verdict = status.verdict.clone().filter(|_| feature::level(view) >= 5);
             edit_service(view, stamp, *service, events, |service| {
                 if service.spec_version == status.spec_version {
                     // Whoever decided before a promotion does not take it back.
                     let same = service.update_status.as_ref().filter(|old| old.spec_version == status.spec_version);
                     let promoted = status.promoted || same.is_some_and(|old| old.promoted);
-                    let mut status = UpdateStatus { promoted, ..status.clone() };
+                    let mut status = UpdateStatus { promoted, verdict, ..status.clone() };
                     stamp_update(&mut status, same, stamp);
                     service.update_status = Some(status);
                 }
             });
             Ok(())
         }
-        Change::ServiceRollback { service, failed_version, message } => {
+        Change::ServiceRollback { service, failed_version, reason } => {
             let fails = |found: &&Arc<Service>| found.spec_version == *failed_version && !found.removing;
             let Some(found) = view.service(*service).filter(fails) else { return Ok(()) };
             if let Some(previous) = &found.previous_spec {
@@ -233,14 +236,15 @@ pub(super) fn change(view: &mut View, stamp: Stamp, change: &Change, events: &mu
                 // Another service may have taken a host name since. An error here would fail the leader's whole step.
                 if let Err(refusal) = super::fits::routes(view, previous, *service) {
                     let message =
-                        format!("{}; cannot roll back: {refusal}", message.replacen("rolled back", "paused", 1));
-                    edit_service(view, stamp, *service, events, |service| pause(service, stamp, message));
+                        format!("{}; cannot roll back: {refusal}", reason.text.replacen("rolled back", "paused", 1));
+                    let verdict = (feature::level(view) >= 5).then(|| reason.cause.with(&message));
+                    edit_service(view, stamp, *service, events, |service| pause(service, stamp, message, verdict));
                     return Ok(());
                 }
             }
             let limit = view.spec_history_limit();
             let now = view.clone();
-            edit_service(view, stamp, *service, events, |service| roll_back(&now, service, stamp, limit, message));
+            edit_service(view, stamp, *service, events, |service| roll_back(&now, service, stamp, limit, reason));
             Ok(())
         }
         Change::ServiceScaled { service, spec_written, scaled } => {
@@ -364,7 +368,7 @@ impl View {
         let has_times = |task: &Task| {
             (!task.is_up() || task.up_since.is_some()) && (!task.status.state.is_terminal() || task.ended.is_some())
         };
-        self.task(id).is_some_and(|task| task.status == *status && has_times(task))
+        self.task(id).is_some_and(|task| task.status == status.stored_at(feature::level(self)) && has_times(task))
             && volumes::new_image_volumes(self, id).is_none()
             && volumes::new_host_node(self, id).is_none()
     }
@@ -387,16 +391,17 @@ fn stamp_update(status: &mut UpdateStatus, old: Option<&UpdateStatus>, stamp: St
     status.started_index = same.map_or(stamp.index, |old| old.started_index);
 }
 
-fn pause(service: &mut Service, stamp: Stamp, message: String) {
+fn pause(service: &mut Service, stamp: Stamp, message: String, verdict: Option<Reason>) {
     let begun = UpdateStatus { started_index: stamp.index, ..UpdateStatus::begun(service.spec_version, stamp.wall) };
     let status = service.update_status.take().filter(|status| status.spec_version == service.spec_version);
-    service.update_status = Some(UpdateStatus { state: UpdateState::Paused, message, ..status.unwrap_or(begun) });
+    service.update_status =
+        Some(UpdateStatus { state: UpdateState::Paused, message, verdict, ..status.unwrap_or(begun) });
 }
 
-fn roll_back(view: &View, service: &mut Service, stamp: Stamp, history_limit: u32, message: &str) {
+fn roll_back(view: &View, service: &mut Service, stamp: Stamp, history_limit: u32, reason: &Reason) {
     let Some(mut previous) = service.previous_spec.take() else { return };
     let left = Arc::clone(&service.spec);
-    let mut message = message.to_owned();
+    let mut message = reason.text.clone();
     if feature::level(view) >= 4 {
         let mut guarded = crate::guard::keep_stronger(view, &left, &previous);
         if feature::level(view) >= 5 {
@@ -423,8 +428,12 @@ fn roll_back(view: &View, service: &mut Service, stamp: Stamp, history_limit: u3
     std::mem::swap(&mut service.spec_version, &mut service.previous_spec_version);
     service.spec_written = stamp;
     let status = UpdateStatus::rolling_back(service.spec_version, stamp.wall, &message);
-    service.update_status =
-        Some(UpdateStatus { started_index: stamp.index, is_automatic: feature::level(view) >= 4, ..status });
+    service.update_status = Some(UpdateStatus {
+        started_index: stamp.index,
+        is_automatic: feature::level(view) >= 4,
+        verdict: (feature::level(view) >= 5).then(|| reason.cause.with(message)),
+        ..status
+    });
 }
 
 /// An update to the contents that the service should have.
@@ -471,7 +480,7 @@ fn drop_content(view: &mut View, stamp: Stamp, content: ContentId, version: u64,
     }
 }
 
-fn assign(task: &mut Task, stamp: Stamp, node: Option<crate::NodeId>, message: &str, reason: &str) {
+fn assign(task: &mut Task, stamp: Stamp, node: Option<crate::NodeId>, message: &str, reason: Reason) {
     if task.status.state != TaskState::Pending {
         return;
     }
@@ -481,7 +490,7 @@ fn assign(task: &mut Task, stamp: Stamp, node: Option<crate::NodeId>, message: &
         task.status.timestamp = stamp.wall;
     }
     task.status.message = message.to_owned();
-    task.status.err = reason.to_owned();
+    task.status.set_reason(reason);
 }
 
 fn is_on_host_network(view: &View, spec: &TaskSpec) -> bool {

@@ -140,7 +140,7 @@ fn an_assignment_decided_before_the_node_got_another_label_is_not_taken() {
         task: TaskId(3),
         node: Some(NodeId(9)),
         message: String::new(),
-        reason: String::new(),
+        reason: Default::default(),
         resources: Default::default(),
         reserved: None,
     };

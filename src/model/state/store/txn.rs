@@ -164,7 +164,7 @@ pub enum Change {
         task: TaskId,
         node: Option<NodeId>,
         message: String,
-        reason: String,
+        reason: crate::Reason,
         resources: BTreeMap<String, ResourceNames>,
         /// See `Task::reservations`. Feature level 3.
         reserved: Option<Arc<Resources>>,
@@ -184,10 +184,10 @@ pub enum Change {
     ServiceEndpoint { service: ServiceId, endpoint: Endpoint },
     /// By the updater; ignored unless `spec_version` inside is the service's.
     ServiceUpdateStatus { service: ServiceId, status: UpdateStatus },
-    /// By the updater, when an update failed: back to the previous spec, with `message` as its status.
+    /// By the updater, when an update failed: back to the previous spec, with `reason` as its status.
     /// Ignored unless `failed_version` is still the service's spec version and there is a previous spec; refused when
     /// what that one refers to is gone.
-    ServiceRollback { service: ServiceId, failed_version: u64, message: String },
+    ServiceRollback { service: ServiceId, failed_version: u64, reason: crate::Reason },
     /// By the autoscaler; ignored unless the spec is still the one written at log index `spec_written`.
     ServiceScaled { service: ServiceId, spec_written: u64, scaled: Scaled },
     /// By the leader: takes the contents the service should have, as an update of it would. Ignored unless

@@ -159,8 +159,7 @@ fn an_automatic_rollback_keeps_a_protection_and_one_that_reverts_it_warns() {
             .unwrap();
     let warning = "service web: a.example/admin is no longer protected by an allow list";
     assert_eq!(control::data_warnings(&view, &[requested]), [crate::warning::WarningCode::GuardWeakened.with(warning)]);
-    let rollback =
-        Change::ServiceRollback { service: web, failed_version: service.spec_version, message: "bad".into() };
+    let rollback = Change::ServiceRollback { service: web, failed_version: service.spec_version, reason: "bad".into() };
     world.apply(&Txn { wall: world.now, changes: vec![rollback], ..Txn::default() });
     let spec = world.service(web).spec.clone();
     assert_ne!(spec.task.container.image, "web:2");

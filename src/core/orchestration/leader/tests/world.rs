@@ -356,7 +356,8 @@ impl World {
         let pull = task.pull.as_ref().filter(|_| task.is_wanted() && !self.registry_hangs)?;
         let is_missing =
             pull.init_images.iter().chain([&pull.image]).any(|it| self.fates.get(it) == Some(&Fate::Rejected));
-        let result = PullResult { request: pull.request, error: if is_missing { "no such image" } else { "" }.into() };
+        let reason = if is_missing { crate::Cause::ImageMissing.with("no such image") } else { Default::default() };
+        let result = PullResult { request: pull.request, error: reason.text, cause: reason.cause };
         task.status.pulled.as_ref().is_none_or(|old| old.request != pull.request).then_some(result)
     }
 

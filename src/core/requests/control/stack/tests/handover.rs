@@ -87,7 +87,7 @@ fn services_that_are_rolled_back_to_each_other_s_ports_get_them() {
         allocate(&mut shop);
         let failed = shop.service(name);
         let (service, failed_version) = (failed.id, failed.spec_version);
-        let changes = vec![Change::ServiceRollback { service, failed_version, message: String::new() }];
+        let changes = vec![Change::ServiceRollback { service, failed_version, reason: Default::default() }];
         shop.world.commit(Txn { changes, ..Txn::default() }).unwrap();
         allocate(&mut shop);
         assert_eq!(allocated(&shop), then);
