@@ -753,6 +753,21 @@ paths:
       responses:
         "200": {description: Newest first, schema: {type: array, items: {$ref: "#/definitions/ServiceRevision"}}}
         default: {$ref: "#/responses/error"}
+  /services/{id}/progress:
+    get:
+      operationId: ServiceProgress
+      summary: Says whether a service [runs, is on its way or has failed](deploy-reference.md#wait-from-a-script), as a long poll.
+      x-access: stack read
+      parameters:
+        - {$ref: "#/parameters/id"}
+        - {name: goal, in: query, type: string, enum: [running, ended, paused, unpaused], default: running}
+        - {name: run, in: query, type: integer, description: "Asks about this run of a scheduled job, in place of a goal"}
+        - {name: since, in: query, type: integer, description: "An object version from before your change. With it, an automatic rollback of that change is a failure."}
+        - {name: seen, in: query, type: string, description: "The `Tag` of the last response. The request is held while the answer is the same."}
+        - {name: wait, in: query, type: integer, description: "Seconds for which the request is held at most. The default and the limit are 20."}
+      responses:
+        "200": {description: The verdict, schema: {$ref: "#/definitions/Progress"}}
+        default: {$ref: "#/responses/error"}
   /services/{id}/promote:
     post:
       operationId: ServicePromote
@@ -933,6 +948,23 @@ paths:
         - {name: removedTasks, in: query, type: boolean, description: "Adds the kept logs of removed tasks; also for services"}
       responses:
         "200": {description: The logs, schema: {type: string, format: binary}}
+        default: {$ref: "#/responses/error"}
+  /stacks/{id}/progress:
+    get:
+      operationId: StackProgress
+      summary: Says whether a stack [runs, is on its way or has failed](deploy-reference.md#wait-from-a-script), as a long poll.
+      x-access: stack read
+      parameters:
+        - {$ref: "#/parameters/id"}
+        - {name: goal, in: query, type: string, enum: [running, ended], default: running}
+        - {name: revision, in: query, type: integer, description: The revision that you have deployed}
+        - {name: services, in: query, type: string, description: "The names of the services that count, separated by commas. The default is all."}
+        - {name: keepConflicts, in: query, type: boolean, description: A project file that a container has changed is no failure}
+        - {name: since, in: query, type: integer, description: "An object version from before your change. With it, an automatic rollback of that change is a failure."}
+        - {name: seen, in: query, type: string, description: "The `Tag` of the last response. The request is held while the answer is the same."}
+        - {name: wait, in: query, type: integer, description: "Seconds for which the request is held at most. The default and the limit are 20."}
+      responses:
+        "200": {description: The verdict, schema: {$ref: "#/definitions/Progress"}}
         default: {$ref: "#/responses/error"}
   /stacks/{id}/volumes:
     get:
@@ -2305,6 +2337,8 @@ definitions:
       Revision: {type: integer}
       Restores: {type: integer, description: The revision that a rollback went back to}
       Time: {type: string, format: date-time, description: The manager's clock after the commit}
+      Since: {type: integer, description: "For the `since` of the stack's progress"}
+      IsPartial: {type: boolean, description: The stack has services that are not among the objects}
       ExpiresAt: {type: string, format: date-time}
       Objects:
         type: array
@@ -2317,6 +2351,59 @@ definitions:
             Name: {type: string}
       Warnings: {type: array, items: {type: string}}
       WarningCodes: {$ref: "#/definitions/WarningCodes"}
+  Progress:
+    type: object
+    required: [Verdict, Services, Advance, Tag]
+    properties:
+      Verdict: {type: string, enum: [pending, live, done, failed], description: "`live`: everything runs, and is still being watched"}
+      Failures: {type: array, items: {$ref: "#/definitions/Finding"}, description: Causes before their consequences}
+      Waiting: {$ref: "#/definitions/Finding"}
+      Services: {type: array, items: {$ref: "#/definitions/ServiceProgress"}}
+      Advance:
+        type: object
+        description: For a timeout
+        properties:
+          Mark: {type: integer, description: Changes with each step forward}
+          AllowanceMs: {type: integer, description: Configured waits between two steps}
+          IsBusy: {type: boolean, description: Work is going on that shows no steps}
+          IsTrying: {type: boolean, description: An attempt is under way that may yet succeed}
+      Tag: {type: string}
+      Warnings: {type: array, items: {type: string}}
+      WarningCodes: {$ref: "#/definitions/WarningCodes"}
+  ServiceProgress:
+    type: object
+    properties:
+      ID: {type: string}
+      Name: {type: string}
+      State: {type: string, enum: [working, blocked, failing, watching, ready, completed, scheduled, idle, canary, paused, stopped, failed, rolled-back]}
+      Reason: {$ref: "#/definitions/Reason"}
+      IsJob: {type: boolean}
+      IsRollback: {type: boolean}
+      IsLate: {type: boolean, description: Replicas have been missing for longer than a start takes}
+      HasRestarted: {type: boolean}
+      Done: {type: integer, description: Slots whose task of the present version is ready or has completed}
+      Wanted: {type: integer}
+      Slots:
+        type: array
+        description: Up to ten of the other slots
+        items: {type: object, properties: {Name: {type: string}, State: {type: string}, Reason: {type: string}}}
+      Update: {type: string, description: What its update is waiting for}
+      WatchSeconds: {type: integer}
+      Suspect: {$ref: "#/definitions/Suspect"}
+      RouteFault: {$ref: "#/definitions/Reason"}
+  Reason:
+    type: object
+    properties:
+      Cause: {type: string, description: "A stable name such as `exited`, `image-missing` or `resources`. Treat one that you do not know as `other`."}
+      Text: {type: string, description: For people. Its wording may change.}
+  Finding:
+    allOf:
+      - {$ref: "#/definitions/Reason"}
+      - {type: object, properties: {Service: {type: string}, Suspect: {$ref: "#/definitions/Suspect"}}}
+  Suspect:
+    type: object
+    description: The task whose log is most likely to explain a failure
+    properties: {ID: {type: string}, Slot: {type: integer}, TTY: {type: boolean}}
   Stack:
     type: object
     required: [ID, Version, Name, Revisions]
@@ -2469,6 +2556,10 @@ definitions:
       Mode: {type: string}
       Revision: {type: integer}
       SpecVersion: {type: integer}
+      State: {type: string, description: As in the service's progress}
+      StateReason: {type: string}
+      Late: {type: boolean}
+      RouteFault: {type: string}
       Up: {type: integer}
       Restarts: {type: integer}
       Desired: {type: integer}
@@ -3058,6 +3149,7 @@ definitions:
               Ready: {type: boolean, description: The result of the readiness probe}
               Health: {type: string, enum: [starting, healthy, unhealthy], description: Absent without a health check}
               Endpoints: {type: array, items: {type: string}, description: The named endpoints whose probe it passes}
+          Cause: {type: string, description: "The kind of `Err`, as in a `Reason`"}
           Pause: {type: string, enum: [changing, paused], description: "How far its node has carried out the service's pause; absent while it is not frozen"}
           Conflicts: {type: array, items: {type: string}, description: The project files that keep a container's changes in place of the project's version}
           Warnings: {type: array, items: {type: string}}

@@ -11,7 +11,9 @@ pub mod images;
 pub mod json;
 pub mod lookup;
 pub mod notifications;
+pub mod progress;
 pub mod records;
+pub mod stacks;
 pub mod standbys;
 pub mod warnings;
 
@@ -19,3 +21,6 @@ pub use error::ApiError;
 
 /// Carries one percent-encoded warning in a response that has no body, such as that of `DELETE /services/{id}`.
 pub const WARNING_HEADER: &str = "swarm-warning";
+
+/// In every response: the highest feature level that the daemon supports. Daemons of 0.4.0 do not send it.
+pub const FEATURE_LEVEL_HEADER: &str = "swarm-feature-level";

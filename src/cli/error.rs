@@ -89,6 +89,11 @@ impl CliError {
         matches!(self, Self::Daemon { status: 404, .. })
     }
 
+    /// Whether the same read may succeed in a moment, as after an election or a restart of the daemon.
+    pub fn is_transient(&self) -> bool {
+        matches!(self, Self::Connect { .. } | Self::Broken { .. } | Self::Daemon { status: 503, .. })
+    }
+
     /// What the user can do, where it is known.
     pub fn hint(&self) -> Option<String> {
         match self {

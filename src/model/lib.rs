@@ -16,8 +16,8 @@ pub use base::{backoff, database_files, error, ids, platform, reason, sensitive,
 pub use host::{connections, standalone};
 pub use network::{dns, fabric, location, path, readiness, route, route_auth};
 pub use protocol::{
-    autoscale, certificate, dispatch, distribution, hazard, image, loss, maintenance, restore, runbook, standby,
-    volume_move,
+    autoscale, certificate, dispatch, distribution, hazard, image, loss, maintenance, progress, restore, runbook,
+    standby, volume_move,
 };
 pub use rules::{control, image_policy, trust};
 pub use state::{

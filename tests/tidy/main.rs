@@ -233,7 +233,7 @@ fn every_crate_of_src_is_in_the_import_table() {
 }
 
 /// The lowest modules of core, in order. Each may use those before it, and every other module may use them all.
-const CORE_BASE: [&str; 8] = ["sensitive", "text", "time", "ids", "platform", "codes", "warning", "model"];
+const CORE_BASE: [&str; 9] = ["sensitive", "text", "time", "ids", "platform", "codes", "warning", "reason", "model"];
 
 /// Every other module of core and of the model, and what it may use beside [`CORE_BASE`].
 const CORE_IMPORTS: &[(&str, &[&str])] = &[
@@ -437,6 +437,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
         ],
     ),
     ("pod", &["feature", "store"]),
+    ("progress", &[]),
     ("readiness", &["fabric", "maintenance", "store"]),
     (
         "rehearsal",

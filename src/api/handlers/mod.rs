@@ -22,6 +22,7 @@ pub mod notifications;
 pub mod one_off;
 pub mod outdated_images;
 pub mod plugins;
+pub mod progress;
 pub mod quotas;
 pub mod rebalance;
 pub mod registry;

@@ -5,17 +5,15 @@ use crate::json::{Fields, rfc3339_ms, write_proxy, write_route};
 use crate::server::filters::Filters;
 use crate::server::request::{Call, Outcome, ok};
 use std::collections::BTreeMap;
-use std::time::Duration;
 use swarm_core::WallTime;
 use swarm_core::certificate::{self, Status};
 use swarm_core::dispatch::conditions::proxy_fault;
-use swarm_core::model::{NodeState, Service, stack_of};
+use swarm_core::health::progress::are_proxies_starting;
+use swarm_core::model::{NodeState, stack_of};
 use swarm_core::route::{self, Backend, Entry};
 use swarm_core::store::View;
 
 const FILTERS: [&str; 4] = ["host", "service", "stack", "tls"];
-/// How long a node may take to report that its ports are in use: two readings a second apart, and a new session.
-const REPORT_TIME: Duration = Duration::from_secs(4);
 
 pub async fn list(call: Call) -> Outcome {
     let filters = Filters::read(&call.query, &FILTERS)?;
@@ -75,13 +73,8 @@ fn write_proxies(view: &View, now: WallTime) -> Fields {
         let fields = Fields::new().set("Message", proxy_fault(node)?);
         Some(fields.set("NodeID", node.id.to_string()).set("Node", node.display_name()))
     });
-    let is_new = |service: &Service| {
-        now.since(service.spec_written.wall) < REPORT_TIME
-            && service.previous_spec.as_ref().is_none_or(|previous| previous.endpoint.routes.is_empty())
-    };
-    let is_starting = view.routes().next().is_some() && view.routes().all(|(service, _)| is_new(service));
     Fields::new()
-        .filled("Starting", is_starting)
+        .filled("Starting", are_proxies_starting(view, now))
         .opt("Settings", write_proxy(&settings))
         .set("Nodes", nodes().count())
         .set("Errors", errors.collect::<Vec<_>>())

@@ -18,17 +18,19 @@ use crate::handlers::{dry_run, gate};
 use crate::json::{Fields, Object, read_content, read_network_spec, read_service_spec, rfc3339_ms, write_service_spec};
 use crate::server::error::ApiError;
 use crate::server::request::{Call, Outcome, credentials, empty, ok};
+use api_types::stacks::{self, Action, DeployedObject, ObjectKind, StackVolume};
+use api_types::warnings::Warnings;
 use axum::http::StatusCode;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
-use swarm_core::control::{self, Deed, Deployed, Deployment, Refusal};
+use swarm_core::control::{self, Deed, Deployed, Deployment, Done, Refusal};
 use swarm_core::hazard::{Evidence, ProjectDeploy, SourceReport};
 use swarm_core::model::{
     ConfigSpec, ContentId, NetworkSpec, SecretSpec, ServiceMode, Stack, StackContent, StackRevision,
 };
-use swarm_core::store::{Conflict, View};
+use swarm_core::store::{Conflict, ObjectRef, View};
 use swarm_core::warning::{Warning, WarningCode};
-use swarm_core::{ConfigId, NetworkId, SecretId, Sensitive, StackId, copies};
+use swarm_core::{ConfigId, NetworkId, SecretId, Sensitive, StackId, WallTime, copies};
 
 /// Bytes of a stack as JSON: as many secrets and configs as the cluster holds (48 MiB), in base64.
 const STACK_BODY_BYTES_MAX: usize = 72 * 1024 * 1024;
@@ -36,7 +38,7 @@ const STACK_BODY_BYTES_MAX: usize = 72 * 1024 * 1024;
 pub async fn inspect(call: Call, name: &str) -> Outcome {
     let brief = call.query.strict_flag("brief")?;
     let view = call.view().await?;
-    ok(write_stack(control::find_stack(&view, name)?, brief))
+    ok(json!(write_stack(control::find_stack(&view, name)?, brief)))
 }
 
 /// The volumes that belong to the stack, which outlive it.
@@ -50,7 +52,7 @@ pub async fn volumes(call: Call, name: &str) -> Outcome {
     let write = |volume: &String| {
         // Without a report, as after a restore, a record is taken for data.
         let has_data = copies::with_data(&view, volume).next().is_some() || view.copies(volume).next().is_none();
-        json!({ "Name": volume, "HasData": has_data })
+        json!(StackVolume { name: volume.clone(), has_data })
     };
     let is_own =
         |volume: &&String| view.volume_owner(volume).map_or(volume.starts_with(&format!("{name}_")), |it| it == name);
@@ -335,50 +337,67 @@ async fn attempt(
             Err(error) => return Err(error.into()),
         }
     }
-    ok(write_deployed(&deployed).set("Time", rfc3339_ms(call.ports.cluster.now())).filled_warnings(&warnings)).map(Some)
+    ok(json!(write_deployed(&deployed, &view, call.ports.cluster.now(), warnings))).map(Some)
 }
 
-fn write_deployed(deployed: &Deployed) -> Fields {
-    let objects = deployed.done.iter().map(|done| {
-        let (kind, id) = done.object.words();
-        let action = match done.deed {
-            Deed::Create => "create",
-            Deed::Update => "update",
-            Deed::Keep => "keep",
-            Deed::Remove => "remove",
+/// `view` is the state that it was decided on.
+fn write_deployed(deployed: &Deployed, view: &View, now: WallTime, warnings: Vec<Warning>) -> stacks::Deployed {
+    let write = |done: &Done| {
+        let kind = match done.object {
+            ObjectRef::Service(_) => ObjectKind::Service,
+            ObjectRef::Network(_) => ObjectKind::Network,
+            ObjectRef::Secret(_) => ObjectKind::Secret,
+            ObjectRef::Config(_) => ObjectKind::Config,
+            _ => return None,
         };
-        Fields::new().set("Action", action).set("Kind", kind).set("ID", id).set("Name", done.name.as_str())
-    });
-    let fields = Fields::new().set("Revision", deployed.revision).opt("Restores", deployed.restores);
-    fields.opt("ExpiresAt", deployed.expires.map(rfc3339_ms)).set("Objects", objects.collect::<Vec<_>>())
+        let action = match done.deed {
+            Deed::Create => Action::Create,
+            Deed::Update => Action::Update,
+            Deed::Keep => Action::Keep,
+            Deed::Remove => Action::Remove,
+        };
+        Some(DeployedObject { action, kind, id: done.object.words().1, name: done.name.clone() })
+    };
+    stacks::Deployed {
+        revision: deployed.revision,
+        restores: deployed.restores,
+        expires_at: deployed.expires.map(rfc3339_ms),
+        objects: deployed.done.iter().filter_map(write).collect(),
+        time: rfc3339_ms(now),
+        since: view.index(),
+        is_partial: deployed.is_partial,
+        warnings: Warnings(warnings),
+    }
 }
 
 /// `brief` leaves out the objects of each revision.
-fn write_stack(stack: &Stack, brief: bool) -> Fields {
+fn write_stack(stack: &Stack, brief: bool) -> stacks::StackRecord {
     let write = if brief { write_revision_header } else { write_revision };
-    Fields::new()
-        .set("ID", stack.id.to_string())
-        .set("Version", json!({ "Index": stack.meta.version }))
-        .set("CreatedAt", rfc3339_ms(stack.meta.created.wall))
-        .set("UpdatedAt", rfc3339_ms(stack.meta.updated.wall))
-        .set("Name", stack.name.as_str())
-        .opt("ExpiresAt", stack.expires.map(rfc3339_ms))
-        .set("Revisions", stack.revisions.iter().map(write).collect::<Vec<_>>())
+    stacks::StackRecord {
+        id: stack.id.to_string(),
+        version: stacks::ObjectVersion { index: stack.meta.version },
+        created_at: rfc3339_ms(stack.meta.created.wall),
+        updated_at: rfc3339_ms(stack.meta.updated.wall),
+        name: stack.name.clone(),
+        expires_at: stack.expires.map(rfc3339_ms),
+        revisions: stack.revisions.iter().map(write).collect(),
+    }
 }
 
-/// Newest first in their stack. `Found`: it was not deployed as a whole.
-fn write_revision_header(revision: &StackRevision) -> Fields {
-    Fields::new()
-        .set("Revision", revision.number)
-        .set("WrittenAt", rfc3339_ms(revision.written))
-        .filled("Author", revision.author.as_str())
-        .filled("Caller", revision.caller.as_str())
-        .filled("Commit", revision.commit.as_str())
-        .filled("Found", revision.found)
-        .opt("Restores", revision.restores)
+fn write_revision_header(revision: &StackRevision) -> stacks::Revision {
+    stacks::Revision {
+        revision: revision.number,
+        written_at: rfc3339_ms(revision.written),
+        author: revision.author.clone(),
+        caller: revision.caller.clone(),
+        commit: revision.commit.clone(),
+        found: revision.found,
+        restores: revision.restores,
+        objects: None,
+    }
 }
 
-fn write_revision(revision: &StackRevision) -> Fields {
+fn write_revision(revision: &StackRevision) -> stacks::Revision {
     let networks = revision.networks.iter().map(|network| {
         let policy = network.own.as_ref().and_then(|spec| spec.policy.as_ref());
         let ours = policy.map(|policy| Fields::new().set("Policy", crate::json::write_policy(policy)));
@@ -389,9 +408,11 @@ fn write_revision(revision: &StackRevision) -> Fields {
     let (secrets, configs): (Vec<_>, Vec<_>) = revision.contents.iter().partition(is_secret);
     let write =
         |own: &StackContent| Fields::new().set("Name", own.name.as_str()).set("ContentVersion", own.content.version);
-    write_revision_header(revision)
-        .set("Services", revision.services.iter().map(|spec| write_service_spec(spec)).collect::<Vec<_>>())
-        .set("Networks", networks.collect::<Vec<_>>())
-        .set("Secrets", secrets.into_iter().map(write).collect::<Vec<_>>())
-        .set("Configs", configs.into_iter().map(write).collect::<Vec<_>>())
+    let objects = stacks::RevisionObjects {
+        services: revision.services.iter().map(|spec| write_service_spec(spec)).collect(),
+        networks: networks.map(Into::into).collect(),
+        secrets: secrets.into_iter().map(write).map(Into::into).collect(),
+        configs: configs.into_iter().map(write).map(Into::into).collect(),
+    };
+    stacks::Revision { objects: Some(objects), ..write_revision_header(revision) }
 }

@@ -7,6 +7,7 @@ use api_types::records::SwarmStatus;
 use std::collections::BTreeSet;
 use swarm_core::WallTime;
 use swarm_core::dispatch::conditions;
+use swarm_core::health::progress::Verdict;
 use swarm_core::model::{Health, Labels, Meta, Network, Node, Service, ServiceMode, Stack, Task, TaskState, stack_of};
 use swarm_core::plan::{is_current, service_reason, waiting_reason};
 use swarm_core::store::View;
@@ -70,11 +71,19 @@ pub fn service(service: &Service, view: &View, now: WallTime, fields: Fields) ->
         let reason = service.scaled.as_ref().map(|scaled| &scaled.reason);
         Fields::new().set("Min", autoscale.min).set("Max", autoscale.max).filled("Reason", reason)
     });
+    let progress = swarm_core::health::progress::of_service(view, service, None, now);
     named(&spec.name, &spec.labels, service.meta, fields)
         .set("Image", container.image.as_str())
         .set("Mode", mode_name(&spec.mode))
         .set("Revision", service.revision)
         .set("SpecVersion", service.spec_version)
+        .set("State", serde_json::json!(progress.state))
+        .opt(
+            "StateReason",
+            progress.reason.filter(|_| progress.state.verdict() < Verdict::Live).map(|reason| reason.text),
+        )
+        .filled("Late", progress.is_late)
+        .opt("RouteFault", progress.route_fault.map(|fault| fault.text))
         .set("Up", up)
         .set("Desired", desired)
         .set("Restarts", swarm_core::health::restarts(view, service))

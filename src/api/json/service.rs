@@ -42,7 +42,7 @@ pub fn write_service(service: &Service, view: &View, now: WallTime, fields: Fiel
     // Ours: why it has fewer tasks than it should, or stands still.
     fields
         .filled("Waiting", service_reason(view, service).unwrap_or_default())
-        .opt("Failure", swarm_core::health::permanent_failure(view, service))
+        .opt("Failure", swarm_core::health::progress::permanent_failure(view, service).map(|it| it.text))
 }
 
 /// Beyond the API: which contents of its secrets and configs the service has. `Newest` where there is a newer one,

@@ -39,6 +39,7 @@ pub async fn respond(server: &Server, request: Request, caller: Option<&Caller>)
     if let Ok(version) = HeaderValue::from_str(&ApiVersion::MAX.to_string()) {
         headers.insert("Api-Version", version);
     }
+    headers.insert(api_types::FEATURE_LEVEL_HEADER, swarm_core::feature::LEVEL.into());
     headers.insert("Server", HeaderValue::from_static(concat!("swarm/", env!("CARGO_PKG_VERSION"), " (linux)")));
     response
 }

@@ -10,9 +10,9 @@ use crate::Server;
 use crate::handlers::image_policy;
 use crate::handlers::{
     audit, backup, certificates, cluster_images, configs, containers, disk_usage, doctor, dry_run, events, exec, gate,
-    images, maintenance, metrics, networks, nodes, notifications, one_off, outdated_images, plugins, quotas, rebalance,
-    registry, route_logs, routes, schedulers, secrets, service_history, services, session, stack_logs, stacks, status,
-    swarm, system, tasks, tokens, unsupported, upgrade, usage, volumes, watch,
+    images, maintenance, metrics, networks, nodes, notifications, one_off, outdated_images, plugins, progress, quotas,
+    rebalance, registry, route_logs, routes, schedulers, secrets, service_history, services, session, stack_logs,
+    stacks, status, swarm, system, tasks, tokens, unsupported, upgrade, usage, volumes, watch,
 };
 use futures_util::future::BoxFuture;
 use swarm_core::model::Duty;
@@ -158,6 +158,7 @@ pub static ROUTES: &[Route] = routes! { |call, server, name|
     GET    "services/*"                Read(Stacks),   Never     => services::inspect(call, name);
     GET    "services/*/logs"           Read(Stacks),   Never     => services::service_logs(call, name);
     GET    "services/*/history"        Read(Stacks),   Never     => service_history::history(call, name);
+    GET    "services/*/progress"       Read(Stacks),   Never     => progress::of_service(call, name);
     POST   "services/*/update"         Write(Stacks),  Never     => services::update(call, name);
     POST   "services/*/promote"        Write(Stacks),  Never     => service_history::promote(call, name);
     POST   "services/*/run"            Write(Stacks),  Never     => services::run(call, name);
@@ -173,6 +174,7 @@ pub static ROUTES: &[Route] = routes! { |call, server, name|
     POST   "rehearsal"                 Write(Stacks),  Never     => dry_run::several(call);
     GET    "stacks/*"                  Read(Stacks),   Never     => stacks::inspect(call, name);
     GET    "stacks/*/logs"             Read(Stacks),   Never     => stack_logs::logs(call, name);
+    GET    "stacks/*/progress"         Read(Stacks),   Never     => progress::of_stack(call, name);
     GET    "stacks/*/volumes"          Read(Stacks),   Never     => stacks::volumes(call, name);
     POST   "stacks/*/deploy"           Write(Stacks),  Never     => stacks::deploy(call, name);
     GET    "stacks/*/file"             Write(Stacks),  Never     => stacks::file::kept(call, name);

@@ -55,6 +55,8 @@ pub struct Client {
     endpoint: Endpoint,
     /// Such as `/v1.55`.
     prefix: String,
+    /// The highest that the daemon supports; 0 if it does not say.
+    feature_level: u32,
     accepted: hazards::Accepted,
 }
 
@@ -80,7 +82,8 @@ impl Client {
     /// # Errors
     /// [`CliError::Connect`] when nobody listens.
     pub async fn connect(endpoint: Endpoint) -> Result<Self> {
-        let mut client = Self { endpoint, prefix: String::new(), accepted: hazards::Accepted::default() };
+        let mut client =
+            Self { endpoint, prefix: String::new(), feature_level: 0, accepted: hazards::Accepted::default() };
         let headers = match client.endpoint.log_in().await? {
             Some(headers) => headers,
             None => {
@@ -101,18 +104,21 @@ impl Client {
             Some((major.parse().ok()?, minor.parse().ok()?))
         });
         let (major, minor) = server.unwrap_or(API_VERSION).min(API_VERSION);
+        let level = headers.get(api_types::FEATURE_LEVEL_HEADER).and_then(|value| value.to_str().ok()?.parse().ok());
+        client.feature_level = level.unwrap_or(0);
         client.prefix = format!("/v{major}.{minor}");
         Ok(client)
     }
 
-    /// For tests of code that holds a client and sends nothing.
-    #[cfg(test)]
-    pub(crate) fn unconnected() -> Self {
-        Self {
-            endpoint: Endpoint::new(Host::Unix("/nonexistent".into()), None),
-            prefix: String::new(),
-            accepted: hazards::Accepted::default(),
+    /// Refuses a daemon that cannot report progress. Commands that would wait call it before they change anything.
+    pub fn require_progress(&self) -> Result<()> {
+        if self.feature_level >= 5 {
+            return Ok(());
         }
+        Err(CliError::hinted(
+            format!("the daemon at {} is older than this client; nothing was changed", self.host()),
+            "upgrade swarm on that host, or use the client of its release",
+        ))
     }
 
     /// Its requests accept these hazards.
@@ -378,7 +384,8 @@ mod tests {
     #[tokio::test]
     async fn objects_may_be_cut_anywhere() {
         let endpoint = Endpoint::new(Host::Tcp("x:1".into()), None);
-        let client = Client { endpoint, prefix: String::new(), accepted: hazards::Accepted::default() };
+        let client =
+            Client { feature_level: 0, endpoint, prefix: String::new(), accepted: hazards::Accepted::default() };
         let chunks = ["{\"a\":", "1}\r\n{\"a\"", ":2}"].map(|chunk| Ok(Bytes::from_static(chunk.as_bytes())));
         let stream = objects(futures_util::stream::iter(chunks).boxed(), client);
         let values: Vec<Value> = stream.filter_map(|value| std::future::ready(value.ok())).collect().await;

@@ -5,7 +5,7 @@ use crate::Context;
 use crate::client::{Client, filter};
 use crate::commands::common::ListArgs;
 use crate::commands::service::routes::name;
-use crate::error::{CliError, Result};
+use crate::error::Result;
 use crate::json::{flag, int, list, text};
 use crate::output::escape;
 use crate::output::table::Table;
@@ -13,17 +13,12 @@ use crate::output::warnings::warn;
 use crate::units::{human_duration, parse_time};
 use clap::Subcommand;
 use serde_json::{Value, json};
-use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
 use swarm_model::warning::WarningCode;
 use time::OffsetDateTime;
 
 /// Nodes that are named in one message.
 const NAMED_MAX: usize = 5;
 const NO_NODES: &str = "no node that is up matches --proxy-nodes";
-/// Bounds the wait for the nodes' first reports, whatever the managers' clocks say.
-const STARTING_TIMEOUT: Duration = Duration::from_secs(5);
-const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 const ROUTES: Table = Table {
     headers: &[
@@ -147,59 +142,9 @@ fn warn_of_proxies(proxy_errors: &[Value]) {
     }
 }
 
-/// The certificate errors of the routes whose `field` is `owner`, one for each host name.
-fn certificate_errors(routes: &[Value], field: &str, owner: &str) -> BTreeSet<String> {
-    let failed =
-        routes.iter().filter(|route| text(route, field) == owner && !text(route, "/Certificate/Error").is_empty());
-    failed
-        .map(|route| format!("certificate of {}: {}", text(route, "/Host"), text(route, "/Certificate/Error")))
-        .collect()
-}
-
-/// After a deployment with routes: warns of nodes that cannot serve them, and fails if none can. Also warns of the
-/// certificate errors of the routes whose `field` is `owner`.
-pub async fn check_proxies(client: &Client, field: &str, owner: &str) -> Result<()> {
-    let deadline = Instant::now() + STARTING_TIMEOUT;
-    let response = loop {
-        // The deployment has succeeded, so a failure to ask is not reported as its own.
-        let Ok(response) = client.get("/routes").await else { return Ok(()) };
-        if !flag(&response, "/Proxies/Starting") || Instant::now() >= deadline {
-            break response;
-        }
-        tokio::time::sleep(POLL_INTERVAL).await;
-    };
-    for error in certificate_errors(list(&response, "/Routes"), field, owner) {
-        warn(WarningCode::RouteDown, error);
-    }
-    match list(&response, "/Proxies/Errors") {
-        [] if response["Proxies"]["Nodes"] == 0 => Err(CliError::hinted(
-            format!("no node serves the routes: {NO_NODES}"),
-            "the services are running; start or label a node, or change the constraints with \"swarm update\"",
-        )),
-        errors @ [first, ..] if i64::try_from(errors.len()) == Ok(int(&response, "/Proxies/Nodes")) => {
-            Err(CliError::hinted(
-                format!("no node serves the routes: {}", proxy_error(first)),
-                "the services are running, and their routes are served as soon as this is fixed; see \"swarm route ls\"",
-            ))
-        }
-        errors => {
-            warn_of_proxies(errors);
-            Ok(())
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_deploy_warns_once_of_each_of_its_own_failed_certificates() {
-        let routes = [("a", "shop", "CA is down"), ("a", "shop", "CA is down"), ("b", "shop", ""), ("c", "blog", "no")];
-        let routes =
-            routes.map(|(host, stack, error)| json!({"Host": host, "Stack": stack, "Certificate": {"Error": error}}));
-        assert_eq!(Vec::from_iter(certificate_errors(&routes, "/Stack", "shop")), ["certificate of a: CA is down"]);
-    }
 
     #[test]
     fn a_row_has_the_expiry_and_all_errors() {

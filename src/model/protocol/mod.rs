@@ -8,6 +8,7 @@ pub mod hazard;
 pub mod image;
 pub mod loss;
 pub mod maintenance;
+pub mod progress;
 pub mod restore;
 pub mod runbook;
 pub mod standby;

@@ -3,9 +3,9 @@
 use super::Scenario;
 use crate::binding::SCHEDULER;
 use crate::script::*;
+use swarm_core::control;
 use swarm_core::model::*;
 use swarm_core::store::View;
-use swarm_core::{control, scheduler};
 
 fn reserving(name: &str, replicas: u64, cpus: i64) -> ServiceSpec {
     let mut spec = ServiceSpec { name: name.to_owned(), ..web(ServiceMode::Replicated { replicas }, "runs:1") };

@@ -13,7 +13,6 @@ use axum::http::StatusCode;
 use serde_json::json;
 use swarm_core::backup::choice::Catalog;
 use swarm_core::backup::restore::{self, advance, copy, members, plan};
-use swarm_core::health::readiness;
 use swarm_core::model::{Outbound, RestoreOrder, RestoreRun, RestoreScope, RestoreStep, StackRestore, VolumeRestore};
 use swarm_core::store::{Conflict, Txn, View};
 use swarm_core::warning::WarningCode;
@@ -149,7 +148,8 @@ fn write(view: &View, run: &RestoreRun, now: WallTime) -> Restore {
     let write_stack = |stack: &StackRestore| {
         let services =
             members.get(stack.name.as_str()).into_iter().flatten().filter(|_| stack.step == RestoreStep::Starting);
-        let waiting = services.filter_map(|it| Some(format!("{}: {}", it.spec.name, readiness(view, it, now)?.1)));
+        let waiting =
+            services.filter_map(|it| Some(format!("{}: {}", it.spec.name, advance::readiness(view, it, now)?.1)));
         let held = || stack.held.iter().filter_map(|id| Some(view.service(*id)?.spec.name.clone()));
         let mut restarts: Vec<String> = held().filter(|name| !stack.reruns.contains(name)).collect();
         restarts.sort();

@@ -180,7 +180,7 @@ impl Fingerprint {
 
     fn with(&self, stack: &StackRevision) -> String {
         let mut hasher = self.0.clone();
-        hasher.write(Value::from(write_revision(stack)).to_string().as_bytes());
+        hasher.write(serde_json::json!(write_revision(stack)).to_string().as_bytes());
         format!("{:016x}", hasher.finish())
     }
 }

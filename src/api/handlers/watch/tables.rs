@@ -11,7 +11,7 @@ use std::hash::{DefaultHasher, Hasher as _};
 use std::sync::Arc;
 use std::time::Duration;
 use swarm_core::access::{Scope, visible};
-use swarm_core::health::{Measurements, assess};
+use swarm_core::health::{Measurements, assess, progress};
 use swarm_core::model::{Service, caution, stack_of};
 use swarm_core::store::{Delta, View};
 use swarm_core::{ServiceId, WallTime, certificate, route};
@@ -78,7 +78,7 @@ impl Tables {
             self.counting.remove(&id);
             if let Some(service) = view.service(id).filter(|service| !service.removing) {
                 render_service(service, &view, now, &mut group);
-                self.counting.extend(may_count_down(service, &view).then_some(id));
+                self.counting.extend(may_count_down(service, &view, now).then_some(id));
             }
             self.services.extend(Some(group.finish()).filter(|rows| !rows.is_empty()).map(|rows| (id, rows)));
         }
@@ -120,13 +120,15 @@ impl Tables {
     }
 }
 
-fn may_count_down(service: &Service, view: &View) -> bool {
+fn may_count_down(service: &Service, view: &View, now: WallTime) -> bool {
+    let is_watched = || progress::of_service(view, service, None, now).state == progress::State::Watching;
     let mut wanted = view.tasks_of_service(service.id).filter(|task| task.is_wanted());
     service.update_status.as_ref().is_some_and(|status| status.completed.is_none())
         || wanted.any(|task| {
             let is_waiting = !task.is_up() && !task.status.state.is_terminal();
             is_waiting || task.node.is_some_and(|node| view.is_node_down(node))
         })
+        || is_watched()
 }
 
 fn render_service(service: &Service, view: &View, now: WallTime, group: &mut Group<'_>) {

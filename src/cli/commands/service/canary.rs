@@ -82,11 +82,6 @@ pub fn forget(spec: &mut Value) {
     }
 }
 
-/// Since when the canaries of a service are up and wait; empty when they do not.
-pub fn waits_since(service: &Value) -> &str {
-    text(service, "/UpdateStatus/Canary/Since")
-}
-
 #[derive(Debug, Args)]
 pub struct PromoteArgs {
     #[command(flatten)]
@@ -96,9 +91,10 @@ pub struct PromoteArgs {
 }
 
 pub async fn promote(client: &Client, args: PromoteArgs) -> Result<()> {
+    args.wait.check(client)?;
     let service = find(client, &args.service).await?;
     let id = text(&service, "/ID");
     client.post(&format!("{}/promote", path(id)), &[], None).await?;
     write_out(&format!("{}\n", args.service));
-    converge::wait(client, id, args.wait).await
+    converge::wait(client, id, super::version(&service), args.wait).await
 }

@@ -6,7 +6,6 @@ use crate::client::registry_auth;
 use crate::client::{Client, segment};
 use crate::commands::common::pairs;
 use crate::commands::dry_run::{DRY_RUN, DryRunOptions};
-use crate::commands::route::check_proxies;
 use crate::error::{CliError, Result};
 use crate::json::{list_mut, set, text};
 use crate::output::table::write_out;
@@ -111,16 +110,12 @@ pub async fn run(client: &Client, args: CreateArgs) -> Result<()> {
         let told = client.post_with_headers("/services/create", &[DRY_RUN], &headers, &spec).await?;
         return args.dry_run.print(&told);
     }
+    args.options.wait.check(client)?;
     let created = client.post_with_headers("/services/create", &[], &headers, &spec).await?;
     relay(&created);
     let id = text(&created, "/ID");
     write_out(&format!("{id}\n"));
-    converge::wait(client, id, args.options.wait).await?;
-    if args.routes.is_empty() || args.options.wait.detach {
-        Ok(())
-    } else {
-        check_proxies(client, "/ServiceID", id).await
-    }
+    converge::wait(client, id, 0, args.options.wait).await
 }
 
 fn spec(args: &CreateArgs) -> Result<Value> {

@@ -19,7 +19,6 @@ pub mod parse;
 mod pause;
 pub mod pin;
 mod placement;
-mod poll;
 mod probes;
 mod release;
 mod report;
@@ -28,7 +27,6 @@ pub mod routes;
 mod run;
 mod schedule;
 pub mod stall;
-mod unapplied;
 pub mod update;
 
 use crate::Context;
@@ -133,6 +131,11 @@ pub(super) fn path(name: &str) -> String {
 /// The service of that name or id.
 pub async fn find(client: &Client, name: &str) -> Result<Value> {
     client.get(&path(name)).await.map_err(|error| no_such(name, error))
+}
+
+/// The object version of a service as the API shows it.
+pub fn version(service: &Value) -> u64 {
+    service["Version"]["Index"].as_u64().unwrap_or(0)
 }
 
 pub fn is_stopped(service: &Value) -> bool {

@@ -1,6 +1,6 @@
 //! `swarm service run SERVICE COMMAND` and `swarm debug`: a command in a task of its own, which is then removed.
 
-use super::stall::{Stall, TimeoutOption};
+use super::stall::TimeoutOption;
 use super::{parse, path};
 use crate::client::stdio::{self, Ended, How};
 use crate::client::{Client, filter, registry_auth, segment, signals};
@@ -18,6 +18,7 @@ use serde_json::{Value, json};
 use std::cell::Cell;
 use std::io::IsTerminal as _;
 use std::time::{Duration, Instant};
+use swarm_model::progress::{Advance, Stall};
 use swarm_model::warning::WarningCode;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -247,7 +248,9 @@ impl<'a> Job<'a> {
 
     /// The job's task, once it is as wanted or has ended.
     async fn until(&self, is_wanted: impl Fn(&Value) -> bool) -> Result<Value> {
-        let (filters, stall) = (filter::with(&[], &[("service", &self.id)])?, Stall::new(self.timeout, Instant::now()));
+        let filters = filter::with(&[], &[("service", &self.id)])?;
+        let began = Instant::now();
+        let mut stall = Stall::default();
         loop {
             let tasks = self.client.list("/tasks", &[("filters", filters.as_deref())]).await?;
             let task = tasks.into_iter().max_by_key(|task| text(task, "/CreatedAt").to_owned()).unwrap_or_default();
@@ -255,8 +258,8 @@ impl<'a> Job<'a> {
                 return Ok(task);
             }
             let status = ["/Status/State", "/Status/Message", "/Status/Err"].map(|at| text(&task, at));
-            stall.observe([status[..2].join(" ")], Duration::ZERO, Instant::now());
-            if stall.expired(Instant::now()).is_some() {
+            let advance = Advance { mark: Advance::mark_of(&status[..2]), ..Advance::default() };
+            if stall.has_expired(advance, self.timeout.limit(), swarm_model::Mono::default() + began.elapsed()) {
                 let reason = status.iter().rfind(|part| !part.is_empty()).unwrap_or(&"it has no task");
                 let message = format!("the command does not start: {reason}");
                 return Err(CliError::Coded { message, code: EXIT_NOT_RUN });

@@ -118,6 +118,13 @@ pub struct WaitOptions {
     pub timeout: super::stall::TimeoutOption,
 }
 
+impl WaitOptions {
+    /// Fails if the command would make its change and then be unable to wait for it.
+    pub fn check(self, client: &crate::client::Client) -> crate::error::Result<()> {
+        if self.detach { Ok(()) } else { client.require_progress() }
+    }
+}
+
 #[derive(Debug, Args)]
 struct ResourceOptions {
     /// CPU limit per task, such as 0.5

@@ -32,10 +32,6 @@ pub struct RouteChanges {
 }
 
 impl RouteChanges {
-    pub fn adds(&self) -> bool {
-        !self.route_add.is_empty()
-    }
-
     pub fn apply(&self, spec: &mut Value) -> Result<()> {
         for word in &self.route_rm {
             let unwanted = name(&parse(word)?.into());

@@ -9,7 +9,6 @@ use crate::client::registry_auth;
 use crate::client::{Client, Query, segment};
 use crate::commands::common::tell;
 use crate::commands::dry_run::{DRY_RUN, DryRunOptions};
-use crate::commands::route::check_proxies;
 use crate::error::{CliError, Result};
 use crate::json::{drop_empty, int, list_mut, object, set, text};
 use crate::output::table::write_out;
@@ -108,30 +107,27 @@ pub async fn run(client: &Client, args: UpdateArgs) -> Result<()> {
         change(&mut service["Spec"]).await?;
         return args.dry_run.print(&write(client, &service, &credentials, &[DRY_RUN]).await?);
     }
-    let id = modify(client, &args.service, &credentials, change).await?;
+    args.options.wait.check(client)?;
+    let (id, since) = modify(client, &args.service, &credentials, change).await?;
     write_out(&format!("{}\n", args.service));
-    converge::wait(client, &id, args.options.wait).await?;
-    if args.routes.adds() && !args.options.wait.detach {
-        check_proxies(client, "/ServiceID", &id).await
-    } else {
-        Ok(())
-    }
+    converge::wait(client, &id, since, args.options.wait).await
 }
 
-/// Reads, changes and writes a service; once more when somebody else wrote it in between. Its id.
+/// Reads, changes and writes a service; once more when somebody else wrote it in between. Its id, and the version that
+/// was changed.
 pub async fn modify(
     client: &Client,
     name: &str,
     headers: &[(&str, String)],
     change: impl AsyncFn(&mut Value) -> Result<()>,
-) -> Result<String> {
+) -> Result<(String, u64)> {
     let mut last = None;
     for _ in 0..WRITE_TRIES {
         let mut service = find(client, name).await?;
         let id = text(&service, "/ID").to_owned();
         change(&mut service["Spec"]).await?;
         match write(client, &service, headers, &[]).await {
-            Ok(_) => return Ok(id),
+            Ok(_) => return Ok((id, super::version(&service))),
             Err(CliError::Daemon { status, message }) if message.contains("out of sequence") => {
                 last = Some(CliError::Daemon { status, message });
             }
@@ -167,6 +163,7 @@ async fn roll_back(
     dry_run: DryRunOptions,
 ) -> Result<()> {
     let mut last = None;
+    WaitOptions { detach: wait.detach || dry_run.dry_run, ..wait }.check(client)?;
     let to = to.map(|revision| revision.to_string());
     let mut how = vec![("rollback", Some("previous")), ("to", to.as_deref())];
     how.extend(dry_run.dry_run.then_some(DRY_RUN));
@@ -176,7 +173,7 @@ async fn roll_back(
             Ok(told) if dry_run.dry_run => return dry_run.print(&told),
             Ok(_) => {
                 write_out(&format!("{name}\n"));
-                return converge::wait_rolled_back(client, text(&service, "/ID"), wait).await;
+                return converge::wait(client, text(&service, "/ID"), super::version(&service), wait).await;
             }
             Err(CliError::Daemon { status, message }) if message.contains("out of sequence") => {
                 last = Some(CliError::Daemon { status, message });
@@ -200,6 +197,8 @@ pub async fn scale(client: &Client, args: ScaleArgs) -> Result<()> {
     if args.dry_run.dry_run {
         return rehearse_scale(client, &wanted, args.dry_run).await;
     }
+    let wait = WaitOptions { detach: args.detach, quiet: false, timeout: args.timeout };
+    wait.check(client)?;
     let (mut failures, mut scaled) = (Vec::new(), Vec::new());
     for (name, count) in &wanted {
         let autoscaled = std::cell::Cell::new(false);
@@ -208,23 +207,19 @@ pub async fn scale(client: &Client, args: ScaleArgs) -> Result<()> {
             rescale(spec, *count)
         };
         match modify(client, name, &[], change).await {
-            Ok(id) => {
+            Ok(changed) => {
                 write_out(&format!("{name} scaled to {count}\n"));
                 if autoscaled.get() && *count > 0 {
                     eprintln!("{name} is autoscaled: the autoscaler continues from this replica count");
                 }
-                scaled.push(id);
+                scaled.push(changed);
             }
             Err(error @ CliError::Connect { .. }) => return Err(error),
             Err(error) => failures.push(CliError::usage(format!("{name}: {error}"))),
         }
     }
-    for id in &scaled {
-        if let Err(error) =
-            converge::wait(client, id, WaitOptions { detach: args.detach, quiet: false, timeout: args.timeout }).await
-        {
-            failures.push(error);
-        }
+    for (id, since) in &scaled {
+        failures.extend(converge::wait(client, id, *since, wait).await.err());
     }
     tell(failures)
 }

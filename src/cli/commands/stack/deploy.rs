@@ -6,7 +6,7 @@ use super::build::{self, Pins};
 use super::files::{FileArgs, Sources, failure};
 use super::images::ImageArgs;
 use super::project::git;
-use super::{BRIEF, author, existing, path};
+use super::{author, existing, path};
 use crate::Context;
 use crate::client::{Client, decode, registry_auth};
 use crate::commands::build::BuildOptions;
@@ -14,14 +14,16 @@ use crate::commands::build::images::Upload;
 use crate::commands::build::process::interruptible;
 use crate::commands::dry_run;
 use crate::commands::image::cluster;
-use crate::commands::service::converge::{self, Waited};
+use crate::commands::service::converge::{self, Waiting};
 use crate::commands::service::pin;
 use crate::commands::service::stall::TimeoutOption;
 use crate::error::{CliError, Result};
-use crate::json::{int, list, list_mut, object_mut, set, set_some, text};
+use crate::json::{list_mut, object_mut, set, set_some, text};
 use crate::output::table::write_out;
 use crate::output::warnings::{show, show_all, warn};
 use api_types::images::Fetched;
+use api_types::progress::ProgressQuery;
+use api_types::stacks::{Action, Deployed, DeployedObject, ObjectKind};
 use api_types::warnings::Warnings;
 use clap::Args;
 use compose::{Canonical, Loaded, Places, Stack, StackService};
@@ -73,6 +75,12 @@ pub(super) struct Extras {
     pub pins: Pins,
     #[serde(skip)]
     pub is_moving_in: bool,
+    /// See [`Waiting::skips_watch`].
+    #[serde(skip)]
+    pub skips_watch: bool,
+    /// The version of the stack that the deploy was planned on, if it was planned on the stack's state.
+    #[serde(skip)]
+    pub planned_on: Option<u64>,
     /// Images with their digests, by the name of the service. Two services may run different versions of one tag.
     #[serde(skip)]
     pub noted: BTreeMap<String, String>,
@@ -147,6 +155,9 @@ pub async fn run(context: &Context, args: &DeployArgs) -> Result<()> {
     }
     let work = async {
         let client = &context.client().await?;
+        if !args.detach {
+            client.require_progress()?;
+        }
         let response = prepare(client, args, &stack, &places, &building).await?.submit(client).await?;
         write_out(&lines(&response, false));
         if args.detach { Ok(()) } else { wait(client, args, &stack, &response).await }
@@ -212,8 +223,8 @@ impl Request<'_> {
         Ok(self.body["Services"][0].take())
     }
 
-    pub(super) async fn submit(&self, client: &Client) -> Result<Value> {
-        let response = self.post(client, None).await?;
+    pub(super) async fn submit(&self, client: &Client) -> Result<Deployed> {
+        let response: Deployed = decode(self.post(client, None).await?)?;
         // Names move last, so that a rejected deploy leaves them as they were.
         let publish = async |upload: &Upload| {
             cluster::publish(client, &upload.image).await.map_err(|error| {
@@ -223,23 +234,23 @@ impl Request<'_> {
             })
         };
         try_join_all(self.uploads.iter().map(publish)).await?;
-        show(Warnings::of(&response).0.iter().filter(|warning| !self.warned.contains(warning)));
+        show(response.warnings.0.iter().filter(|warning| !self.warned.contains(warning)));
         Ok(response)
     }
 }
 
 /// Waits until what the deploy with this response has asked for is running.
-pub(super) async fn wait(client: &Client, args: &DeployArgs, stack: &Stack, response: &Value) -> Result<()> {
-    let mut services = waited(response, false);
-    services.iter_mut().for_each(|service| service.keeps_conflicts = args.extras.is_moving_in);
-    converge::wait_all(client, &services, args.quiet, args.timeout).await.map_err(|error| {
-        match !args.with_registry_auth
-            && ["log in first", "wrong credentials"].iter().any(|it| error.to_string().contains(it))
-        {
-            true => CliError::hinted(error.to_string(), "nodes get your registry login only with --with-registry-auth"),
-            false => error,
-        }
-    })?;
+pub(super) async fn wait(client: &Client, args: &DeployArgs, stack: &Stack, response: &Deployed) -> Result<()> {
+    let waiting = Waiting {
+        quiet: args.quiet,
+        timeout: args.timeout,
+        skips_watch: args.extras.skips_watch,
+        lacks_registry_auth: !args.with_registry_auth,
+    };
+    if let Some(query) = progress_query(response) {
+        let query = ProgressQuery { keeps_conflicts: args.extras.is_moving_in, ..query };
+        converge::wait_stack(client, &stack.name, query, waiting).await?;
+    }
     if args.with_registry_auth {
         match client.post(&path(&stack.name, "/fetch-images"), &[], None).await.and_then(decode) {
             Ok(Fetched { warnings }) => show(&warnings.0),
@@ -249,8 +260,7 @@ pub(super) async fn wait(client: &Client, args: &DeployArgs, stack: &Stack, resp
             ),
         }
     }
-    let has_routes = stack.services.iter().any(|service| !service.spec.endpoint.routes.is_empty());
-    if has_routes { crate::commands::route::check_proxies(client, "/Stack", &stack.name).await } else { Ok(()) }
+    Ok(())
 }
 
 impl DeployArgs {
@@ -262,21 +272,12 @@ impl DeployArgs {
     /// What is asked for. What must exist already is looked for before, and what exists and stays as it is is told.
     pub(super) async fn body(&self, client: &Client, stack: &Stack, built: &Pins) -> Result<Value> {
         // Whoever deploys the same stack from here on is not overwritten.
-        let version = match client.get_with(&path(&stack.name, ""), BRIEF).await {
-            Ok(found) => int(&found, "/Version/Index"),
-            Err(error) if error.is_not_found() => 0,
-            Err(error) => return Err(error),
+        let version = match self.extras.planned_on {
+            Some(version) => version,
+            None => super::record(client, &stack.name).await?.map_or(0, |record| record.version.index),
         };
         check_external(client, stack).await?;
         let mut body = api_types::json::stack_request(stack).map_err(|error| CliError::usage(error.to_string()))?;
-        // A manager of an earlier release would reject the field, and backs up only what asks for it.
-        if stack.services.iter().any(|service| !service.spec.no_backup.is_empty())
-            && feature_level(&client.get("/version").await?) < 5
-        {
-            for spec in list_mut(&mut body, "/Services") {
-                object_mut(spec, "/Swarm").remove("NoBackup");
-            }
-        }
         let image = "/TaskTemplate/ContainerSpec/Image";
         for spec in list_mut(&mut body, "/Services").iter_mut().filter(|it| !built.contains_key(text(it, image))) {
             let noted = self.extras.noted.get(text(spec, "/Name"));
@@ -307,12 +308,6 @@ impl DeployArgs {
         }
         Ok(body)
     }
-}
-
-/// The highest level that the manager supports, from its response to `GET /version`. 0 before level 4, which added it.
-pub(super) fn feature_level(version: &Value) -> u32 {
-    let level = |component: &Value| text(component, "/Details/FeatureLevel").parse().ok();
-    list(version, "/Components").iter().filter_map(level).max().unwrap_or(0)
 }
 
 /// The error of a deploy request, with the file, line and key that it is about.
@@ -355,36 +350,31 @@ async fn credentials(stack: &Stack) -> Map<String, Value> {
 }
 
 /// What was done, as docker tells it; `all`: with new contents of secrets and configs.
-pub(super) fn lines(told: &Value, all: bool) -> String {
-    let line = |object: &Value| {
-        let (kind, name) = (text(object, "/Kind"), text(object, "/Name"));
-        match (text(object, "/Action"), kind) {
-            ("create", _) => format!("Creating {kind} {name}\n"),
-            // Docker writes each service anew, and says so.
-            ("keep", "service") if !all => format!("Updating service {name} (id: {})\n", text(object, "/ID")),
-            ("update", "service") => format!("Updating service {name} (id: {})\n", text(object, "/ID")),
-            ("update", "network") => format!("Updating the policy of network {name}\n"),
-            ("update", _) if all => format!("Updating {kind} {name}\n"),
-            ("remove", _) => format!("Removing {kind} {name}\n"),
-            _ => String::new(),
-        }
+pub(super) fn lines(response: &Deployed, all: bool) -> String {
+    let line = |DeployedObject { action, kind, id, name }: &DeployedObject| match (action, kind) {
+        (Action::Create, _) => format!("Creating {} {name}\n", kind.name()),
+        // Docker writes each service anew, and says so.
+        (Action::Keep, ObjectKind::Service) if !all => format!("Updating service {name} (id: {id})\n"),
+        (Action::Update, ObjectKind::Service) => format!("Updating service {name} (id: {id})\n"),
+        (Action::Update, ObjectKind::Network) => format!("Updating the policy of network {name}\n"),
+        (Action::Update, _) if all => format!("Updating {} {name}\n", kind.name()),
+        (Action::Remove, _) => format!("Removing {} {name}\n", kind.name()),
+        (Action::Keep | Action::Update, _) => String::new(),
     };
-    list(told, "/Objects").iter().map(line).collect()
+    response.objects.iter().map(line).collect()
 }
 
-/// The services there are now; `asked`: a rollback was asked for. One that was left as it is may have been rolled back
-/// before: that is no news.
-pub(super) fn waited(told: &Value, asked: bool) -> Vec<Waited> {
-    let is_there = |object: &&Value| text(object, "/Kind") == "service" && text(object, "/Action") != "remove";
-    let waited = |service: &Value| Waited {
-        id: text(service, "/ID").to_owned(),
-        name: text(service, "/Name").to_owned(),
-        asked: asked && text(service, "/Action") != "keep",
-        kept: text(service, "/Action") == "keep",
-        keeps_conflicts: false,
-        time: text(told, "/Time").to_owned(),
-    };
-    list(told, "/Objects").iter().filter(is_there).map(waited).collect()
+/// Asks about the services of this deploy or rollback. `None` if it has none.
+pub(super) fn progress_query(response: &Deployed) -> Option<ProgressQuery> {
+    let is_there = |object: &&DeployedObject| object.kind == ObjectKind::Service && object.action != Action::Remove;
+    let mut services: Vec<String> =
+        response.objects.iter().filter(is_there).map(|object| object.name.clone()).collect();
+    services.first()?;
+    // The names of a whole large stack would not fit into a URL.
+    if !response.is_partial {
+        services.clear();
+    }
+    Some(ProgressQuery { revision: Some(response.revision), services, ..ProgressQuery::since(response.since) })
 }
 
 #[cfg(test)]
@@ -419,25 +409,17 @@ mod tests {
     fn what_was_done_is_told_in_docker_s_words() {
         let object =
             |action: &str, kind: &str, name: &str| json!({"Action": action, "Kind": kind, "ID": "x1", "Name": name});
-        let told = json!({"Revision": 2, "Objects": [
+        let told = json!({"Revision": 2, "Time": "", "Since": 7, "IsPartial": true, "Objects": [
             object("remove", "service", "shop_old"), object("keep", "network", "shop_back"),
             object("create", "secret", "shop_key"), object("update", "config", "shop_conf"),
             object("update", "service", "shop_web"), object("create", "service", "shop_api"),
         ]});
+        let told: Deployed = decode(told).unwrap();
         let words = "Removing service shop_old\nCreating secret shop_key\nUpdating service shop_web (id: x1)\nCreating service shop_api\n";
         assert_eq!(lines(&told, false), words);
         assert!(lines(&told, true).contains("Updating config shop_conf\n"));
-        let service = |name: &str| Waited {
-            id: "x1".to_owned(),
-            name: name.to_owned(),
-            asked: false,
-            kept: false,
-            keeps_conflicts: false,
-            time: String::new(),
-        };
-        assert_eq!(waited(&told, false), [service("shop_web"), service("shop_api")]);
-        let rollback =
-            json!({"Objects": [object("keep", "service", "shop_db"), object("update", "service", "shop_web")]});
-        assert_eq!(Vec::from_iter(waited(&rollback, true).iter().map(|it| it.asked)), [false, true]);
+        let query = progress_query(&told).unwrap();
+        assert_eq!((query.since, query.services), (Some(7), vec!["shop_web".to_owned(), "shop_api".to_owned()]));
+        assert!(progress_query(&Deployed { is_partial: false, ..told }).unwrap().services.is_empty());
     }
 }

@@ -1,12 +1,13 @@
 //! `swarm stack history`: what a stack was, as `stack rollback --to` takes it.
 
 use super::path;
-use crate::client::Client;
+use crate::client::{Client, decode};
 use crate::error::Result;
-use crate::json::{flag, int, list, text};
+use crate::json::text;
 use crate::output::diff::differences;
 use crate::output::table::{Output, Table};
 use crate::units::{ago, ellipsis, short_id};
+use api_types::stacks::{Revision, RevisionObjects, StackRecord};
 use clap::Args;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -45,35 +46,31 @@ pub struct HistoryArgs {
 }
 
 pub async fn run(client: &Client, args: HistoryArgs) -> Result<()> {
-    let stack = client.get(&path(&args.stack.get()?, "")).await?;
-    let rows = rows(list(&stack, "/Revisions"), args.no_trunc, OffsetDateTime::now_utc());
+    let stack: StackRecord = decode(client.get(&path(&args.stack.get()?, "")).await?)?;
+    let rows = rows(&stack.revisions, args.no_trunc, OffsetDateTime::now_utc());
     REVISIONS.print(&rows, &Output { quiet: args.quiet, format: args.format.as_deref() })
 }
 
 /// Newest first, each told by what it changed of the one below it.
-fn rows(revisions: &[Value], whole: bool, now: OffsetDateTime) -> Vec<Value> {
-    let before = revisions.iter().skip(1).map(Some).chain([None]);
-    let row = |(at, (revision, before)): (usize, (&Value, Option<&Value>))| {
-        let number = int(revision, "/Revision");
-        let mut words = Vec::new();
-        match int(revision, "/Restores") {
-            0 => {}
-            restored => words.push(format!("back to {restored}")),
-        }
-        if flag(revision, "/Found") {
+fn rows(revisions: &[Revision], whole: bool, now: OffsetDateTime) -> Vec<Value> {
+    let before = revisions.iter().skip(1).map(|revision| revision.objects.as_ref()).chain([None]);
+    let row = |(at, (revision, before)): (usize, (&Revision, Option<&RevisionObjects>))| {
+        let number = revision.revision;
+        let mut words = Vec::from_iter(revision.restores.map(|restored| format!("back to {restored}")));
+        if revision.found {
             words.push("not deployed as a whole".to_owned());
         }
-        words.extend(before.map(|before| changes(before, revision)).unwrap_or_default());
-        let (words, commit) = (words.join("; "), text(revision, "/Commit"));
+        words.extend(before.zip(revision.objects.as_ref()).into_iter().flat_map(|(old, new)| changes(old, new)));
+        let words = words.join("; ");
         json!({
             "Number": number,
             "Revision": if at == 0 { format!("{number} *") } else { number.to_string() },
             "Current": at == 0,
-            "Written": ago(text(revision, "/WrittenAt"), now),
-            "Author": text(revision, "/Author"),
-            "Caller": text(revision, "/Caller"),
-            "By": by(text(revision, "/Caller"), text(revision, "/Author")),
-            "Commit": if whole { commit.to_owned() } else { short_commit(commit) },
+            "Written": ago(&revision.written_at, now),
+            "Author": revision.author,
+            "Caller": revision.caller,
+            "By": by(&revision.caller, &revision.author),
+            "Commit": if whole { revision.commit.clone() } else { short_commit(&revision.commit) },
             "Changes": if whole { words } else { ellipsis(&words, CHANGES_WIDTH) },
         })
     };
@@ -95,16 +92,18 @@ fn short_commit(commit: &str) -> String {
 }
 
 /// `+service api; web: image web:1 -> web:2; config conf: content changed`, by name.
-fn changes(before: &Value, after: &Value) -> Vec<String> {
+fn changes(before: &RevisionObjects, after: &RevisionObjects) -> Vec<String> {
+    fn named(objects: &[Value]) -> BTreeMap<&str, &Value> {
+        objects.iter().map(|object| (text(object, "/Name"), object)).collect()
+    }
     let mut out = Vec::new();
-    for (kind, field) in
-        [("service", "/Services"), ("network", "/Networks"), ("secret", "/Secrets"), ("config", "/Configs")]
-    {
-        let named = |revision| -> BTreeMap<String, &Value> {
-            let all = list(revision, field).iter();
-            all.map(|object| (text(object, "/Name").to_owned(), object)).collect()
-        };
-        let (old, new) = (named(before), named(after));
+    for (kind, old, new) in [
+        ("service", &before.services, &after.services),
+        ("network", &before.networks, &after.networks),
+        ("secret", &before.secrets, &after.secrets),
+        ("config", &before.configs, &after.configs),
+    ] {
+        let (old, new) = (named(old), named(new));
         out.extend(new.keys().filter(|name| !old.contains_key(*name)).map(|name| format!("+{kind} {name}")));
         out.extend(old.keys().filter(|name| !new.contains_key(*name)).map(|name| format!("-{kind} {name}")));
         for (name, (old, new)) in new.iter().filter_map(|(name, new)| Some((name, (old.get(name)?, new)))) {
@@ -140,6 +139,7 @@ mod tests {
                 "Services": [service("web", "web:1")], "Configs": [{"Name": "conf", "ContentVersion": 2}]}),
         ];
         let now = crate::units::parse_time("2024-05-01T10:02:00Z").unwrap_or(OffsetDateTime::UNIX_EPOCH);
+        let revisions: Vec<Revision> = decode(json!(revisions)).unwrap();
         let table = REVISIONS.render(&rows(&revisions, true, now), &Output::default()).unwrap_or_default();
         let expected = "\
 REVISION WRITTEN BY COMMIT CHANGES

@@ -1,21 +1,21 @@
 //! `swarm stack ls`, `ps`, `services`, `rm`.
 
-use super::{BRIEF, LABEL_NAMESPACE, of_stack, path};
+use super::{LABEL_NAMESPACE, of_stack, path};
 use crate::client::filter;
 use crate::client::{Client, segment};
 use crate::commands::common::{ListArgs, natural, tell};
+use crate::commands::service::converge::{self, Waiting};
 use crate::commands::service::list as service_list;
+use crate::commands::service::stall::TimeoutOption;
 use crate::commands::tasks::{self, TaskListArgs};
 use crate::error::{CliError, Result};
-use crate::json::{list, object, text};
+use crate::json::{object, text};
 use crate::output::table::{Output, Table, write_out};
+use api_types::progress::{Goal, ProgressQuery};
 use clap::Args;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
-
-/// Time between two looks at the tasks of a stack that is removed.
-const LOOK_PERIOD: Duration = Duration::from_millis(200);
+use swarm_model::progress::Verdict;
 
 const STACKS: Table = Table {
     headers: &[("Name", "NAME"), ("Services", "SERVICES")],
@@ -128,13 +128,16 @@ pub async fn remove(client: &Client, args: RemoveArgs) -> Result<()> {
 }
 
 pub(super) async fn remove_one(client: &Client, stack: &str, detach: bool) -> Result<()> {
+    if !detach {
+        client.require_progress()?;
+    }
     let label = of_stack(stack);
     let filters = filter::with(&[], &[("label", label.as_str())])?;
     let mut found = Vec::new();
     for part in &PARTS {
         found.push(client.list(part.path, &[("filters", filters.as_deref())]).await?);
     }
-    let revisions = revisions(client, stack).await?;
+    let revisions = super::record(client, stack).await?.map_or(0, |record| record.revisions.len());
     if found.iter().all(Vec::is_empty) && revisions == 0 {
         // As docker: what is not there needs no removing.
         eprintln!("Nothing found in stack: {stack}");
@@ -165,25 +168,16 @@ pub(super) async fn remove_one(client: &Client, stack: &str, detach: bool) -> Re
         write_out(&format!("Removing history of stack {stack} ({revisions} revisions)\n"));
         forget(client, stack).await?;
     }
-    if failures.is_empty() && !detach {
-        wait_for_end(client, filters.as_deref()).await?;
+    if failures.is_empty() && !detach && !wait_until_ended(client, stack, Vec::new()).await? {
+        failures.push(unconfirmed());
     }
     tell(failures)
 }
 
-/// Has the manager remove what it can. A manager without the route answers 404, or 403 to a scoped token.
+/// Has the manager remove what it can. What is in use stays, and is reported by its own request.
 async fn remove_in_batches(client: &Client, stack: &str) -> Result<()> {
     match client.post(&path(stack, "/remove"), &[], None).await {
-        Ok(_) | Err(CliError::Daemon { status: 403 | 404 | 409, .. }) => Ok(()),
-        Err(error) => Err(error),
-    }
-}
-
-/// How many revisions are kept of the stack; none of one that only docker's command line deployed.
-async fn revisions(client: &Client, stack: &str) -> Result<usize> {
-    match client.get_with(&path(stack, ""), BRIEF).await {
-        Ok(found) => Ok(list(&found, "/Revisions").len()),
-        Err(error) if error.is_not_found() => Ok(0),
+        Ok(_) | Err(CliError::Daemon { status: 404 | 409, .. }) => Ok(()),
         Err(error) => Err(error),
     }
 }
@@ -196,18 +190,18 @@ async fn forget(client: &Client, stack: &str) -> Result<()> {
     }
 }
 
-/// Whether no task of the stack runs any more.
-async fn have_ended(client: &Client, filters: Option<&str>) -> Result<bool> {
-    let tasks = client.list("/tasks", &[("filters", filters)]).await?;
-    let ended = |task: &Value| {
-        matches!(text(task, "/Status/State"), "complete" | "shutdown" | "failed" | "rejected" | "remove" | "orphaned")
-    };
-    Ok(tasks.iter().all(ended))
+/// Waits until the tasks of these services have ended, or of all services if none is named. Returns false if tasks are
+/// left on nodes that are down, which cannot say whether they still run.
+pub(super) async fn wait_until_ended(client: &Client, stack: &str, services: Vec<String>) -> Result<bool> {
+    let query = ProgressQuery { services, ..ProgressQuery::of(Goal::Ended) };
+    let waiting = Waiting { timeout: TimeoutOption::NONE, ..Waiting::default() };
+    let ending = converge::follow(client, &path(stack, ""), query, waiting, |_| ()).await?;
+    Ok(ending.response.progress.verdict == Verdict::Done)
 }
 
-async fn wait_for_end(client: &Client, filters: Option<&str>) -> Result<()> {
-    while !have_ended(client, filters).await? {
-        tokio::time::sleep(LOOK_PERIOD).await;
-    }
-    Ok(())
+pub(super) fn unconfirmed() -> CliError {
+    CliError::hinted(
+        "tasks on a node that is down may still be running",
+        "they stop when it returns; see \"swarm node ls\"",
+    )
 }

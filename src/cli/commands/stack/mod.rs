@@ -130,8 +130,17 @@ fn of_stack(name: &str) -> String {
 }
 
 /// Where a stack is as a whole; `below` begins with a slash.
-fn path(name: &str, below: &str) -> String {
+pub(crate) fn path(name: &str, below: &str) -> String {
     format!("/stacks/{}{below}", segment(name))
+}
+
+/// The stack's record, without the objects of its revisions. `None` if it has none.
+async fn record(client: &crate::client::Client, name: &str) -> Result<Option<api_types::stacks::StackRecord>> {
+    match client.get_with(&path(name, ""), BRIEF).await {
+        Ok(found) => crate::client::decode(found).map(Some),
+        Err(error) if error.is_not_found() => Ok(None),
+        Err(error) => Err(error),
+    }
 }
 
 /// Who uses this program, for the history: `ann@host`; whoever became root with sudo is named by the name of before.

@@ -1,15 +1,15 @@
 //! `swarm stack rollback`: the whole stack as it was.
 
-use super::deploy::{lines, waited};
+use super::deploy::{lines, progress_query};
 use super::{author, path};
-use crate::client::Client;
+use crate::client::{Client, decode};
 use crate::commands::dry_run::{DRY_RUN, DryRunOptions};
-use crate::commands::service::converge;
+use crate::commands::service::converge::{self, Waiting};
 use crate::commands::service::stall::TimeoutOption;
 use crate::error::Result;
-use crate::json::int;
 use crate::output::table::write_out;
-use crate::output::warnings::relay;
+use crate::output::warnings::show;
+use api_types::stacks::Deployed;
 use clap::Args;
 use serde_json::json;
 
@@ -40,21 +40,20 @@ pub async fn run(client: &Client, args: RollbackArgs) -> Result<()> {
         let told = client.post(&path, &[("to", to.as_deref()), DRY_RUN], Some(&body)).await?;
         return args.dry_run.print(&told);
     }
-    let told = client.post(&path, &[("to", to.as_deref())], Some(&body)).await?;
-    relay(&told);
-    let (done, restored) = (lines(&told, true), int(&told, "/Restores"));
+    if !args.detach {
+        client.require_progress()?;
+    }
+    let response: Deployed = decode(client.post(&path, &[("to", to.as_deref())], Some(&body)).await?)?;
+    show(&response.warnings.0);
+    let done = lines(&response, true);
+    let restored = response.restores.unwrap_or(response.revision);
     if done.is_empty() {
         write_out(&format!("{} already matches revision {restored}\n", args.stack));
         return Ok(());
     }
     write_out(&done);
-    write_out(&format!(
-        "Rolling back {} to revision {restored}, as revision {}\n",
-        args.stack,
-        int(&told, "/Revision")
-    ));
-    if args.detach {
-        return Ok(());
-    }
-    converge::wait_all(client, &waited(&told, true), args.quiet, args.timeout).await
+    write_out(&format!("Rolling back {} to revision {restored}, as revision {}\n", args.stack, response.revision));
+    let Some(query) = progress_query(&response).filter(|_| !args.detach) else { return Ok(()) };
+    let waiting = Waiting { quiet: args.quiet, timeout: args.timeout, ..Waiting::default() };
+    converge::wait_stack(client, &args.stack, query, waiting).await
 }

@@ -44,6 +44,7 @@ pub use contents::{reap_contents, released_contents};
 pub use evict::evict;
 pub use given_up::{ended_slots, is_stopped_server, slots_left_behind};
 pub use held::has_stopped;
+pub use preflight::is_pulling;
 pub use reap::{reap_attachments, reap_networks, reap_service, reap_strays};
 pub(crate) use rebalance::follower;
 pub use rebalance::{BUDGET_TIME, Budget, ROUND_MOVES_MAX, Shift, even_out, rebalance, rebalance_round};

@@ -108,9 +108,19 @@ pub(super) fn pull(view: &View, service: &Service, old: &Task, plan: &mut Plan) 
 
 /// What an update under way is waiting for at `old`, if it is one of these checks.
 pub(super) fn waiting_for(view: &View, service: &Service, old: &Task) -> Option<String> {
-    blocker(view, service, old).or_else(|| {
-        let asked = old.pull.as_ref().filter(|asked| asked.request == service.spec_written.index)?;
-        let is_answered = old.status.pulled.as_ref().is_some_and(|result| result.request == asked.request);
-        (!is_answered).then_some(format!("pulling {} on node {}", asked.image, view.node_name(old.node?)))
-    })
+    blocker(view, service, old)
+        .or_else(|| Some(format!("pulling {} on node {}", open_pull(service, old)?.image, view.node_name(old.node?))))
+}
+
+fn open_pull<'a>(service: &Service, old: &'a Task) -> Option<&'a Arc<ImagePull>> {
+    let asked = old.pull.as_ref().filter(|asked| asked.request == service.spec_written.index)?;
+    old.status.pulled.as_ref().is_none_or(|result| result.request != asked.request).then_some(asked)
+}
+
+/// Whether a node that is up is pulling the image for the service's update.
+pub fn is_pulling(view: &View, service: &Service) -> bool {
+    let is_pulled_for = |old: &Task| {
+        old.is_wanted() && open_pull(service, old).is_some() && old.node.is_some_and(|node| !view.is_node_lost(node))
+    };
+    super::update::is_under_way(service) && view.tasks_of_service(service.id).any(|old| is_pulled_for(old))
 }

@@ -6,7 +6,7 @@
 mod cluster;
 mod data;
 mod placement;
-mod readiness;
+pub mod progress;
 mod restarts;
 mod services;
 mod stalls;
@@ -14,8 +14,7 @@ mod waiting;
 
 pub use crate::model::{Problem, ProblemKind as Kind};
 pub use cluster::no_quorum;
-pub use readiness::{Readiness, readiness};
-pub use services::{OOM_SHOWN, permanent_failure, problem_of};
+pub use services::{OOM_SHOWN, problem_of};
 pub(crate) use services::{of_service, oom_advice, see_tasks};
 pub use waiting::{WAITING_REASONS, waiting_tasks};
 

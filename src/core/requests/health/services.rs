@@ -2,13 +2,13 @@
 
 use super::restarts::{self, FAST_PERIOD, RestartLoop};
 use super::{Findings, Kind, Problem, down_node, is_serving, replicas};
+use crate::WallTime;
 use crate::control::conflict_warning;
 use crate::dependency::release;
 use crate::model::*;
 use crate::plan::{ended_slots, held_back, is_current, service_reason, serving, waiting_reason};
 use crate::store::View;
 use crate::units::rough_duration;
-use crate::{Cause, WallTime};
 use std::time::Duration;
 
 /// Distinct reasons shown for one service.
@@ -110,10 +110,8 @@ pub(super) fn examine(view: &View, service: &Service, now: WallTime, found: &mut
     }
     let (up, wanted) = replicas(view, service);
     let ended = if up < wanted { ended_slots(view, service) } else { Vec::new() };
-    // A command that is not to be restarted and has completed has done its work.
-    let is_done =
-        |task: &Task| task.status.state == TaskState::Complete && service.spec.role() != Some(ServiceRole::Server);
-    let is_short = up + (ended.iter().filter(|task| is_done(task)).count() as u64) < wanted;
+    let shortfall = super::progress::shortfall(view, service, now);
+    let is_short = shortfall.is_some();
     found.problems.extend(ended.iter().find_map(|task| doubtful_exit(view, service, task)).filter(|_| !is_short));
     let counts = format!("{up}/{wanted} replicas");
     let is_complete = !is_short && looping.is_none();
@@ -122,9 +120,8 @@ pub(super) fn examine(view: &View, service: &Service, now: WallTime, found: &mut
         found
             .problems
             .push(new("tasks", looping.since, format!("{counts}: {}", describe(&looping))).critical_if(is_out));
-    } else if is_short {
-        let failed = ended.iter().filter(|task| !is_done(task));
-        let since = failed.map(|task| task.ended.unwrap_or(now)).chain(overdue(view, service, up, now)).min();
+    } else if let Some(shortfall) = shortfall {
+        let since = shortfall.late_since;
         let problem = new("tasks", since.unwrap_or(now), format!("{counts}: {}", reasons(view, service, now)));
         let is_stuck = since.is_some() || !service.endpoint.pending_reason.is_empty() && is_old(service, now);
         if is_stuck { &mut found.problems } else { &mut found.progress }.push(problem.critical_if(up == 0));
@@ -224,7 +221,7 @@ fn lost_plugin(view: &View, service: &Service) -> Option<String> {
 }
 
 /// Why the service's present version will not start, if that is a job's failure.
-fn failed_job(view: &View, service: &Service) -> Option<String> {
+pub(super) fn failed_job(view: &View, service: &Service) -> Option<String> {
     let job = release::awaited(view, service).filter(|awaited| release::has_failed(view, awaited.job))?.job;
     Some(format!("its new version was not started, because {} failed", job.spec.name))
 }
@@ -276,7 +273,7 @@ pub(super) fn overdue(view: &View, service: &Service, up: u64, now: WallTime) ->
     tasks().filter(|task| task.is_wanted() && !is_serving(view, task)).filter_map(|task| late(task)).min()
 }
 
-fn has_failed(task: &Task) -> bool {
+pub(super) fn has_failed(task: &Task) -> bool {
     matches!(task.status.state, TaskState::Failed | TaskState::Rejected)
 }
 
@@ -335,7 +332,7 @@ fn dead_endpoint<'a>(view: &'a View, service: &Service) -> Option<&'a String> {
 }
 
 /// The update is paused, or has ended and left old tasks running.
-fn stopped_update(view: &View, service: &Service) -> Option<String> {
+pub(super) fn stopped_update(view: &View, service: &Service) -> Option<String> {
     let status = service.update_status.as_ref()?;
     match status.state {
         UpdateState::Paused | UpdateState::RollbackPaused => Some(status.message.clone()),
@@ -344,38 +341,4 @@ fn stopped_update(view: &View, service: &Service) -> Option<String> {
         }
         _ => None,
     }
-}
-
-/// Why the service will not run as specified unless somebody changes something. Commands stop waiting for it.
-///
-/// Jobs and updates in progress have verdicts of their own, such as a rollback.
-pub fn permanent_failure(view: &View, service: &Service) -> Option<String> {
-    if let Some(failure) = failed_job(view, service) {
-        return Some(failure);
-    }
-    let is_overdue = |task: &Task| task.is_wanted() && task.status.is_overdue() && is_current(view, service, task);
-    let overdue = view.tasks_of_service(service.id).find(|task| is_overdue(task)).map(|task| task.status.err.clone());
-    if let Some(failure) = overdue.or_else(|| crate::plan::pod_failure(view, service)) {
-        return crate::plan::roll_back_overdue(view, service).is_none().then_some(failure);
-    }
-    let is_updating = service.update_status.as_ref().is_some_and(|status| status.completed.is_none());
-    if !is_updating && crate::plan::is_stopped_server(view, service) {
-        return service_reason(view, service);
-    }
-    let failed =
-        || view.tasks_of_service(service.id).filter(|task| has_failed(task) && is_current(view, service, task));
-    if service.spec.mode.is_job() || is_updating || failed().next().is_none() {
-        return None;
-    }
-    let (up, wanted) = replicas(view, service);
-    if up >= wanted {
-        return stopped_update(view, service);
-    }
-    if ended_slots(view, service).iter().any(|task| has_failed(task) && is_current(view, service, task)) {
-        return service_reason(view, service);
-    }
-    let last =
-        failed().max_by_key(|task| task.ended_index).filter(|task| task.ended_index > service.spec_written.index)?;
-    let is_hopeless = matches!(last.status.cause, Cause::CannotExec | Cause::ImageRefused | Cause::ImageMissing);
-    (up == 0 && is_hopeless).then(|| last.status.err.clone())
 }

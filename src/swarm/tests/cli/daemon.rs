@@ -184,7 +184,7 @@ fn deployed(query: &str) -> Value {
         object("create", "service", "shop_api"),
         object("update", "service", "shop_web"),
     ];
-    json!({ "Revision": 4, "Restores": 2, "Objects": objects })
+    json!({ "Revision": 4, "Restores": 2, "Objects": objects, "Time": "2024-01-01T00:00:00Z", "Since": 1, "IsPartial": false })
 }
 
 /// Of whatever is made.

@@ -98,6 +98,21 @@ export interface Run {
   Error?: string;
 }
 
+export type ServiceState =
+  | "working"
+  | "blocked"
+  | "failing"
+  | "watching"
+  | "ready"
+  | "completed"
+  | "scheduled"
+  | "idle"
+  | "canary"
+  | "paused"
+  | "stopped"
+  | "failed"
+  | "rolled-back";
+
 export interface Service extends Row, Assessed {
   Version: number;
   Name: string;
@@ -108,6 +123,13 @@ export interface Service extends Row, Assessed {
   SpecVersion: number;
   CreatedAt: number;
   UpdatedAt: number;
+  /** The manager's verdict on its present version. */
+  State: ServiceState;
+  StateReason?: string;
+  /** Replicas have been missing for longer than a start takes. */
+  Late?: true;
+  /** Why one of its routes cannot be reached. */
+  RouteFault?: string;
   Up: number;
   Desired: number;
   Completed?: number;

@@ -23,7 +23,7 @@ test("problems are ordered by severity, then causes first, and recovering ones l
 
 test("an object is not healthy while it has a problem, or without a quorum", () => {
   const services = new Map(
-    ["web", "db", "old"].map((Name) => [Name, { Name, Mode: "global", Up: 1, Desired: 1 } as Service]),
+    ["web", "db", "old"].map((Name) => [Name, { Name, Mode: "global", State: "ready", Up: 1, Desired: 1 } as Service]),
   );
   const nodes = new Map(["web", "db"].map((Name) => [Name, { Name, State: "ready" } as Node]));
   const states = (quorum: boolean) =>

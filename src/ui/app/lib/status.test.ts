@@ -26,17 +26,21 @@ test("a task is green only when it is up", () => {
   for (const [fields, state] of cases) assert.equal(taskStatus(task(fields)).state, state);
 });
 
-test("an outage outranks an update, and a finished job is not an outage", () => {
+test("a service shows the manager's verdict", () => {
   const UpdateStatus = { State: "updating", StartedAt: "", Message: "" } as const;
   const cases: [Partial<Service>, string][] = [
-    [{}, "healthy"],
-    [{ Up: 1 }, "degraded"],
-    [{ Up: 1, UpdateStatus }, "updating"],
-    [{ Up: 0, UpdateStatus }, "down"],
-    [{ UpdateStatus: { ...UpdateStatus, Canary: { Tasks: 1 } } }, "canary"],
-    [{ Up: 0, Desired: 0, Asleep: true }, "asleep"],
-    [{ Mode: "replicated-job", Up: 0, Completed: 2 }, "completed"],
-    [{ Mode: "replicated-job", Up: 0, Completed: 1, Reason: "exit 1" }, "incomplete"],
+    [{ State: "ready" }, "healthy"],
+    [{ State: "ready", RouteFault: "no certificate" }, "unreachable"],
+    [{ State: "working", Up: 0 }, "starting"],
+    [{ State: "blocked", Up: 0 }, "waiting"],
+    [{ State: "blocked", Up: 1, Late: true }, "degraded"],
+    [{ State: "working", Up: 1, UpdateStatus }, "updating"],
+    [{ State: "failing", Up: 0, UpdateStatus }, "down"],
+    [{ State: "working", UpdateStatus: { ...UpdateStatus, Canary: { Tasks: 1 } } }, "canary"],
+    [{ State: "idle", Up: 0, Desired: 0, Asleep: true }, "asleep"],
+    [{ State: "completed", Up: 0 }, "completed"],
+    [{ State: "failed", Up: 0 }, "failed"],
+    [{ State: "failed", UpdateStatus: { ...UpdateStatus, State: "paused" } }, "update paused"],
   ];
   for (const [fields, state] of cases) {
     assert.equal(serviceStatus({ Mode: "replicated", Up: 2, Desired: 2, ...fields } as Service).state, state);

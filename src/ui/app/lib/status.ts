@@ -45,30 +45,49 @@ function withProblem({ Stale, Problem }: Assessed, own: Status): Status {
   return { state: Problem.Recovering ? "recovering" : state, tone: problemTone(Problem) };
 }
 
-export const serviceStatus = (service: Service) => withProblem(service, ownServiceStatus(service));
+export const serviceStatus = (service: Service) => withProblem(service, describeService(service));
 export const nodeStatus = (node: Node) => withProblem(node, ownNodeStatus(node));
 
-function ownServiceStatus(service: Service): Status {
-  const update = service.UpdateStatus;
-  if (isJob(service)) return jobStatus(service);
-  if (service.Up === 0 && service.Desired > 0) return { state: "down", tone: "bad" };
-  if (update?.State === "paused" || update?.State === "rollback_paused")
-    return { state: "update paused", tone: "warn" };
-  if (update?.State === "rollback_started") return { state: "rolling back", tone: "info" };
-  if (update?.State === "updating") return { state: update.Canary ? "canary" : "updating", tone: "info" };
-  if (service.Up < service.Desired) return { state: "degraded", tone: "warn" };
-  if (service.Desired === 0) return { state: service.Asleep ? "asleep" : "stopped", tone: "neutral" };
-  return { state: "healthy", tone: "ok" };
+/** The label and colour of the manager's verdict. */
+function describeService(service: Service): Status {
+  const { State, Late, Up, RouteFault, UpdateStatus: update } = service;
+  const underWay = (otherwise: string): Status => {
+    if (update?.State === "rollback_started") return { state: "rolling back", tone: "info" };
+    return { state: update?.State === "updating" ? (update.Canary ? "canary" : "updating") : otherwise, tone: "info" };
+  };
+  const short: Status = Up > 0 ? { state: "degraded", tone: "warn" } : { state: "down", tone: "bad" };
+  switch (State) {
+    case "working":
+      return Late ? short : underWay(Up > 0 && isJob(service) ? "running" : "starting");
+    case "blocked":
+      return Late ? short : underWay("waiting");
+    case "failing":
+      return isJob(service) ? { state: "failing", tone: "warn" } : short;
+    case "watching":
+    case "ready":
+    case "rolled-back":
+      if (RouteFault) return { state: "unreachable", tone: "bad" };
+      return State === "watching" ? underWay("starting") : { state: "healthy", tone: "ok" };
+    case "failed":
+      if (Up > 0 && update?.State.endsWith("paused")) return { state: "update paused", tone: "warn" };
+      return Up > 0 ? short : { state: "failed", tone: "bad" };
+    case "scheduled":
+      return scheduleStatus(service);
+    case "idle":
+      return { state: service.Asleep ? "asleep" : "stopped", tone: "neutral" };
+    case "canary":
+      return { state: State, tone: "info" };
+    case "completed":
+    case "paused":
+    case "stopped":
+      return { state: State, tone: "neutral" };
+  }
 }
 
-function jobStatus({ Schedule, ScheduleStatus, Completed = 0, Desired, Up, Reason }: Service): Status {
-  if (Schedule && !ScheduleStatus?.Active.length) {
-    if (ScheduleStatus?.Ended[0]?.State === "failed") return { state: "failed", tone: "bad" };
-    return { state: ScheduleStatus?.NextRun ? "scheduled" : "stopped", tone: "neutral" };
-  }
-  if (Up === 0 && Completed >= Desired) return { state: "completed", tone: "neutral" };
-  if (Up > 0) return { state: "running", tone: "info" };
-  return { state: "incomplete", tone: Reason ? "warn" : "neutral" };
+function scheduleStatus({ ScheduleStatus }: Service): Status {
+  if (ScheduleStatus?.Active.length) return { state: "running", tone: "info" };
+  if (ScheduleStatus?.Ended[0]?.State === "failed") return { state: "failed", tone: "bad" };
+  return { state: ScheduleStatus?.NextRun ? "scheduled" : "stopped", tone: "neutral" };
 }
 
 function ownNodeStatus(node: Node): Status {

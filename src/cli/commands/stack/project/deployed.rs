@@ -1,15 +1,15 @@
 //! What the cluster has of a stack before a deploy.
 
-use super::super::{deploy, images, path};
+use super::super::{images, path};
 use crate::client::{Client, decode};
 use crate::error::{CliError, Result};
-use crate::json::{flag, int, list, text};
+use crate::json::{int, list, text};
 use api_types::backups::StackBackup;
 use api_types::json::{Object, read_project_mount};
+use api_types::stacks::StackVolume;
 use compose::Stack;
 use serde_json::Value;
 use std::collections::BTreeMap;
-use swarm_model::feature;
 use swarm_model::model::{LABEL_IGNORED_FILES, LABEL_ONE_OFF, PortConfig, ProjectMount, clean_path};
 
 #[derive(Debug, Default)]
@@ -20,8 +20,8 @@ pub struct Deployed {
     pub volumes: BTreeMap<String, bool>,
     /// Of a preview.
     pub expires: Option<time::OffsetDateTime>,
-    /// The highest that the manager supports. It rejects the fields of higher levels.
-    pub feature_level: u32,
+    /// Of the stack, read before the rest; 0 if it has no record. A deploy that comes in between makes this one conflict.
+    pub version: u64,
     /// A target backs up the stack's volumes that have no policy.
     pub has_default_target: bool,
 }
@@ -31,34 +31,20 @@ const FILES: &str = "/Spec/Swarm/Files";
 
 impl Deployed {
     pub async fn fetch(client: &Client, stack: &str) -> Result<Self> {
+        client.require_progress()?;
+        let record = super::super::record(client, stack).await?;
         let volumes_path = path(stack, "/volumes");
-        let record = async {
-            match client.get(&path(stack, "?brief=1")).await {
-                Err(error) if error.is_not_found() => Ok(Value::Null),
-                other => other,
-            }
-        };
-        let (version, state) = tokio::join!(client.get("/version"), async {
-            tokio::try_join!(images::services(client, stack), client.list(&volumes_path, &[]), record)
-        });
-        let feature_level = deploy::feature_level(&version?);
-        if feature_level < feature::LEVEL_MIN {
-            return Err(CliError::hinted(
-                format!("the daemon at {} is not swarm {} or later", client.host(), feature::RELEASE_MIN),
-                "upgrade the cluster, or deploy with the client of its release",
-            ));
-        }
-        let (mut services, volumes, record) = state?;
-        let has_default_target =
-            feature_level >= 5 && decode::<StackBackup>(client.get(&path(stack, "/backup")).await?)?.has_default_target;
+        let backup_path = path(stack, "/backup");
+        let (mut services, volumes, backup) =
+            tokio::try_join!(images::services(client, stack), client.get(&volumes_path), client.get(&backup_path))?;
         services.retain(|service| service["Spec"]["Labels"][LABEL_ONE_OFF].is_null());
-        let volumes = volumes.iter().map(|volume| (text(volume, "/Name").to_owned(), flag(volume, "/HasData")));
+        let volumes: Vec<StackVolume> = decode(volumes)?;
         Ok(Self {
             services,
-            volumes: volumes.collect(),
-            expires: crate::units::parse_time(text(&record, "/ExpiresAt")),
-            feature_level,
-            has_default_target,
+            volumes: volumes.into_iter().map(|volume| (volume.name, volume.has_data)).collect(),
+            expires: record.as_ref().and_then(|record| crate::units::parse_time(record.expires_at.as_ref()?)),
+            version: record.map_or(0, |record| record.version.index),
+            has_default_target: decode::<StackBackup>(backup)?.has_default_target,
         })
     }
 

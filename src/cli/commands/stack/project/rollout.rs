@@ -16,6 +16,7 @@ use crate::output::prompt::{confirm, is_possible};
 use crate::output::table::write_out;
 use crate::output::warnings::{show, show_all, warn};
 use api_types::hazards::ACCEPT;
+use api_types::stacks;
 use compose::{Stack, StackService, defaults};
 use futures_util::future::try_join_all;
 use serde_json::Value;
@@ -43,9 +44,8 @@ impl<'a> Rollout<'a> {
         deployed.has_default_target &= options.ttl.is_none();
         let mut checkout = Checkout::new(project.files.sources.disk.root());
         checkout.work_tree.clone_from(&project.files.sources.disk.fallback);
-        if deployed.feature_level >= 5 {
-            options.extras.source = Some(source::report(project, &checkout.repository)?);
-        }
+        options.extras.source = Some(source::report(project, &checkout.repository)?);
+        options.extras.planned_on = Some(deployed.version);
         Ok(Self { client, project, options, deployed, checkout, stack: project.stack.clone(), plan: Plan::default() })
     }
 
@@ -69,7 +69,6 @@ impl<'a> Rollout<'a> {
             }
         }
         plan.warnings.extend(defaults::complete(stack).map_err(CliError::usage)?);
-        stack.services.iter_mut().for_each(|service| service.spec.limit_compose_to(deployed.feature_level));
         plan.warnings.extend(warnings::unreachable_addresses(stack));
         Ok(())
     }
@@ -132,7 +131,7 @@ impl<'a> Rollout<'a> {
     }
 
     /// Prints the changes, makes them, and returns the manager's response.
-    pub async fn submit(&self, building: &[&StackService]) -> Result<Value> {
+    pub async fn submit(&self, building: &[&StackService]) -> Result<stacks::Deployed> {
         let mut request = self.prepare(building).await?;
         write_out(&request.changes(self.client).await?);
         let response = request.submit(self.client).await?;
@@ -145,7 +144,7 @@ impl<'a> Rollout<'a> {
     }
 
     /// Waits unless told otherwise, and says where the application is.
-    pub async fn finish(&self, response: &Value) -> Result<()> {
+    pub async fn finish(&self, response: &stacks::Deployed) -> Result<()> {
         let Self { client, stack, options, .. } = self;
         if !options.detach {
             deploy::wait(client, options, stack, response).await?;
@@ -158,7 +157,7 @@ impl<'a> Rollout<'a> {
             }
         }
         write_out(&urls::page(client, stack).await);
-        if let Some(expires) = response["ExpiresAt"].as_str() {
+        if let Some(expires) = &response.expires_at {
             write_out(&format!("Stack {} will be removed at {expires}\n", stack.name));
         }
         Ok(())

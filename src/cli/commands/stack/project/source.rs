@@ -1,6 +1,6 @@
 //! Reports what a project is deployed from. The manager compares that with the last deploy.
 
-use super::super::{deploy, path};
+use super::super::path;
 use super::git;
 use super::ignored::Repository;
 use super::location::{Location, Project};
@@ -46,10 +46,8 @@ pub fn report(project: &Project, repository: &Repository) -> Result<SourceReport
 
 /// Fails if the stack that has the name of this directory is another project's.
 pub async fn check_checkout(client: &Client, location: &Location) -> Result<()> {
+    client.require_progress()?;
     let Some(files) = location.open_unless_named()? else { return Ok(()) };
-    if deploy::feature_level(&client.get("/version").await?) < 5 {
-        return Ok(());
-    }
     // Files with an error must not keep anybody from stopping a project.
     let services = files.outline().map(|stack| stack.services).unwrap_or_default();
     let checkout = Checkout {

@@ -4,12 +4,12 @@ use super::{find, is_installed, is_moving, members, store};
 use crate::control::backup::{set_paused, start_held_restore};
 use crate::control::volume::cancel_move;
 use crate::copies::{self, Verdict};
-use crate::health::{Readiness, readiness};
+use crate::health::progress::{self, State};
 use crate::model::*;
 use crate::spec::Refusal;
 use crate::store::{Change, Object, ObjectRef, Precondition, Txn, View};
 use crate::volume_move::plan::{Move, kept_name};
-use crate::{NodeId, WallTime, plan};
+use crate::{Cause, NodeId, WallTime, plan};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,6 +23,33 @@ const FAILING_TIME: Duration = Duration::from_secs(120);
 
 /// For each stack that is starting: since when its most hopeful service has had this readiness.
 pub type Stalls = BTreeMap<String, (Readiness, WallTime)>;
+
+/// How long a restore waits for a service that does not run yet, from shortest to longest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Readiness {
+    Failed,
+    Blocked,
+    /// That may pass once another service is ready.
+    Failing,
+    Starting,
+}
+
+/// `None` if the restore need not wait for the service. Otherwise with the reason.
+pub fn readiness(view: &View, service: &Service, now: WallTime) -> Option<(Readiness, String)> {
+    let progress = progress::of_service(view, service, None, now);
+    let reason = progress.reason.unwrap_or_else(|| "it has only just started".into());
+    let readiness = match progress.state {
+        State::Ready | State::Completed | State::Scheduled | State::Idle | State::Canary => return None,
+        // A user wants it to stay stopped.
+        State::Stopped if reason.cause == Cause::Stopped => return None,
+        State::Failed | State::RolledBack => Readiness::Failed,
+        State::Blocked | State::Paused | State::Stopped => Readiness::Blocked,
+        State::Watching if progress.has_restarted => Readiness::Failing,
+        State::Failing => Readiness::Failing,
+        State::Working | State::Watching => Readiness::Starting,
+    };
+    Some((readiness, reason.text))
+}
 
 /// Changes the run as far as `view` allows. Returns the changes of other objects that go with it.
 pub fn advance(view: &View, run: &mut RestoreRun, stalls: &mut Stalls, now: WallTime) -> Txn {

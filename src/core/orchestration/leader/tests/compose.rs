@@ -3,7 +3,7 @@
 use super::release::{after, images, problems};
 use super::world::*;
 use crate::control::Deployment;
-use crate::health::permanent_failure;
+use crate::health::progress::permanent_failure;
 use crate::model::*;
 use crate::{ServiceId, StackId};
 use std::time::Duration;
@@ -21,7 +21,7 @@ pub(super) fn service(image: &str, role: ServiceRole) -> ServiceSpec {
 }
 
 fn failure(world: &World, id: ServiceId) -> Option<String> {
-    permanent_failure(&world.view(), &world.service(id))
+    permanent_failure(&world.view(), &world.service(id)).map(|reason| reason.text)
 }
 
 /// `web:2` has started beside `web:1`, and fails its health check.

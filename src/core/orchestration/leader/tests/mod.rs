@@ -29,6 +29,7 @@ mod plug;
 mod pods;
 mod priority;
 mod problems;
+mod progress;
 mod project;
 mod properties;
 mod pull;

@@ -7,7 +7,7 @@ use super::world::*;
 use crate::ServiceId;
 use crate::audit::audit_settled;
 use crate::fabric::receives;
-use crate::health::permanent_failure;
+use crate::health::progress::permanent_failure;
 use crate::model::{UpdateOrder::*, *};
 use crate::store::View;
 use std::time::Duration;
@@ -105,7 +105,7 @@ fn a_bad_sidecar_fails_the_release_and_the_old_pod_serves_until_it_is_fixed() {
         world.pass(LONG);
         assert_eq!(receivers(&world.view())[0].id, old);
         assert_eq!(world.update_state(ids[1]).unwrap().0, UpdateState::Paused);
-        assert!(permanent_failure(&world.view(), &world.service(ids[0])).unwrap().contains("proxy"));
+        assert!(permanent_failure(&world.view(), &world.service(ids[0])).unwrap().text.contains("proxy"));
         world.watch.take_if(|_| order == StopFirst);
         deploy(&mut world, pod(order, 1, [web, 3]));
         assert_runs(&mut world, ids, 1, [web, 3]);

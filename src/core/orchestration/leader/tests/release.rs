@@ -3,7 +3,7 @@
 use super::world::*;
 use crate::ServiceId;
 use crate::control::Deployment;
-use crate::health::{self, permanent_failure};
+use crate::health::{self, progress::permanent_failure};
 use crate::model::*;
 use crate::plan::service_reason;
 use std::time::Duration;
@@ -94,7 +94,7 @@ fn after_a_failed_migration_crashes_and_scaling_keep_the_old_version_and_a_deplo
             deploy(&mut world, mode, version);
             world.pass(MINUTE);
         }
-        let failure = permanent_failure(&world.view(), &world.service(web)).unwrap();
+        let failure = permanent_failure(&world.view(), &world.service(web)).unwrap().text;
         assert_eq!(failure, "its new version was not started, because migrate failed");
         assert!(problems(&world).contains(&failure));
         world.update(web, |spec| spec.mode = ServiceMode::Replicated { replicas: 3 });

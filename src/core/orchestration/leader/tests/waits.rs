@@ -431,7 +431,7 @@ fn waiting_tasks_are_counted_by_a_fixed_set_of_reasons() {
         ),
     ];
     for (change, reason, count) in cases {
-        let mut world = World::new(1);
+        let mut world = World::upgraded(1);
         let mut spec = replicated("web", "web:1", 2);
         change(&mut spec);
         let web = world.create(spec);

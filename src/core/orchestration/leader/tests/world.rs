@@ -333,8 +333,15 @@ impl World {
                 let is_overdue = state == TaskState::Running && self.fate_of(task) == Fate::NeverHealthy;
                 let (health, err) =
                     if is_overdue { (Health::Starting, "never healthy".into()) } else { (Health::None, err) };
+                let cause = match state {
+                    TaskState::Failed if self.fate_of(task) == Fate::CannotStart => crate::Cause::CannotExec,
+                    TaskState::Failed => crate::Cause::Exited,
+                    TaskState::Rejected => crate::Cause::ImageMissing,
+                    _ => crate::Cause::Other,
+                };
                 let status = TaskStatus {
                     state,
+                    cause,
                     err,
                     timestamp: self.now,
                     message: state.as_str().into(),

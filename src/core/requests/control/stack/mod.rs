@@ -77,6 +77,8 @@ pub struct Deployed {
     pub notices: Vec<Warning>,
     /// The stack's services that are no longer in its files, and keep running.
     pub orphans: BTreeSet<String>,
+    /// The stack has services that are not among `done`.
+    pub is_partial: bool,
 }
 
 /// A deployment in the making.
@@ -470,6 +472,7 @@ impl Deployment {
         // A service that this deployment does not name stays as it was deployed.
         let services = self.done.iter().filter(|done| matches!(done.object, ObjectRef::Service(_)));
         let named: BTreeSet<&String> = services.map(|done| &done.name).collect();
+        let is_partial = after.services.iter().any(|spec| !named.contains(&spec.name));
         after.free_replicas.retain(|name| !named.contains(name));
         after.free_replicas.append(&mut self.free_replicas);
         after.free_replicas.sort();
@@ -488,6 +491,7 @@ impl Deployment {
             expires: self.expires,
             notices: self.protection.notices,
             orphans: self.orphans,
+            is_partial,
         })
     }
 }

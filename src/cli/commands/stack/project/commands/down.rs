@@ -3,9 +3,9 @@
 use super::super::copies::{Inventory, Volume};
 use super::super::location::Location;
 use super::super::source;
+use super::announced;
 use super::images::Remembered;
 use super::services::{self, Services};
-use super::{announced, lifecycle};
 use crate::Context;
 use crate::commands::{service, stack};
 use crate::error::{CliError, Result};
@@ -62,13 +62,11 @@ pub async fn run(context: &Context, location: &Location, args: DownArgs) -> Resu
 
 /// Returns when its tasks have stopped. Its volumes stay.
 pub async fn remove_project(services: &Services) -> Result<()> {
-    let with_one_offs = stack::images::services(&services.client, &services.project).await?;
-    stack::list::remove_one(&services.client, &services.project, true).await?;
-    wait(services, &Vec::from_iter(&with_one_offs)).await
+    stack::list::remove_one(&services.client, &services.project, false).await
 }
 
 async fn wait(services: &Services, removed: &[&Value]) -> Result<()> {
-    services.wait_until_ended(removed).await?.then_some(()).ok_or_else(lifecycle::unconfirmed)
+    services.wait_until_ended(removed).await?.then_some(()).ok_or_else(stack::list::unconfirmed)
 }
 
 /// Whether Compose would delete this volume with the service. It never deletes a mounted directory.

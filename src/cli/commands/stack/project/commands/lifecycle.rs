@@ -2,9 +2,8 @@
 
 use super::super::location::Location;
 use super::services::{Services, dependencies, key, name, stop_order, with_dependencies};
-use crate::commands::service::converge::{self, Waited};
-use crate::commands::service::stall::TimeoutOption;
 use crate::commands::service::{self, is_stopped};
+use crate::commands::stack::list::unconfirmed;
 use crate::error::{CliError, Result};
 use crate::json::{int, set, text};
 use clap::Args;
@@ -40,14 +39,8 @@ pub async fn stop(services: &Services, location: &Location, args: &Names) -> Res
     is_confirmed.then_some(()).ok_or_else(unconfirmed)
 }
 
-pub fn unconfirmed() -> CliError {
-    CliError::hinted(
-        "tasks on a node that is down may still be running",
-        "they stop when it returns; see \"swarm node ls\"",
-    )
-}
-
 pub async fn start(services: &Services, args: &Names) -> Result<()> {
+    services.client.require_progress()?;
     let named = services.select(&args.services)?;
     if named.is_empty() {
         return Err(CliError::hinted(
@@ -78,12 +71,11 @@ pub async fn resume(services: &Services, chosen: &[&Value]) -> Result<()> {
             && int(it, "/ServiceStatus/RunningTasks") > 0
             && text(it, "/Spec/Swarm/Compose/Role") != "one-shot"
     };
-    services
-        .wait_until_up(&Vec::from_iter(chosen.iter().copied().filter(|it| !is_serving(it))), TimeoutOption::default())
-        .await
+    services.wait_until_up(&Vec::from_iter(chosen.iter().copied().filter(|it| !is_serving(it)))).await
 }
 
 pub async fn restart(services: &Services, args: &Names) -> Result<()> {
+    services.client.require_progress()?;
     let mut waited = Vec::new();
     let groups = stop_order(services.select(&args.services)?, |one, other| dependencies(one).contains(&name(other)));
     for service in groups.into_iter().rev().flatten() {
@@ -94,17 +86,9 @@ pub async fn restart(services: &Services, args: &Names) -> Result<()> {
         } else {
             continue;
         }
-        let (id, name) = (text(service, "/ID").to_owned(), name(service).to_owned());
-        waited.push(Waited {
-            id,
-            name,
-            asked: false,
-            keeps_conflicts: false,
-            kept: is_stopped(service),
-            time: String::new(),
-        });
+        waited.push(service);
     }
-    converge::wait_all(&services.client, &waited, false, TimeoutOption::default()).await
+    services.wait_until_up(&waited).await
 }
 
 /// What has completed runs again only by name. After a rollback, it may be a migration that is older than the schema.

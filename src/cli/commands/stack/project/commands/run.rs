@@ -93,6 +93,8 @@ async fn provide(rollout: &mut Rollout<'_>, dependencies: &BTreeSet<String>, opt
         let mut request = rollout.prepare(&options.building(client, &rollout.stack).await?).await?;
         eprint!("{}", request.changes(client).await?);
         request.submit(client).await?;
+        // Only a dry run follows, which this deploy must not make conflict.
+        rollout.options.extras.planned_on = None;
     }
     let services = Services::fetch(client, &rollout.stack.name).await?;
     let needed = Vec::from_iter(services.all.iter().filter(|it| dependencies.contains(services::name(it))));

@@ -2,12 +2,12 @@
 
 use super::super::location::Location;
 use crate::client::{Client, filter};
-use crate::commands::service::converge::{self, Waited};
-use crate::commands::service::stall::TimeoutOption;
-use crate::commands::stack::of_stack;
-use crate::commands::{node, service, tasks};
+use crate::commands::service::converge::{self, Waiting};
+use crate::commands::stack::{list, of_stack};
+use crate::commands::{service, tasks};
 use crate::error::{CliError, Result};
 use crate::json::{list, text};
+use api_types::progress::ProgressQuery;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use swarm_model::model::{LABEL_NAMESPACE, LABEL_ONE_OFF};
@@ -22,6 +22,10 @@ pub struct Services {
 
 pub fn name(service: &Value) -> &str {
     text(service, "/Spec/Name")
+}
+
+fn names(services: &[&Value]) -> Vec<String> {
+    services.iter().map(|service| name(service).to_owned()).collect()
 }
 
 /// `swarm stack deploy` does not record it.
@@ -116,28 +120,17 @@ impl Services {
             && tasks.first().is_some_and(|it| text(it, "/Status/State") == "complete"))
     }
 
-    pub async fn wait_until_up(&self, services: &[&Value], timeout: TimeoutOption) -> Result<()> {
-        let waited = |it: &&Value| Waited {
-            keeps_conflicts: false,
-            id: text(it, "/ID").to_owned(),
-            name: name(it).to_owned(),
-            asked: false,
-            kept: true,
-            time: String::new(),
-        };
-        converge::wait_all(&self.client, &Vec::from_iter(services.iter().map(waited)), false, timeout).await
+    /// Waits until these services run, after a change to them since they were fetched. The cluster watches on.
+    pub async fn wait_until_up(&self, services: &[&Value]) -> Result<()> {
+        let Some(since) = services.iter().map(|it| service::version(it)).max() else { return Ok(()) };
+        let query = ProgressQuery { services: names(services), ..ProgressQuery::since(since) };
+        converge::wait_stack(&self.client, &self.project, query, Waiting { skips_watch: true, ..Waiting::default() })
+            .await
     }
 
-    /// Returns false if tasks are left on nodes that are down, which cannot say whether they still run.
+    /// See [`list::wait_until_ended`].
     pub async fn wait_until_ended(&self, services: &[&Value]) -> Result<bool> {
-        loop {
-            let (mut left, alive) = tokio::try_join!(self.tasks(services), node::alive(&self.client))?;
-            left.retain(|task| !service::one_off::has_ended(task));
-            if left.iter().all(|task| task["NodeID"].as_str().is_some_and(|node| !alive.contains(node))) {
-                return Ok(left.is_empty());
-            }
-            tokio::time::sleep(std::time::Duration::from_millis(250)).await;
-        }
+        Ok(services.is_empty() || list::wait_until_ended(&self.client, &self.project, names(services)).await?)
     }
 }
 

@@ -12,10 +12,9 @@ use crate::commands::log_options::TaskLogOptions;
 use crate::commands::service::stall::TimeoutOption;
 use crate::commands::stack::build;
 use crate::error::{CliError, Result};
-use crate::json::text;
+use api_types::stacks::Deployed;
 use clap::Args;
 use compose::{Stack, StackService};
-use serde_json::Value;
 use std::time::Duration;
 use swarm_model::model::ServiceMode;
 
@@ -133,6 +132,7 @@ pub async fn run(context: &Context, location: &Location, args: UpArgs) -> Result
     rollout.stack = select::part(&rollout.stack, &names);
     (rollout.options.prune, rollout.options.quiet) = (args.remove_orphans, !args.detach);
     rollout.options.timeout = TimeoutOption::of_seconds(args.wait_timeout);
+    rollout.options.extras.skips_watch = true;
     let mut is_submitted = false;
     let result = interruptible(async {
         rollout.describe(false)?;
@@ -150,23 +150,21 @@ pub async fn run(context: &Context, location: &Location, args: UpArgs) -> Result
 }
 
 /// Prints the logs of these services until all their containers have exited.
-async fn attend(rollout: &Rollout<'_>, response: &Value, keys: &[String]) -> Result<()> {
+async fn attend(rollout: &Rollout<'_>, response: &Deployed, keys: &[String]) -> Result<()> {
     let services = Services::fetch(rollout.client, &rollout.stack.name).await?;
-    let (chosen, options) = (services.select(keys)?, TaskLogOptions::following(text(response, "/Time")));
+    let (chosen, options) = (services.select(keys)?, TaskLogOptions::following(&response.time));
     let logs = async {
         super::inside::print_logs(&services, &chosen, &options).await?;
         std::future::pending().await
     };
     let exited = async {
         rollout.finish(response).await?;
-        // A restart can leave a moment without a task.
-        loop {
-            services.wait_until_ended(&chosen).await?;
+        while !services.wait_until_ended(&chosen).await? {
+            // A node that is down may return with its tasks.
             tokio::time::sleep(LOG_DELAY).await;
-            if services.tasks(&chosen).await?.iter().all(crate::commands::service::one_off::has_ended) {
-                return Ok(());
-            }
         }
+        tokio::time::sleep(LOG_DELAY).await;
+        Ok(())
     };
     tokio::select! {
         result = logs => result,

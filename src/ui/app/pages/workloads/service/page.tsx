@@ -32,7 +32,8 @@ export function ServicePage({ name, tab }: { name: string; tab?: string }) {
 }
 
 function ServiceView({ service, tab }: { service: Service; tab?: string }) {
-  const { ID, Name, Stack, Reason, UpdateStatus } = service;
+  const { ID, Name, Stack, UpdateStatus } = service;
+  const Reason = service.Reason ?? service.RouteFault ?? service.StateReason;
   const details = useResource<ServiceDetails>(path`/services/${ID}`, { version: service.Version });
   const rollout = rolloutOf(service, tasksOfService(ID));
   const isFirst = details.data && !details.data.PreviousSpec;

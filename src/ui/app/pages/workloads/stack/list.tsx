@@ -29,7 +29,7 @@ export interface Health extends Status {
 
 /** A stack has the state of its worst service, except that it is down only if nothing runs. */
 export function stackHealth(own: readonly Service[]): Health {
-  const lasting = own.filter((service) => !isJob(service));
+  const lasting = own.filter((service) => !isJob(service) && service.State !== "completed");
   const up = lasting.reduce((sum, service) => sum + service.Up, 0);
   const desired = lasting.reduce((sum, service) => sum + service.Desired, 0);
   const states = own.map(serviceStatus).filter(({ state }) => state !== "running" || lasting.length === 0);

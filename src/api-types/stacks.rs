@@ -1,0 +1,132 @@
+//! The responses of the routes for stacks.
+
+use crate::warnings::Warnings;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+/// The response to a deploy or a rollback.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Deployed {
+    /// The revision that the stack has now.
+    pub revision: u64,
+    /// The revision that it brings back.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restores: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expires_at: Option<String>,
+    /// In the order in which they were decided.
+    pub objects: Vec<DeployedObject>,
+    /// The manager's time.
+    pub time: String,
+    /// The version of the state that it was decided on, for the `since` of the stack's progress.
+    pub since: u64,
+    /// The stack has services that are not among the objects.
+    pub is_partial: bool,
+    #[serde(flatten)]
+    pub warnings: Warnings,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct DeployedObject {
+    pub action: Action,
+    pub kind: ObjectKind,
+    #[serde(rename = "ID")]
+    pub id: String,
+    pub name: String,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Action {
+    Create,
+    Update,
+    Keep,
+    Remove,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum ObjectKind {
+    Service,
+    Network,
+    Secret,
+    Config,
+}
+
+impl ObjectKind {
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Service => "service",
+            Self::Network => "network",
+            Self::Secret => "secret",
+            Self::Config => "config",
+        }
+    }
+}
+
+/// An entry of `GET /stacks/{id}/volumes`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct StackVolume {
+    pub name: String,
+    /// Nodes report that with a delay.
+    pub has_data: bool,
+}
+
+/// The response to `GET /stacks/{id}`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct StackRecord {
+    #[serde(rename = "ID")]
+    pub id: String,
+    pub version: ObjectVersion,
+    pub created_at: String,
+    pub updated_at: String,
+    pub name: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expires_at: Option<String>,
+    /// Newest first.
+    pub revisions: Vec<Revision>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct ObjectVersion {
+    pub index: u64,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct Revision {
+    pub revision: u64,
+    pub written_at: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub author: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub caller: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub commit: String,
+    /// It was not deployed as a whole.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub found: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restores: Option<u64>,
+    /// `None` with `brief`.
+    #[serde(flatten)]
+    pub objects: Option<RevisionObjects>,
+}
+
+/// Each has a `Name`. Services are specs of the Engine API.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct RevisionObjects {
+    pub services: Vec<Value>,
+    #[serde(default)]
+    pub networks: Vec<Value>,
+    #[serde(default)]
+    pub secrets: Vec<Value>,
+    #[serde(default)]
+    pub configs: Vec<Value>,
+}
