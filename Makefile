@@ -261,11 +261,12 @@ test-webapps: ## run Socket.IO, Next.js, gRPC, oauth2-proxy, HAProxy and lego wi
 	$(AS_ROOT) scripts/isolate.sh python3 -B tests/webapps/main.py $(or $(BINARY),target/debug/swarm) $(ONLY)
 
 .PHONY: test-projects
-test-projects: ## take Compose projects of real software through a crash, a redeploy, a volume move and lost hosts; ONLY="wordpress django" selects some
+test-projects: ## take Compose projects of real software through a crash, good and broken releases, a volume move and lost hosts; ONLY="wordpress django" selects some
 	scripts/setup.sh test-projects
 	tests/projects/setup.sh
 	$(if $(BINARY),,$(CARGO) build --locked --workspace --bin swarm)
 	$(AS_ROOT) scripts/isolate.sh python3 -B tests/projects/main.py $(or $(BINARY),target/debug/swarm) $(ONLY)
+	$(AS_ROOT) scripts/isolate.sh python3 -B tests/projects/releases.py $(or $(BINARY),target/debug/swarm) $(ONLY)
 
 .PHONY: test-move-in
 test-move-in: ## move projects in from Docker 28, with interruptions; ONLY="wordpress stack" selects some, ONLY=benchmark times the copy

@@ -38,7 +38,7 @@ parameters:
   builtFor: {name: builtFor, in: query, type: string, description: The stack whose files build the image. Each stack has its own last build.}
   imageName: {name: name, in: query, required: true, type: string, description: "`REPOSITORY[:TAG]`"}
   imageStack: {name: stack, in: query, type: string, description: The stack that owns the image}
-  to: {name: to, in: query, type: integer, description: The revision to roll back to. The default is the previous one.}
+  to: {name: to, in: query, type: integer, description: The revision to roll back to. The default is the last good one that differs in more than a restart or a scale.}
   node: {name: node, in: query, type: string, description: Name or ID of a node}
   at: {name: at, in: query, type: string, description: The last snapshot up to this Unix or RFC 3339 time}
   fromCluster: {name: fromCluster, in: query, type: string, description: The `Cluster` whose snapshots are taken}
@@ -999,6 +999,7 @@ paths:
               - type: object
                 properties:
                   Prune: {type: boolean, description: Remove the stack's services that are not listed}
+                  Timeout: {type: integer, description: "Nanoseconds without progress after which a project's release fails. The default is two minutes, and 0 is no limit."}
                   TTL: {type: integer, description: "Nanoseconds until the stack is [removed](deploy.md#previews)"}
                   Untouched: {type: array, items: {type: string}, description: "Services of the files that this deploy leaves out. `Prune` keeps them."}
                   Recreate: {type: array, items: {type: string}, description: Services whose tasks are replaced even if nothing has changed}
@@ -1896,7 +1897,7 @@ paths:
         - {$ref: "#/parameters/accept"}
         - {$ref: "#/parameters/id"}
         - {$ref: "#/parameters/dryRun"}
-        - {$ref: "#/parameters/to"}
+        - {name: to, in: query, type: string, description: "The version to roll back to, or `good` for the last good one. The default is the previous spec."}
         - {name: body, in: body, required: true, schema: {$ref: "#/definitions/ServiceSpec"}}
       responses:
         "200": {description: Updated}
@@ -2367,6 +2368,13 @@ definitions:
           AllowanceMs: {type: integer, description: Configured waits between two steps}
           IsBusy: {type: boolean, description: Work is going on that shows no steps}
           IsTrying: {type: boolean, description: An attempt is under way that may yet succeed}
+      Release:
+        type: object
+        description: Of the revision that you asked about
+        properties:
+          Revision: {type: integer}
+          Outcome: {$ref: "#/definitions/Outcome"}
+          Summary: {type: array, items: {type: string}, description: "After a failure, what runs now"}
       Tag: {type: string}
       Warnings: {type: array, items: {type: string}}
       WarningCodes: {$ref: "#/definitions/WarningCodes"}
@@ -2415,6 +2423,7 @@ definitions:
       ExpiresAt: {type: string, format: date-time}
       Name: {type: string}
       Revisions: {type: array, items: {$ref: "#/definitions/StackRevision"}, description: Newest first}
+  Outcome: {type: string, enum: [in-progress, good, failed, superseded]}
   StackRevision:
     type: object
     properties:
@@ -2425,6 +2434,9 @@ definitions:
       Commit: {type: string}
       Found: {type: boolean, description: "The state before a deploy, when other commands had changed the stack"}
       Restores: {type: integer}
+      Outcome: {$ref: "#/definitions/Outcome"}
+      IsAutomatic: {type: boolean, description: It is the cluster's own rollback}
+      Failure: {$ref: "#/definitions/Finding"}
       Services: {type: array, items: {$ref: "#/definitions/ServiceSpec"}}
       Networks:
         type: array
@@ -3278,6 +3290,8 @@ definitions:
           ContainerName: {type: string}
           ExposedPorts: {type: array, items: {type: string}, description: Such as 80/tcp}
           VolumesFrom: {type: array, items: {type: string}, description: Names of services}
+          RollsBack: {type: boolean, description: "The file gives no `failure_action`, so the service goes back with a release that fails"}
+          AwaitsPort: {type: boolean, description: A new task is ready once one of its published ports is open}
           MayBeScript: {type: boolean, description: "The file gives neither a role nor a restart condition, so a first run that fails is not repeated"}
           OwnAliases: {type: array, items: {type: string}, description: Aliases that a task resolves to itself}
           Role: {type: string, enum: [undeclared, server, one-shot]}

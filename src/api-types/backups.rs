@@ -1,8 +1,75 @@
-//! The bodies of the routes for a stack's backups and for restores.
+//! The bodies of the routes for backups and restores.
 
 use crate::warnings::Warnings;
 use serde::{Deserialize, Serialize};
 use swarm_model::model::{RestoreScope, RestoreStep};
+
+/// An entry of `GET /backups`: one repository, and how it is doing.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct Backup {
+    pub target: String,
+    /// Empty for the cluster's state.
+    pub volume: String,
+    pub service: Option<String>,
+    pub mode: Option<String>,
+    pub paused: bool,
+    pub snapshot: String,
+    /// In nanoseconds.
+    pub frozen: i64,
+    pub backup: Attempts,
+    /// `None` if it is not verified.
+    pub verification: Option<Attempts>,
+    pub retention: Attempts,
+    pub check: Attempts,
+    pub problem: String,
+    /// With `progress=1`, while a node is at work on a request.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub progress: Option<Transfer>,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct Attempts {
+    pub last_success: Option<String>,
+    pub last_attempt: Option<String>,
+    pub next: Option<String>,
+    pub error: String,
+    /// The number of the last request, and that of the last one which an attempt has served.
+    pub requested: u64,
+    pub served: u64,
+}
+
+/// How far a node is with a backup, a verification or a restore.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct Transfer {
+    pub phase: String,
+    pub done_bytes: u64,
+    pub total_bytes: u64,
+}
+
+/// An entry of the response to a request for backups or verifications.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Requested {
+    pub target: String,
+    pub volume: String,
+    /// See [`Attempts::requested`].
+    pub request: u64,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Snapshot {
+    #[serde(rename = "ID")]
+    pub id: String,
+    pub time: String,
+    pub size: u64,
+    pub cluster: Option<String>,
+    /// `cluster`, `dump` or `files`.
+    pub content: String,
+}
 
 /// An entry of `GET /backups/missing`.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -10,25 +10,71 @@ use http::StatusCode;
 use swarm_model::control::{Denied, Refusal, Refused};
 use swarm_model::trust::AccessRefusal;
 
+/// The response header with an [`ErrorCode`]. The body stays as Docker's clients know it.
+const CODE_HEADER: &str = "swarm-error-code";
+
+/// The errors that a client treats in a way of their own, and cannot tell by their status.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ErrorCode {
+    /// The object has changed since the client read it.
+    OutOfSequence,
+    UnknownRoute,
+    NotInSwarm,
+    AlreadyInSwarm,
+    Worker,
+    Locked,
+    NoLeader,
+    /// This node cannot reach any manager.
+    NoManager,
+}
+
+impl ErrorCode {
+    const NAMES: [(Self, &str); 8] = [
+        (Self::OutOfSequence, "out-of-sequence"),
+        (Self::UnknownRoute, "unknown-route"),
+        (Self::NotInSwarm, "not-in-swarm"),
+        (Self::AlreadyInSwarm, "already-in-swarm"),
+        (Self::Worker, "worker"),
+        (Self::Locked, "locked"),
+        (Self::NoLeader, "no-leader"),
+        (Self::NoManager, "no-manager"),
+    ];
+
+    pub fn name(self) -> &'static str {
+        Self::NAMES.iter().find(|(code, _)| *code == self).map_or("", |(_, name)| name)
+    }
+
+    /// `None` without the header, or for the code of a later release.
+    pub fn of(headers: &http::HeaderMap) -> Option<Self> {
+        let given = headers.get(CODE_HEADER)?;
+        Self::NAMES.iter().find(|(_, name)| given == name).map(|(code, _)| *code)
+    }
+}
+
 /// An answer that is an error.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ApiError {
     pub status: StatusCode,
     pub message: String,
+    pub code: Option<ErrorCode>,
     /// The field `Hazards`, if those are the reason.
     pub hazards: Vec<RefusedHazard>,
 }
 
 impl ApiError {
     pub fn new(status: StatusCode, message: impl Into<String>) -> Self {
-        Self { status, message: message.into(), hazards: Vec::new() }
+        Self { status, message: message.into(), code: None, hazards: Vec::new() }
+    }
+
+    pub fn coded(self, code: ErrorCode) -> Self {
+        Self { code: Some(code), ..self }
     }
 
     /// 409. The message has all that a client needs which does not know the field `Hazards`.
     pub fn hazards(hazards: Vec<RefusedHazard>) -> Self {
         let lines: Vec<String> =
             hazards.iter().map(|hazard| format!("{}: {}", hazard.summary(), hazard.hint())).collect();
-        Self { status: StatusCode::CONFLICT, message: lines.join("\n"), hazards }
+        Self { status: StatusCode::CONFLICT, message: lines.join("\n"), code: None, hazards }
     }
 
     /// 400.
@@ -43,7 +89,7 @@ impl ApiError {
 
     /// The answer to paths the Engine API does not have.
     pub fn page_not_found() -> Self {
-        Self::not_found("page not found")
+        Self::not_found("page not found").coded(ErrorCode::UnknownRoute)
     }
 
     /// 501, for what the Engine API has and this server has not.
@@ -55,7 +101,7 @@ impl ApiError {
     /// so it leaves the engine as one of its own; tools that try again go by its words.
     pub fn out_of_sequence() -> Self {
         let words = "rpc error: code = Unknown desc = update out of sequence";
-        Self::new(StatusCode::INTERNAL_SERVER_ERROR, words)
+        Self::new(StatusCode::INTERNAL_SERVER_ERROR, words).coded(ErrorCode::OutOfSequence)
     }
 
     /// 503.
@@ -71,7 +117,8 @@ impl IntoResponse for ApiError {
         if !self.hazards.is_empty() {
             body["Hazards"] = serde_json::json!(self.hazards);
         }
-        (self.status, Json(body)).into_response()
+        let code = self.code.map(|code| [(CODE_HEADER, code.name())]);
+        (self.status, code, Json(body)).into_response()
     }
 }
 

@@ -15,12 +15,16 @@ pub mod progress;
 pub mod records;
 pub mod stacks;
 pub mod standbys;
+pub mod volumes;
 pub mod warnings;
 
-pub use error::ApiError;
+pub use error::{ApiError, ErrorCode};
 
 /// Carries one percent-encoded warning in a response that has no body, such as that of `DELETE /services/{id}`.
 pub const WARNING_HEADER: &str = "swarm-warning";
 
 /// In every response: the highest feature level that the daemon supports. Daemons of 0.4.0 do not send it.
 pub const FEATURE_LEVEL_HEADER: &str = "swarm-feature-level";
+
+/// As the `to` of a service's rollback: the last good version. Without `to`, it is the previous spec, as in Docker.
+pub const LAST_GOOD: &str = "good";

@@ -113,6 +113,14 @@ pub struct Revision {
     pub found: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restores: Option<u64>,
+    /// `None` if it was deployed below feature level 5.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub outcome: Option<swarm_model::model::Outcome>,
+    /// It is the cluster's own rollback.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_automatic: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failure: Option<swarm_model::progress::Finding>,
     /// `None` with `brief`.
     #[serde(flatten)]
     pub objects: Option<RevisionObjects>,

@@ -1,5 +1,6 @@
 //! Errors as a person at the terminal sees them: one line, and a hint where there is one.
 
+use api_types::ErrorCode;
 use std::path::Path;
 
 /// Exit code of wrong flags (docker's).
@@ -13,7 +14,7 @@ pub const EXIT_TEMPLATE: u8 = 64;
 pub enum CliError {
     /// The daemon refused; nothing was changed by this request.
     #[error("Error response from daemon: {message}")]
-    Daemon { status: u16, message: String },
+    Daemon { status: u16, code: Option<ErrorCode>, message: String },
     /// The daemon refused because of these hazards; nothing was changed by this request.
     #[error("{}", crate::client::hazards::describe(.0))]
     Hazards(Vec<api_types::hazards::RefusedHazard>),
@@ -89,6 +90,10 @@ impl CliError {
         matches!(self, Self::Daemon { status: 404, .. })
     }
 
+    pub fn has_code(&self, wanted: ErrorCode) -> bool {
+        matches!(self, Self::Daemon { code: Some(code), .. } if *code == wanted)
+    }
+
     /// Whether the same read may succeed in a moment, as after an election or a restart of the daemon.
     pub fn is_transient(&self) -> bool {
         matches!(self, Self::Connect { .. } | Self::Broken { .. } | Self::Daemon { status: 503, .. })
@@ -98,10 +103,6 @@ impl CliError {
     pub fn hint(&self) -> Option<String> {
         match self {
             Self::Hinted { hint, .. } => Some(hint.clone()),
-            // The API's response to a route that it does not have.
-            Self::Daemon { status: 404, message } if message == "page not found" => {
-                Some("the daemon does not have this command; compare the releases in \"swarm version\"".to_owned())
-            }
             Self::Connect { host, .. } if host.starts_with("tcp://") => Some(
                 "check that the host is up and that its daemon listens on that port, or name another with -H"
                     .to_owned(),
@@ -115,7 +116,7 @@ impl CliError {
                 Some(hint.to_owned())
             }
             Self::Denied { remedy, .. } => Some(remedy.clone()),
-            Self::Daemon { message, .. } => daemon_hint(message).map(str::to_owned),
+            Self::Daemon { code, .. } => code.and_then(daemon_hint).map(str::to_owned),
             Self::Broken { cause, .. } if cause.contains("CertificateRequired") => {
                 let hint = "the daemon requires a client certificate: use --tlscert and --tlskey, or DOCKER_CERT_PATH";
                 Some(hint.to_owned())
@@ -125,27 +126,21 @@ impl CliError {
     }
 }
 
-fn daemon_hint(message: &str) -> Option<&'static str> {
-    if message.contains("Worker nodes can't be used") {
-        return Some("run the command on a manager (\"swarm node ls\" there lists them)");
-    }
-    if message.starts_with("Swarm is encrypted") {
-        return Some("run \"swarm unlock\" on this manager");
-    }
-    if message.starts_with("This node is not a swarm manager") {
-        return Some("create a cluster with \"swarm init\", or join one with \"swarm join\"");
-    }
-    if message.starts_with("This node is already part of a swarm") {
-        return Some("run \"swarm leave\" before joining another cluster; add --force if this node was removed");
-    }
-    if message.contains("does not have a leader") {
-        return Some(
+fn daemon_hint(code: ErrorCode) -> Option<&'static str> {
+    Some(match code {
+        ErrorCode::UnknownRoute => "the daemon does not have this command; compare the releases in \"swarm version\"",
+        ErrorCode::Worker => "run the command on a manager (\"swarm node ls\" there lists them)",
+        ErrorCode::Locked => "run \"swarm unlock\" on this manager",
+        ErrorCode::NotInSwarm => "create a cluster with \"swarm init\", or join one with \"swarm join\"",
+        ErrorCode::AlreadyInSwarm => {
+            "run \"swarm leave\" before joining another cluster; add --force if this node was removed"
+        }
+        ErrorCode::NoLeader => {
             "start the managers that are down, or run \"swarm init --force-new-cluster\" on one survivor if they are lost \
-             for good; running containers are not affected",
-        );
-    }
-    if message.contains("update out of sequence") {
-        return Some("the object was modified concurrently: run the command again");
-    }
-    None
+             for good; running containers are not affected"
+        }
+        ErrorCode::OutOfSequence => "the object was modified concurrently: run the command again",
+        // The remedy depends on the command.
+        ErrorCode::NoManager => return None,
+    })
 }

@@ -57,9 +57,20 @@ pub fn apply(stack: &mut Stack) {
                 labels.insert(LABEL_NAMESPACE.to_owned(), stack.name.clone());
             }
         }
-        let Some(port) = spec.endpoint.routes.first().map(|route| route.port) else { continue };
-        spec.task.container.readiness.get_or_insert(Probe::of(ProbeAction::Tcp { port }));
-        if !service.has_update_order && can_run_twice(service) {
+        if let Some(route) = spec.endpoint.routes.first() {
+            spec.task.container.readiness.get_or_insert(Probe::of(ProbeAction::Tcp { port: route.port }));
+        }
+        // Some databases block a host that connects without logging in, and their images have their own checks.
+        let awaits_port = spec.endpoint.ports.iter().any(|port| port.protocol == Protocol::Tcp)
+            && spec.task.network_of.is_empty()
+            && !spec.mode.is_job()
+            && !is_database(&spec.task.container);
+        if let Some(compose) = spec.compose.as_mut().map(Arc::make_mut) {
+            compose.rolls_back = !service.has_failure_action;
+            compose.awaits_port = awaits_port;
+        }
+        let is_public = awaits_port || !spec.endpoint.routes.is_empty();
+        if is_public && !service.has_update_order && can_run_twice(service) {
             service.spec.update.get_or_insert_default().order = UpdateOrder::StartFirst;
             if let Some(rollback) = service.spec.rollback.as_mut().filter(|_| !service.has_rollback_order) {
                 rollback.order = UpdateOrder::StartFirst;

@@ -137,11 +137,13 @@ pub(crate) fn service(context: &mut Context<'_>, entry: &Entry) -> StackService 
     if let (Some(update), Some(rollback), false) = (&spec.update, &mut spec.rollback, has_rollback_order) {
         rollback.order = update.order;
     }
+    let failure_action = deploy.and_then(|deploy| deploy.get("update_config")?.get("failure_action"));
     let condition = deploy.and_then(|deploy| deploy.get("restart_policy")?.get("condition"));
     StackService {
         spec,
         has_replicas: count(deploy, "replicas").is_some(),
         has_restart_condition: is_job || condition.or(node.get("restart")).is_some_and(|written| !written.is_zero()),
+        has_failure_action: failure_action.is_some_and(|action| !action.is_zero()),
         has_update_order,
         has_rollback_order,
         networks,
@@ -164,6 +166,8 @@ fn compose_service(context: &mut Context<'_>, entry: &Entry, deploy_path: &str) 
         exposed: exposed_ports(&entry.node),
         own_aliases: Vec::new(),
         may_be_script: false,
+        rolls_back: false,
+        awaits_port: false,
         name: entry.key.clone(),
         mounts: Vec::new(),
         container_name: text(&entry.node, "container_name"),

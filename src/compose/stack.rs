@@ -67,6 +67,8 @@ pub struct StackService {
     pub has_update_order: bool,
     /// Whether the file sets `deploy.rollback_config.order`. If not, a rollback has the order of an update.
     pub has_rollback_order: bool,
+    /// The file says what a failed update does.
+    pub has_failure_action: bool,
     pub networks: Vec<Attachment>,
     pub secrets: Vec<FileUse>,
     pub configs: Vec<FileUse>,

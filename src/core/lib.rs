@@ -17,7 +17,7 @@ pub use agent::worker;
 pub use cluster::{consensus, membership};
 pub use controllers::{
     autoscale, backup, canary, certificate, controller, distribution, image, maintenance, managers, monitor, notify,
-    standby, volume_move,
+    releases, standby, volume_move,
 };
 pub use invariants::audit;
 pub use orchestration::{

@@ -180,6 +180,10 @@ impl NodeError {
         )
     }
 
+    pub fn has_no_manager(&self) -> bool {
+        matches!(self, Self::Member(MemberError::NoManager { .. }))
+    }
+
     /// Whether the unlock key was another one.
     pub fn is_wrong_key(&self) -> bool {
         matches!(self, Self::Member(MemberError::WrongUnlockKey))

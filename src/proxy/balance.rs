@@ -62,6 +62,10 @@ impl Balancer {
         self.substitute(self.backends.iter(), penalty)
     }
 
+    pub fn is_empty(&self) -> bool {
+        self.backends.is_empty()
+    }
+
     pub fn task(&self, id: &str) -> Option<&Arc<Task>> {
         self.backends.iter().map(|backend| &backend.task).find(|task| task.id == id)
     }

@@ -38,6 +38,8 @@ const RESENDS: u32 = 2;
 /// Bounds of the pause between attempts to connect to a task that does not listen yet.
 const PAUSE_MIN: Duration = Duration::from_millis(5);
 const PAUSE_MAX: Duration = Duration::from_millis(250);
+/// The routes may still list a task that has just crashed, so a request that it refuses waits this long for new ones.
+const CRASH_NOTICE_TIME: Duration = Duration::from_secs(1);
 
 pub(crate) fn respond(
     client: Rc<Client>,
@@ -240,13 +242,21 @@ async fn connect(record: &mut Record, wanted: &Wanted<'_>, reuse: Reuse) -> Resu
                 route.trial.iter().for_each(|trial| trial.count(lease.task(), true, false, Duration::ZERO));
                 continue;
             }
-            if !route.wake {
+            let awaits_routes =
+                route.holds && hold.as_ref().is_none_or(|hold| hold.since.elapsed() < CRASH_NOTICE_TIME);
+            if !route.wake && !awaits_routes {
                 record.lease = Some(lease);
                 return Err(error);
             }
             Some(error)
         } else if !route.wake {
-            return Err(Rejection::NoBackend);
+            // After that, the service is down and not being replaced, and clients are better served by an error.
+            let is_replaced =
+                route.holds && route.vacant_since.is_some_and(|since| since.elapsed() < 2 * state.limits.hold);
+            if !is_replaced {
+                return Err(Rejection::NoBackend);
+            }
+            None
         } else if let Some(reason) = &route.unavailable {
             return Err(Rejection::Unavailable(reason.clone()));
         } else {
@@ -254,7 +264,7 @@ async fn connect(record: &mut Record, wanted: &Wanted<'_>, reuse: Reuse) -> Resu
         };
         match &mut hold {
             // The routes may have changed before the hold began to watch them, so it does not wait yet.
-            None => hold = Some(Hold::new(state, &route.service)?),
+            None => hold = Some(Hold::new(state, &route.service, route.wake)?),
             Some(hold) => Box::pin(hold.wait(state.limits.hold, refusal)).await?,
         }
     }
@@ -263,17 +273,19 @@ async fn connect(record: &mut Record, wanted: &Wanted<'_>, reuse: Reuse) -> Resu
 /// A request's place among those that wait for a service to start.
 struct Hold {
     service: Arc<Service>,
+    wakes: bool,
     since: Instant,
     table: watch::Receiver<Table>,
 }
 
 impl Hold {
-    fn new(state: &State, service: &Arc<Service>) -> Result<Self, Rejection> {
+    fn new(state: &State, service: &Arc<Service>, wakes: bool) -> Result<Self, Rejection> {
         let join = |held| (held < state.limits.held).then_some(held + 1);
-        if service.held.fetch_update(Relaxed, Relaxed, join).map_err(|_| Rejection::TooManyHeld)? == 0 {
+        service.held.fetch_update(Relaxed, Relaxed, join).map_err(|_| Rejection::TooManyHeld)?;
+        if wakes && service.waking.fetch_add(1, Relaxed) == 0 {
             state.waiting.send_replace(());
         }
-        Ok(Self { service: service.clone(), since: Instant::now(), table: state.table.subscribe() })
+        Ok(Self { service: service.clone(), wakes, since: Instant::now(), table: state.table.subscribe() })
     }
 
     /// Waits for new routes. After a `refusal` it waits only briefly, since the task may be about to listen.
@@ -291,6 +303,7 @@ impl Hold {
 impl Drop for Hold {
     fn drop(&mut self) {
         self.service.held.fetch_sub(1, Relaxed);
+        self.service.waking.fetch_sub(u64::from(self.wakes), Relaxed);
     }
 }
 

@@ -88,6 +88,8 @@ pub struct Route {
     pub h2c: bool,
     /// Without a backend, hold requests and send [`Event::Wake`] instead of answering 503.
     pub wake: bool,
+    /// For a while after the last backend has gone, hold requests for its replacement.
+    pub holds: bool,
     /// Why no task can be started at present. Requests that would be held get 503 with this text.
     pub unavailable: Option<String>,
     /// Empty if it has `options`.

@@ -119,7 +119,7 @@ impl State {
     /// The IDs of the services for which requests are held.
     pub fn awaited_services(&self) -> Vec<String> {
         let registry = self.registry();
-        registry.services.iter().filter(|(_, service)| service.held.load(Relaxed) > 0).map(|s| s.0.clone()).collect()
+        registry.services.iter().filter(|(_, service)| service.waking.load(Relaxed) > 0).map(|s| s.0.clone()).collect()
     }
 }
 
@@ -195,6 +195,8 @@ pub(crate) struct Service {
     pub latency_micros: AtomicU64,
     pub active: AtomicU64,
     pub held: AtomicU64,
+    /// Those of `held` that ask for a task to be started.
+    pub waking: AtomicU64,
 }
 
 /// One port of a task.

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Instant;
 
 use hyper::header::HeaderValue;
 
@@ -54,6 +55,9 @@ pub(crate) struct Route {
     pub tls: bool,
     pub h2c: bool,
     pub wake: bool,
+    pub holds: bool,
+    /// Since when it has had no backend, if it had one before.
+    pub vacant_since: Option<Instant>,
     pub unavailable: Option<String>,
     pub plain_until_certified: bool,
     pub balancer: Balancer,
@@ -73,6 +77,9 @@ impl Route {
             Some(Configured { options, backends, auth_backends }) => (Some(options), backends, auth_backends),
             None => (None, route.backends, Vec::new()),
         };
+        let was_served = previous.filter(|previous| !previous.balancer.is_empty()).map(|_| Instant::now());
+        let vacant_since =
+            was_served.or(previous.and_then(|previous| previous.vacant_since)).filter(|_| backends.is_empty());
         let is_https = options.as_ref().is_some_and(|options| options.https);
         let rules = options.map(|options| {
             let same = previous.and_then(|previous| previous.rules.clone()).filter(|rules| rules.options == options);
@@ -99,6 +106,8 @@ impl Route {
             tls: route.tls,
             h2c: route.h2c,
             wake: route.wake,
+            holds: route.holds,
+            vacant_since,
             unavailable: route.unavailable,
             plain_until_certified: route.plain_until_certified,
             tally,

@@ -85,6 +85,7 @@ pub struct Checks {
     pub disks: crate::controllers::volumes::Disks,
     pub target: crate::controllers::backups::Target,
     pub standbys: crate::controllers::standbys::Standbys,
+    pub releases: crate::controllers::releases::Seen,
     pub recovery: crate::recovery::Recovery,
     pub exemptions: crate::exemptions::Exemptions,
     pub attempts: Attempts,
@@ -192,6 +193,7 @@ impl Checks {
             self.maintenance_applied(before, after);
             self.certificates_written(events);
             self.canaries_judged(events);
+            self.releases_judged(before, after, events);
             for violation in crate::binding::violations(events) {
                 self.fail(crate::binding::BOUND_WHOLE, violation);
             }

@@ -2,7 +2,7 @@
 
 use crate::check::CONVERGES;
 use crate::contents::is_fillable;
-use crate::controllers::{backups, canaries, certificates, images, volumes};
+use crate::controllers::{backups, canaries, certificates, images, releases, volumes};
 use crate::engine::Fate;
 use crate::exemptions::Exemptions;
 use crate::manager::state_hash;
@@ -161,7 +161,7 @@ impl World {
         found.extend(swarm_core::maintenance::active(&view).map(|run| format!("maintenance goes on: {:?}", run.step)));
         found.extend(volumes::unsettled(&view).chain(images::unsettled(&view)).chain(backups::unsettled(&view)));
         found.extend(certificates::unsettled(&view, self.wall(leader)));
-        found.extend(canaries::unsettled(&view));
+        found.extend(canaries::unsettled(&view).chain(releases::unsettled(&view)));
         found.extend(self.standbys_unsettled(&view));
         self.election_settled(&view, &mut found);
         for service in view.services() {

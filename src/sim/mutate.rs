@@ -4,7 +4,7 @@
 //! nothing of it is in the product.
 
 use crate::check;
-use crate::controllers::{alerts, backups, canaries, certificates, images, standbys, volumes};
+use crate::controllers::{alerts, backups, canaries, certificates, images, releases, standbys, volumes};
 use std::fmt;
 
 /// One thing broken.
@@ -78,10 +78,14 @@ pub enum Mutation {
     HideFailedWrite,
     /// A standby is promoted without waiting for the old task's lease.
     PromoteEarly,
+    /// The judge of releases sees each task as if it had been watched already.
+    SkipWatch,
+    /// The rollback of a release leaves the worker on the failed revision.
+    HalfRollback,
 }
 
 impl Mutation {
-    pub const ALL: [Self; 34] = [
+    pub const ALL: [Self; 36] = [
         Self::VoteTwice,
         Self::SkipFsync,
         Self::IgnoreParallelism,
@@ -116,6 +120,8 @@ impl Mutation {
         Self::IgnoreRefusal,
         Self::HideFailedWrite,
         Self::PromoteEarly,
+        Self::SkipWatch,
+        Self::HalfRollback,
     ];
 
     pub fn name(self) -> &'static str {
@@ -154,6 +160,8 @@ impl Mutation {
             Self::IgnoreRefusal => "ignore-refusal",
             Self::HideFailedWrite => "hide-failed-write",
             Self::PromoteEarly => "promote-early",
+            Self::SkipWatch => "skip-watch",
+            Self::HalfRollback => "half-rollback",
         }
     }
 
@@ -185,6 +193,8 @@ impl Mutation {
             Self::InstallEarly => &[backups::STOPPED_FIRST],
             Self::UnreadableIsAbsent => &[backups::LOST_ONLY, volumes::LIVE_KEPT],
             Self::PromoteEarly => &[standbys::ALONE],
+            Self::SkipWatch => &[releases::GOOD_RIGHTLY],
+            Self::HalfRollback => &[releases::RETURNS_WHOLE],
             Self::IgnoreRefusal => &[alerts::TOLD],
             Self::HideFailedWrite => &[alerts::RESOLVED_RIGHTLY],
             Self::IgnoreHolders => &[images::LAST_COPY_KEPT],

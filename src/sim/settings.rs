@@ -106,6 +106,8 @@ pub struct Asks {
     pub binding: bool,
     /// The monitor runs, and a channel is notified.
     pub alerts: bool,
+    /// A project is deployed again and again.
+    pub releases: bool,
     /// Scheduled backups, and restores of them. Only in runs about data.
     pub backups: bool,
     /// A single volume that goes back and forth between two hosts, and is never pruned. Only in runs about data.
@@ -146,6 +148,7 @@ impl Asks {
             recovery: some() && some(),
             binding: some() && some(),
             alerts: some() && some(),
+            releases: some(),
             backups: false,
             shuttle: false,
             standbys: false,
@@ -155,8 +158,9 @@ impl Asks {
         let recovery = asks.recovery && asks.volumes;
         // A recovery does not model the CAs that hosts trust, or the roles that an election gives.
         let (ca_rotation, elected) = (asks.ca_rotation && !recovery, asks.elected && !old_node && !recovery);
+        let releases = asks.releases && !old_node && !recovery;
         // After a recovery, the incidents that it has dropped are never resolved.
-        Self { old_node, elected, ca_rotation, recovery, alerts: asks.alerts && !recovery, ..asks }
+        Self { old_node, elected, ca_rotation, recovery, releases, alerts: asks.alerts && !recovery, ..asks }
     }
 }
 
@@ -268,6 +272,7 @@ impl Settings {
                 old_node: false,
                 elected: false,
                 alerts: false,
+                releases: *scenario == crate::scenarios::releases::LEADER_LOST,
                 maintenance: *scenario == crate::scenarios::maintenance::LEADER_LOST,
                 volumes: true,
                 images: true,
@@ -286,6 +291,7 @@ impl Settings {
         drawn.asks.recovery &= mutation.is_none();
         drawn.asks.binding &= mutation.is_none();
         drawn.asks.alerts &= mutation.is_none();
+        drawn.asks.releases &= mutation.is_none();
         let scripted = |scenario: &'static Scenario| Self { seed, mutation, ..Self::scripted(scenario) };
         let data = |recovery: bool, backups: bool| {
             let drawn = Self::about_data(seed);
@@ -301,6 +307,7 @@ impl Settings {
             Some(Mutation::SkipReadAfterTickets) => data(false, false).shuttle(),
             Some(Mutation::PromoteEarly) => Self { mutation, ..Self::about_standbys(seed) },
             Some(Mutation::IgnoreHolders) => scripted(&controllers::LOST_HOLDER),
+            Some(Mutation::SkipWatch | Mutation::HalfRollback) => scripted(&crate::scenarios::releases::LEADER_LOST),
             Some(Mutation::ForgetOrder) => scripted(&controllers::OPEN_ORDER),
             Some(Mutation::TolerateErrors) => scripted(&controllers::ANALYSED_RELEASES),
             Some(Mutation::ElectAnyone | Mutation::DemoteFirst) => drawn.elected(true),

@@ -58,6 +58,8 @@ pub enum Action {
     Restore,
     Image,
     Route,
+    /// Deploy the project, or roll it back.
+    Deploy,
     /// Not a user, but an external scheduler.
     Bind,
     Pause,
@@ -109,6 +111,7 @@ fn actions(asks: Asks) -> Vec<(Action, u32)> {
     let more = more.chain([(Action::Image, 16)].into_iter().filter(|_| asks.images));
     let more = more.chain([(Action::Route, 12)].into_iter().filter(|_| asks.certificates));
     let more = more.chain([(Action::Bind, 30)].into_iter().filter(|_| asks.binding));
+    let more = more.chain([(Action::Deploy, 40)].into_iter().filter(|_| asks.releases));
     ACTIONS.into_iter().chain(more).collect()
 }
 
@@ -226,7 +229,10 @@ impl World {
         let now = self.wall(host);
         let (asks, is_about_data) = (self.settings.asks, self.settings.trouble == Trouble::Data);
         let rng = &mut self.rng;
-        let services = || view.services().filter(|service| !service.removing);
+        // The project's services are not counted, and get their settings from its deploys.
+        let reaches_project = !matches!(action, Action::Create | Action::Update);
+        let is_reached = |service: &Service| reaches_project || stack_of(&service.spec.labels).is_none();
+        let services = || view.services().filter(|service| !service.removing && is_reached(service));
         match action {
             Action::Label | Action::Update if asks.alerts && view.cluster()?.alerting.channels.is_empty() => {
                 Some(control::alerting::add_channel(
@@ -319,6 +325,7 @@ impl World {
             Action::Volume => self.word_volume(host, view),
             Action::Image => self.change_image(host, view),
             Action::Route => crate::controllers::certificates::change_route(rng, view, now),
+            Action::Deploy => crate::controllers::releases::wish(rng, view, now),
             Action::Remove => Some(control::remove_service(view, services().choose(rng)?.id, now)),
             Action::Availability | Action::Label | Action::Promote | Action::Demote => {
                 self.word_node(host, view, action)

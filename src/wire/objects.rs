@@ -127,7 +127,7 @@ message!(OneOff => pb::OneOff { service, beside });
 enumeration!(ServiceRole => pb::ServiceRole { Undeclared, Server, OneShot });
 message!(OneShotRecord => pb::OneShotRecord { skipped, unfinished });
 message!(ComposeService => pb::ComposeService { name, container_name, role, mounts, exposed, volumes_from, own_aliases,
-    may_be_script });
+    may_be_script, rolls_back, awaits_port });
 enumeration!(MountChoice => pb::MountChoice { Files, Volume, Host });
 message!(ProjectMount => pb::ProjectMount { source, target, choice, uid, gid, mode });
 
@@ -289,16 +289,19 @@ message!(PathNodes => pb::PathNodes { paths, nodes });
 message!(Service => pb::Service {
     id, previous_spec, spec_version, previous_spec_version, update_status, job, history, scaled, removing,
     revision, paused, host_node, token_images, held, image_volumes, awaits_client, repeated_revision,
-    hostnames, scaled_sidecars, path_nodes, host_disk, stopped;
+    hostnames, scaled_sidecars, path_nodes, host_disk, stopped, failed_versions;
     meta, spec, spec_written, endpoint; runs, one_shot
 });
 
 message!(StackNetwork => pb::StackNetwork { id, name, own });
 message!(StackContent => pb::StackContent { name, labels; content });
 message!(StackRevision => pb::StackRevision {
-    number, written, author, found, restores, services, networks, contents, free_replicas, caller, commit
+    number, written, author, found, restores, services, networks, contents, free_replicas, caller, commit, release
 });
-message!(Stack => pb::Stack { id, name, revisions, expires, pasted, source, kept_guards; meta });
+enumeration!(Outcome => pb::Outcome { InProgress, Good, Failed, Superseded });
+message!(Release => pb::Release { outcome, since, ended, services, fallback, timeout, is_automatic, failure });
+message!(ReleaseFailure => pb::ReleaseFailure { service, task, rollback, consequences; reason });
+message!(Stack => pb::Stack { id, name, revisions, expires, pasted, source, kept_guards, outcome_only_since; meta });
 message!(ProjectSource => pb::ProjectSource { origin, files, variables, env_files, shared_paths, internal_networks,
     variable_files });
 message!(RemovedProject => pb::RemovedProject { stack, source, services });
@@ -328,7 +331,7 @@ message!(RestartHistory => pb::RestartHistory { attempts, total, in_a_row });
 message!(Task => pb::Task {
     id, service, slot, node, spec_version, service_name, service_labels, desired, attachments, host_ports,
     start_after, job_iteration, origin, up_since, ended, ended_index, assigned_resources, preempted_by, on_host_network,
-    network_of, paused, revivable, pull, restricted_image, preferred_node, wake_port, volumes, reserved, proposal,
+    network_of, paused, revivable, pull, restricted_image, preferred_node, wake_port, awaited_ports, volumes, reserved, proposal,
     slot_hostname, compose, cancelled, placed_on_manager;
     meta, spec, status, restarts; sidecars
 });

@@ -24,7 +24,7 @@ impl ListItem for u32 {}
 impl ListItem for u16 {}
 message!(Routing => crate::pb::dispatch::Routing {
     routes, wake, canary_version, canary_weight, earlier_version, earlier_ports, hidden_ports, hidden_earlier_ports,
-    were_plain, is_analysed, max_latency
+    were_plain, is_analysed, max_latency, holds
 });
 
 impl Wire for RouteTls {

@@ -154,16 +154,22 @@ fn a_project_keeps_its_files_and_data_through_releases_a_failed_migration_a_roll
 
     let serving = laptop.task("web").id;
     laptop.write("src/index.html", "three");
-    laptop.write("src/migrate.sh", "#!/bin/sh\necho no such column; exit 3\n");
-    assert!(laptop.fails("swarm deploy", 1).contains("no such column"));
+    // While the migration runs, it reads its own page, and the web service still has the earlier one.
+    let script =
+        "#!/bin/sh\necho no such column in $(cat /app/index.html), $(wget -qO- web:8080/link) is live; exit 3\n";
+    laptop.write("src/migrate.sh", script);
+    let said = laptop.fails("swarm deploy", 1);
+    assert!(said.contains("no such column in three, two is live"), "{said}");
+    assert!(said.contains("Revision 3 failed. migrate and web run revision 2 again."), "{said}");
     serves("two");
     assert_eq!(laptop.task("web").id, serving);
-    assert!(!laptop.try_sh("swarm status").status.success());
-    laptop.sh("swarm stack rollback --to 1 shop");
+    laptop.exec("web", "test -w /app/index.html && ! grep /app/index.html /proc/mounts");
+    laptop.sh("swarm stack rollback shop");
     serves("one");
-    let history = laptop.sh("swarm stack history --format '{{.Commit}}' shop");
+    let history = laptop.sh("swarm stack history --format '{{.Outcome}} {{.Commit}}' shop");
     let commit = laptop.sh("git rev-parse --short=12 HEAD");
-    assert_eq!(history, format!("{commit}\n{commit}-dirty\n{commit}-dirty\n{commit}"));
+    let edited = format!("good {commit}-dirty\nfailed {commit}-dirty\ngood {commit}-dirty");
+    assert_eq!(history, format!("good {commit}\n{edited}\ngood {commit}"));
 
     for service in ["web", "db"] {
         let task = laptop.task(service);

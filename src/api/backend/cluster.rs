@@ -2,6 +2,7 @@
 
 pub use controller::{TaskStatus as BackgroundTask, Tasks as BackgroundTasks};
 
+use super::Failure;
 use super::{
     Answer, Dialled, JoinTokens, LogOptions, LogRecords, LogSelector, MemberCounters, RestoreReport, RestoreRequest,
     SwarmStatus,
@@ -19,8 +20,18 @@ use swarm_core::{AccessId, NodeId, Sensitive, WallTime};
 
 /// A read that could not be made linearizable: no leader, or this node is no manager.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct Unavailable(pub String);
+#[error("{message}")]
+pub struct Unavailable {
+    pub message: String,
+    pub code: Option<api_types::ErrorCode>,
+}
+
+impl From<Failure> for Unavailable {
+    fn from(failure: Failure) -> Self {
+        let code = if let Failure::Coded(code, _) = failure { Some(code) } else { None };
+        Self { message: failure.to_string(), code }
+    }
+}
 
 /// Why a transaction was not committed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -29,8 +40,8 @@ pub enum SubmitError {
     #[error(transparent)]
     Conflict(#[from] Conflict),
     /// No leader, or lost on the way; it may still be committed.
-    #[error("{0}")]
-    Unavailable(String),
+    #[error(transparent)]
+    Unavailable(Unavailable),
 }
 
 /// API `SwarmInitRequest`. Addresses as the user wrote them (`IP`, `IP:port`, `interface[:port]`; empty: choose).

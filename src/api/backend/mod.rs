@@ -19,6 +19,7 @@ mod proxy;
 mod volume_data;
 mod volumes;
 
+pub use api_types::ErrorCode;
 pub use api_types::records::*;
 pub use backup::*;
 pub use binaries::*;
@@ -64,6 +65,9 @@ pub enum Failure {
     /// 503: not now, or not on this node (no swarm, no leader, locked, not a manager).
     #[error("{0}")]
     Unavailable(String),
+    /// 503, for a reason that clients tell apart.
+    #[error("{1}")]
+    Coded(ErrorCode, String),
 }
 
 /// Answer of a port that has one object to give.

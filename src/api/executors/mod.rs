@@ -28,7 +28,7 @@ pub async fn discard_binary(ports: Ports, Discard { node, sha256 }: Discard) -> 
 async fn on<T>(node: NodeId, request: impl Future<Output = Result<T, Failure>>) -> Result<T, CallError> {
     request.await.map_err(|failure| {
         let kind = match failure {
-            Failure::Unavailable(_) => CallErrorKind::Unavailable,
+            Failure::Unavailable(_) | Failure::Coded(..) => CallErrorKind::Unavailable,
             Failure::NotFound(_) => CallErrorKind::NotFound,
             Failure::Conflict(_) => CallErrorKind::Conflict,
             _ => CallErrorKind::Failed,

@@ -11,7 +11,7 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::time::Duration;
 use swarm_core::WallTime;
 use swarm_core::health::progress::{self, Change, Judged, Verdict};
-use swarm_core::model::{Service, stack_of};
+use swarm_core::model::{self, Service, stack_of};
 use swarm_core::store::View;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -53,7 +53,11 @@ pub async fn of_stack(call: Call, name: &str) -> Outcome {
                 is_deploy: query.revision.is_some(),
                 keeps_conflicts: query.keeps_conflicts,
             };
-            Ok(progress::running(view, &services(view, name, &query)?, change, now))
+            let services = services(view, name, &query)?;
+            Ok(match view.stack_by_name(name).zip(query.revision) {
+                Some((stack, revision)) => progress::of_release(view, stack, revision, &services, change, now),
+                None => progress::running(view, &services, change, now),
+            })
         }
         Goal::Ended => {
             let tasks = view.tasks().filter(|task| stack_of(&task.service_labels) == Some(name));
@@ -81,7 +85,11 @@ fn services<'a>(view: &'a View, stack: &str, query: &ProgressQuery) -> Result<Ve
         let service = view.service_by_name(name).map(AsRef::as_ref).filter(is_own);
         service.ok_or_else(|| ApiError::not_found(format!("service {name} not found in stack {stack}")))
     };
-    query.services.iter().map(find).collect()
+    // A rollback removes the services that its release had added.
+    let stack = view.stack_by_name(stack).zip(query.revision);
+    let has_failed =
+        stack.and_then(|(stack, number)| stack.revision(number)?.outcome()) == Some(model::Outcome::Failed);
+    query.services.iter().map(find).filter(|found| found.is_ok() || !has_failed).collect()
 }
 
 /// Responds once the answer differs from the one that the client has seen. Each answer comes from a linearizable read, so

@@ -204,9 +204,12 @@ pub async fn update(mut call: Call, name: &str) -> Outcome {
         "" | "none" => return Err(ApiError::bad("to: requires rollback=previous")),
         "previous" => {
             let guards = gate::rollback_guards(&call)?;
-            let txn = match service_history::revision(&call)? {
-                Some(revision) => control::rollback_service_to(&view, service.id, version, revision, guards, now)?,
-                None => control::rollback_service(&view, service.id, version, guards, now)?,
+            let txn = if call.query.text("to") == api_types::LAST_GOOD {
+                control::rollback_service_to_good(&view, service.id, version, guards, now)?
+            } else if let Some(revision) = service_history::revision(&call)? {
+                control::rollback_service_to(&view, service.id, version, revision, guards, now)?
+            } else {
+                control::rollback_service(&view, service.id, version, guards, now)?
             };
             gate::pass(&call, &view, std::slice::from_ref(&txn), Evidence::default()).await?;
             let mut warnings = image_policy::admit(&call, &view, std::slice::from_ref(&txn)).await?.warnings;

@@ -28,6 +28,7 @@ use swarm_core::hazard::{Evidence, ProjectDeploy, SourceReport};
 use swarm_core::model::{
     ConfigSpec, ContentId, NetworkSpec, SecretSpec, ServiceMode, Stack, StackContent, StackRevision,
 };
+use swarm_core::progress::Finding;
 use swarm_core::store::{Conflict, ObjectRef, View};
 use swarm_core::warning::{Warning, WarningCode};
 use swarm_core::{ConfigId, NetworkId, SecretId, Sensitive, StackId, WallTime, copies};
@@ -74,6 +75,8 @@ struct Wish {
     recreated: Vec<String>,
     /// The time after which the stack is removed.
     ttl: Option<std::time::Duration>,
+    /// The time without progress after which the release fails. Zero is no limit.
+    timeout: Option<std::time::Duration>,
     networks: Vec<NetworkSpec>,
     secrets: Vec<SecretSpec>,
     configs: Vec<ConfigSpec>,
@@ -118,6 +121,7 @@ impl Wish {
             untouched: body.strings("Untouched")?,
             recreated: body.strings("Recreate")?,
             ttl: body.duration("TTL")?,
+            timeout: body.opt_u64("Timeout")?.map(std::time::Duration::from_nanos),
             networks,
             secrets: body.objects("Secrets")?.into_iter().map(secret).collect::<Result<_, ApiError>>()?,
             configs: body.objects("Configs")?.into_iter().map(config).collect::<Result<_, ApiError>>()?,
@@ -132,6 +136,7 @@ impl Wish {
         // Copied one at a time: all at once would double the memory of a large stack.
         let services = || self.services.iter().cloned();
         deployment.expire_after(self.ttl)?;
+        self.timeout.into_iter().for_each(|timeout| deployment.time_out_after(timeout));
         if let Some(report) = &self.source {
             deployment.record_source(&report.source)?;
         }
@@ -393,6 +398,13 @@ fn write_revision_header(revision: &StackRevision) -> stacks::Revision {
         commit: revision.commit.clone(),
         found: revision.found,
         restores: revision.restores,
+        outcome: revision.outcome(),
+        is_automatic: revision.release.as_ref().is_some_and(|release| release.is_automatic),
+        failure: revision.release.as_ref().and_then(|release| release.failure.as_ref()).map(|failure| Finding {
+            service: failure.service.clone(),
+            reason: failure.reason.clone(),
+            suspect: None,
+        }),
         objects: None,
     }
 }

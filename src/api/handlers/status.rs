@@ -47,7 +47,7 @@ pub async fn show(call: Call) -> Outcome {
         "Nodes": { "Total": health.nodes, "Ready": health.nodes_ready },
         "Services": { "Total": health.services, "Complete": health.services_complete },
         "Store": { "Bytes": measured.store_bytes, "QuotaBytes": measured.quota_bytes },
-        "Backups": backups.iter().map(|it| crate::json::write_backup(&view, it, cluster.now())).collect::<Vec<Value>>(),
+        "Backups": backups.iter().map(|it| crate::json::write_backup(&view, it, cluster.now())).collect::<Vec<_>>(),
         "Problems": health.problems.iter().map(problem).collect::<Vec<Value>>(),
         "Muted": health.muted.iter().map(muted).collect::<Value>(),
         "Mutes": mutes.map(mute).collect::<Value>(),

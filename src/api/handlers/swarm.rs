@@ -6,7 +6,8 @@ use crate::json::{Fields, Object, merge_cluster_spec, parse_availability, write_
 use crate::server::compat::{Answer, Request};
 use crate::server::error::ApiError;
 use crate::server::request::{Call, Outcome, created, empty, ok};
-use crate::server::role::{LOCKED, NOT_IN_SWARM};
+use crate::server::role::{locked, not_in_swarm};
+use api_types::ErrorCode;
 use axum::http::StatusCode;
 use ipnet::Ipv4Net;
 use serde_json::{Value, json};
@@ -30,15 +31,17 @@ const NO_SWARM: &str = "This node is not part of a swarm";
 
 pub async fn inspect(call: Call) -> Outcome {
     let view = call.view().await?;
-    let cluster = view.cluster().ok_or_else(|| ApiError::unavailable(NOT_IN_SWARM))?;
+    let cluster = view.cluster().ok_or_else(not_in_swarm)?;
     ok(call.write(Answer::Cluster, write_cluster(cluster, &call.ports.cluster.join_tokens(cluster))))
 }
 
 fn require_outside(status: &SwarmStatus) -> Result<(), ApiError> {
     match status.state {
         SwarmState::Inactive => Ok(()),
-        SwarmState::Locked => Err(ApiError::unavailable(LOCKED)),
-        SwarmState::Pending | SwarmState::Active | SwarmState::Error => Err(ApiError::unavailable(ALREADY)),
+        SwarmState::Locked => Err(locked()),
+        SwarmState::Pending | SwarmState::Active | SwarmState::Error => {
+            Err(ApiError::unavailable(ALREADY).coded(ErrorCode::AlreadyInSwarm))
+        }
     }
 }
 
@@ -154,7 +157,7 @@ pub async fn create_join_token(mut call: Call) -> Outcome {
     let secret = TokenSecret::from_random(call.ports.cluster.random().to_be_bytes());
     decide_and_submit(&call, |view, now| Ok(create_single_use_token(view, role, &secret, lifetime, now)?)).await?;
     let view = call.view().await?;
-    let cluster = view.cluster().ok_or_else(|| ApiError::unavailable(NOT_IN_SWARM))?;
+    let cluster = view.cluster().ok_or_else(not_in_swarm)?;
     let token = JoinToken { digest: CaDigest::of(&cluster.ca.certificate_der), secret };
     created(Fields::new().set("Token", token.to_string()))
 }
@@ -181,7 +184,7 @@ pub async fn update(mut call: Call) -> Outcome {
     let mut body = call.value().await?;
     let signing = signing_ca(&mut body)?;
     let view = call.view().await?;
-    let cluster = view.cluster().ok_or_else(|| ApiError::unavailable(NOT_IN_SWARM))?;
+    let cluster = view.cluster().ok_or_else(not_in_swarm)?;
     let spec = match body {
         Value::Null => cluster.spec.clone(),
         body => merge_cluster_spec(Object::root(body)?, cluster.spec.clone())?,

@@ -201,7 +201,7 @@ async fn swarm_info(call: &Call) -> Fields {
     if status.manager {
         let read = tokio::time::timeout(INFO_READ_MAX, call.ports.cluster.read());
         let timed_out = || {
-            Unavailable("The swarm does not have a leader. It's possible that too few managers are online. Make sure more than half of the managers are online.".to_owned())
+            Unavailable { message: "The swarm does not have a leader. It's possible that too few managers are online. Make sure more than half of the managers are online.".to_owned(), code: Some(api_types::ErrorCode::NoLeader) }
         };
         match read.await.unwrap_or_else(|_| Err(timed_out())) {
             Ok(view) => {
@@ -209,7 +209,7 @@ async fn swarm_info(call: &Call) -> Fields {
                 fields = fields.set("Nodes", view.counts()[0]).set("Managers", managers);
                 fields = fields.opt("Cluster", view.cluster().map(|cluster| cluster_info(cluster)));
             }
-            Err(unavailable) => error = unavailable.0,
+            Err(unavailable) => error = unavailable.message,
         }
     }
     fields.set("Error", error)

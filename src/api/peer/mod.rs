@@ -279,7 +279,7 @@ pub async fn send(
     let name = &there.name;
     let unreachable = |why: &str| ApiError::unavailable(format!("node {name} cannot be reached: {why}"));
     let dialled = cluster.dial(there.node, within).await.map_err(|failure| match failure {
-        Failure::Unavailable(why) => unreachable(&why),
+        Failure::Unavailable(why) | Failure::Coded(_, why) => unreachable(&why),
         other => other.into(),
     })?;
     let newest = version::parse(&dialled.api_version)

@@ -17,6 +17,7 @@ impl From<Failure> for ApiError {
             Failure::Internal(_) => StatusCode::INTERNAL_SERVER_ERROR,
             Failure::NotImplemented(_) => StatusCode::NOT_IMPLEMENTED,
             Failure::Unavailable(_) => StatusCode::SERVICE_UNAVAILABLE,
+            Failure::Coded(code, message) => return Self::unavailable(message).coded(*code),
         };
         Self::new(status, failure.to_string())
     }
@@ -24,14 +25,14 @@ impl From<Failure> for ApiError {
 
 impl From<Unavailable> for ApiError {
     fn from(unavailable: Unavailable) -> Self {
-        Self::unavailable(unavailable.0)
+        Self { code: unavailable.code, ..Self::unavailable(unavailable.message) }
     }
 }
 
 impl From<SubmitError> for ApiError {
     fn from(error: SubmitError) -> Self {
         let conflict = match error {
-            SubmitError::Unavailable(words) => return Self::unavailable(words),
+            SubmitError::Unavailable(unavailable) => return unavailable.into(),
             SubmitError::Conflict(conflict) => conflict,
         };
         let status = match &conflict {

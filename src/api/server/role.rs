@@ -2,6 +2,7 @@
 
 use super::error::ApiError;
 use crate::backend::{Cluster, SwarmState, SwarmStatus};
+use api_types::ErrorCode;
 use std::time::Duration;
 use swarm_core::store::View;
 
@@ -12,18 +13,26 @@ pub const NOT_IN_SWARM: &str = "This node is not a swarm manager. Use \"docker s
 const WORKER: &str = "This node is not a swarm manager. Worker nodes can't be used to view or modify cluster state. Please run this command on a manager node or promote the current node to a manager.";
 pub const LOCKED: &str = "Swarm is encrypted and needs to be unlocked before it can be used. Please use \"docker swarm unlock\" to unlock it.";
 
+pub fn not_in_swarm() -> ApiError {
+    ApiError::unavailable(NOT_IN_SWARM).coded(ErrorCode::NotInSwarm)
+}
+
+pub fn locked() -> ApiError {
+    ApiError::unavailable(LOCKED).coded(ErrorCode::Locked)
+}
+
 /// Whether this node can answer for the cluster; otherwise the words Docker has for why not.
 pub fn require_manager(status: &SwarmStatus) -> Result<(), ApiError> {
     match status.state {
         SwarmState::Active if status.manager => Ok(()),
         // It is to be a manager, and can not at the moment.
         SwarmState::Active if !status.error.is_empty() => Err(ApiError::unavailable(&status.error)),
-        SwarmState::Active => Err(ApiError::unavailable(WORKER)),
-        SwarmState::Locked => Err(ApiError::unavailable(LOCKED)),
+        SwarmState::Active => Err(ApiError::unavailable(WORKER).coded(ErrorCode::Worker)),
+        SwarmState::Locked => Err(locked()),
         SwarmState::Pending | SwarmState::Error if !status.error.is_empty() => {
-            Err(ApiError::unavailable(format!("{NOT_IN_SWARM} ({})", status.error)))
+            Err(ApiError::unavailable(format!("{NOT_IN_SWARM} ({})", status.error)).coded(ErrorCode::NotInSwarm))
         }
-        SwarmState::Inactive | SwarmState::Pending | SwarmState::Error => Err(ApiError::unavailable(NOT_IN_SWARM)),
+        SwarmState::Inactive | SwarmState::Pending | SwarmState::Error => Err(not_in_swarm()),
     }
 }
 
@@ -36,5 +45,5 @@ pub async fn recent_view(cluster: &dyn Cluster) -> Result<(View, bool), ApiError
     {
         return Ok((view, true));
     }
-    Ok((cluster.known().ok_or_else(|| ApiError::unavailable(WORKER))?, false))
+    Ok((cluster.known().ok_or_else(|| ApiError::unavailable(WORKER).coded(ErrorCode::Worker))?, false))
 }

@@ -283,7 +283,10 @@ impl crate::backend::Cluster for FakeCluster {
             if self.state().cut_off {
                 std::future::pending::<()>().await;
             }
-            self.status().manager.then(|| self.view()).ok_or_else(|| Unavailable("it has no store".to_owned()))
+            self.status()
+                .manager
+                .then(|| self.view())
+                .ok_or_else(|| Unavailable { message: "it has no store".to_owned(), code: None })
         })
     }
 

@@ -289,6 +289,7 @@ impl Client {
         if status.is_success() || matches!(status, StatusCode::SWITCHING_PROTOCOLS | StatusCode::NOT_MODIFIED) {
             return Ok(response);
         }
+        let code = api_types::ErrorCode::of(response.headers());
         let bytes = self.collect(response.into_body()).await?;
         let words = serde_json::from_slice::<Value>(&bytes).ok();
         if let Some(hazards) = words.as_ref().and_then(|value| value.get("Hazards")) {
@@ -296,7 +297,7 @@ impl Client {
         }
         let message = words.as_ref().and_then(|value| value["message"].as_str()).map(str::to_owned);
         let message = message.unwrap_or_else(|| format!("{status} {}", String::from_utf8_lossy(&bytes).trim()));
-        Err(CliError::Daemon { status: status.as_u16(), message: message.trim().to_owned() })
+        Err(CliError::Daemon { status: status.as_u16(), code, message: message.trim().to_owned() })
     }
 
     fn broken(&self, cause: String) -> CliError {

@@ -8,6 +8,7 @@ use crate::error::{CliError, Result};
 use crate::json::{flag, set, set_some, text};
 use crate::output::table::write_out;
 use crate::output::warnings::warn;
+use api_types::ErrorCode;
 use clap::{Args, Subcommand, ValueEnum};
 use serde_json::{Value, json};
 use std::net::SocketAddr;
@@ -272,7 +273,7 @@ pub async fn init(context: &Context, args: InitArgs) -> Result<()> {
     set(&mut request, "/ForceNewCluster", args.force_new_cluster);
     args.settings.apply(&mut request["Spec"])?;
     let client = autostart::connect_or_start(context).await?;
-    let node = client.post("/swarm/init", &[], Some(&request)).await.map_err(hint_address)?;
+    let node = client.post("/swarm/init", &[], Some(&request)).await?;
     let node = node.as_str().unwrap_or("");
     args.addresses.publish(&client).await?;
     write_out(&format!("Swarm initialized: current node ({node}) is now a manager.\n\n"));
@@ -307,7 +308,7 @@ async fn restore(context: &Context, args: &InitArgs) -> Result<()> {
     ];
     if let Some(address) = &args.from_target.restore_from {
         let state = backup::recover::state(context, address, &args.from_target, &args.passphrase, &query);
-        let recovery = state.await.map_err(hint_address)?;
+        let recovery = state.await?;
         addresses.publish(&recovery.client).await?;
         if recovery.is_locked {
             unlock::tell(&recovery.client).await?;
@@ -315,22 +316,9 @@ async fn restore(context: &Context, args: &InitArgs) -> Result<()> {
         return recovery.finish().await;
     }
     let file = args.restore.as_deref().unwrap_or(Path::new(""));
-    let (client, is_locked) = backup::restore(context, file, &args.passphrase, &query).await.map_err(hint_address)?;
+    let (client, is_locked) = backup::restore(context, file, &args.passphrase, &query).await?;
     addresses.publish(&client).await?;
     if is_locked { unlock::tell(&client).await } else { Ok(()) }
-}
-
-/// Docker's words for hosts with several addresses end with its flag; they say enough, others get a hint.
-fn hint_address(error: CliError) -> CliError {
-    match error {
-        CliError::Daemon { status, message }
-            if message.contains("advertise") && !message.contains("--advertise-addr") =>
-        {
-            let hint = "use --advertise-addr to set the address that other hosts use to reach this one";
-            CliError::hinted(CliError::Daemon { status, message }.to_string(), hint)
-        }
-        other => other,
-    }
 }
 
 /// The token for `role`, and where to join.
@@ -424,7 +412,7 @@ pub async fn leave(context: &Context, args: LeaveArgs) -> Result<()> {
 
 fn suggest_force(error: CliError) -> CliError {
     match &error {
-        CliError::Daemon { message, .. } if message.contains("no manager responded") => {
+        CliError::Daemon { code: Some(ErrorCode::NoManager), .. } => {
             CliError::hinted(error.to_string(), "\"swarm leave --force\" leaves without notifying the managers")
         }
         _ => error,
@@ -507,9 +495,9 @@ mod tests {
 
     #[test]
     fn force_is_suggested_only_when_no_manager_responds() {
-        let hint = |message: &str| suggest_force(CliError::Daemon { status: 503, message: message.into() }).hint();
-        assert!(hint("no manager responded within 15 s: timeout").is_some_and(|hint| hint.contains("--force")));
-        assert_eq!(hint("This node is not part of a swarm"), None);
+        let hint = |code| suggest_force(CliError::Daemon { status: 503, code, message: String::new() }).hint();
+        assert!(hint(Some(ErrorCode::NoManager)).is_some_and(|hint| hint.contains("--force")));
+        assert_eq!(hint(None), None);
     }
 
     #[test]

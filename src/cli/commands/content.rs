@@ -8,6 +8,7 @@ use crate::json::{int, set, set_some, text};
 use crate::output::go_names::Object;
 use crate::output::table::{LABEL, Table, write_out};
 use crate::units::{ago, go_time};
+use api_types::ErrorCode;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::{Args, Subcommand};
@@ -306,7 +307,7 @@ pub async fn rewrite(client: &Client, path: &str, change: impl Fn(&Value) -> Val
         let version = int(&found, "/Version/Index").to_string();
         match client.post(&update, &[("version", Some(&version))], Some(&change(&found))).await {
             Ok(_) => return Ok(()),
-            Err(CliError::Daemon { message, .. }) if message.contains("out of sequence") => {}
+            Err(error) if error.has_code(ErrorCode::OutOfSequence) => {}
             Err(error) => return Err(error),
         }
     }

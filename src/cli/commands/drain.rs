@@ -1,11 +1,12 @@
 //! Waiting until a node that is drained has no tasks left.
 
-use crate::client::Client;
+use crate::client::{Client, decode};
 use crate::commands::tasks::Names;
 use crate::commands::volume::{cluster, moving};
 use crate::error::{CliError, Result};
-use crate::json::{int, object, text, texts};
+use crate::json::{int, text};
 use crate::output::progress::Board;
+use api_types::volumes::{ClusterVolume, ClusterVolumes};
 use clap::Args;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -60,11 +61,11 @@ async fn watch(client: &Client, id: &str, name: &str, timeout: Duration, board: 
         }
         let tasks = client.list("/tasks", &[]).await?;
         let left = left(id, &tasks);
-        let data = client.get("/cluster-volumes").await?;
+        let data: ClusterVolumes = decode(client.get("/cluster-volumes").await?)?;
         let volumes = cluster::listed_on(&data, id);
-        let has_directory = |task: &Value| data["HostDirectoryTasks"][text(task, "/ID")] == id;
-        let (moving, held): (Vec<&Value>, Vec<&Value>) =
-            volumes.iter().partition(|volume| object(volume, "/Move").is_some());
+        let has_directory =
+            |task: &Value| data.host_directory_tasks.get(text(task, "/ID")).is_some_and(|node| node == id);
+        let (moving, held): (Vec<_>, Vec<_>) = volumes.iter().partition(|volume| volume.moving.is_some());
         let conclude = || {
             let with_volume = tasks.iter().filter_map(|task| Some((names.task(task), volume_of(task, &held)?)));
             let with_directory: Vec<_> =
@@ -112,10 +113,10 @@ async fn watch(client: &Client, id: &str, name: &str, timeout: Duration, board: 
 }
 
 /// The first of `volumes` that the task needs, unless the task is already being stopped.
-fn volume_of<'a>(task: &Value, volumes: &[&'a Value]) -> Option<&'a str> {
+fn volume_of<'a>(task: &Value, volumes: &[&'a ClusterVolume]) -> Option<&'a str> {
     let wanted = !matches!(text(task, "/DesiredState"), "shutdown" | "remove");
-    let uses = |volume: &&&Value| wanted && texts(volume, "/Tasks").iter().any(|id| id == text(task, "/ID"));
-    volumes.iter().find(uses).map(|volume| text(volume, "/Name"))
+    let uses = |volume: &&&ClusterVolume| wanted && volume.tasks.iter().any(|id| id == text(task, "/ID"));
+    volumes.iter().find(uses).map(|volume| volume.name.as_str())
 }
 
 /// Fails with the tasks that cannot leave the node, each with its data, and the steps that would move them.

@@ -13,6 +13,7 @@ use crate::json::{self, flag, int, object, object_mut, set, text};
 use crate::output::go_names::Object;
 use crate::output::table::{Table, write_out};
 use crate::units::{binary_size, go_time};
+use api_types::ErrorCode;
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -368,9 +369,7 @@ pub(super) async fn modify(
         let update = format!("/nodes/{}/update", segment(text(&node, "/ID")));
         match client.post(&update, &[("version", Some(&version))], Some(&node["Spec"])).await {
             Ok(_) => return Ok(true),
-            Err(CliError::Daemon { message, status }) if message.contains("out of sequence") => {
-                last = Some(CliError::Daemon { status, message });
-            }
+            Err(error) if error.has_code(ErrorCode::OutOfSequence) => last = Some(error),
             Err(error) => return Err(error),
         }
     }

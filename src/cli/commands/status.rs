@@ -125,7 +125,9 @@ fn render(status: &Value) -> Result<String> {
         number("/Services/Total"),
         binary_size(number("/Store/Bytes")),
         binary_size(number("/Store/QuotaBytes")),
-        super::backup::scheduled::summary(list(status, "/Backups")),
+        super::backup::scheduled::summary(
+            &crate::client::decode::<Vec<_>>(status["Backups"].clone()).unwrap_or_default()
+        ),
     );
     if status["Maintenance"].is_object() {
         out += &format!("In progress: {}\n\n", super::maintenance::summary(&status["Maintenance"]));

@@ -11,5 +11,6 @@ pub mod maintenance;
 pub mod managers;
 pub mod monitor;
 pub mod notify;
+pub mod releases;
 pub mod standby;
 pub mod volume_move;

@@ -519,7 +519,7 @@ fn contents_are_new(view: &View, found: &mut Vec<String>) {
         let specs = std::iter::once(&service.spec).chain(&service.previous_spec);
         let specs = specs.chain(service.history.iter().map(|record| &record.spec));
         kept.extend(specs.flat_map(|spec| spec.task.container.contents()));
-        if service.removing || !follows(&service.spec.mode) || service.is_undecided() {
+        if service.removing || !follows(&service.spec.mode) || service.is_undecided(view) {
             continue;
         }
         for (content, version) in service.spec.task.container.contents() {

@@ -184,6 +184,8 @@ fn route(entry: Entry, node: NodeId, offline: bool) -> Route {
         tls: entry.route.tls != RouteTls::Off,
         h2c: entry.route.protocol == RouteProtocol::H2c,
         wake: entry.wake,
+        // Without a leader, no replacement comes.
+        holds: entry.holds && !offline,
         unavailable: (offline && entry.wake).then(|| OFFLINE.to_owned()),
         plain_until_certified: entry.plain_until_certified,
         analysis: entry.analysis.map(|(version, latency)| Analysis {

@@ -4,7 +4,7 @@ use super::{EngineError, LocalEngine, Notes, blocking, contents, line, spec};
 use runtime::container::Status;
 use runtime::image::{Image, Rootfs};
 use runtime::spec::{Mount, MountKind, Propagation};
-use runtime::volumes::files::{self, Occasion, Source};
+use runtime::volumes::files::{self, Occasion, Reader, Source};
 use serde::{Deserialize, Serialize};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
@@ -114,6 +114,7 @@ impl LocalEngine {
     pub(super) async fn sync_files_for_start(&self, id: &str, notes: &Notes) -> Result<(), EngineError> {
         for SyncedVolume { name, source } in &notes.synced {
             self.volumes.sync_files(name, source.clone(), id, Occasion::Start).await.map_err(|error| line(&error))?;
+            self.pin_other_versions(name, source, self.running_readers(name).await).await;
         }
         Ok(())
     }
@@ -123,23 +124,60 @@ impl LocalEngine {
     pub(super) async fn sync_files_after_exit(&self, id: &str) {
         let Ok(ended) = self.containers.spec(id) else { return };
         for SyncedVolume { name, .. } in Notes::of(&ended).synced {
-            let Ok(volume) = self.volumes.inspect(&name).await else { continue };
-            let mut running = Vec::new();
-            for other in self.containers.binding(&volume.mountpoint).unwrap_or_default() {
-                if let Ok(Status::Running { started_at_ms, .. } | Status::Paused { started_at_ms, .. }) =
-                    self.containers.status(&other).await
-                    && let Ok(spec) = self.containers.spec(&other)
-                    && let Some(synced) = Notes::of(&spec).synced.into_iter().find(|synced| synced.name == name)
-                {
-                    running.push((started_at_ms, other, synced.source));
+            let running = self.running_readers(&name).await;
+            let Some(newest) = running.iter().max_by_key(|one| one.started_at_ms) else { continue };
+            let source = newest.reader.source.clone();
+            match self.volumes.sync_files(&name, source.clone(), &newest.id, Occasion::After(id.to_owned())).await {
+                Ok(_) => self.pin_other_versions(&name, &source, running).await,
+                Err(error) => {
+                    tracing::warn!(volume = name, error = %line(&error), "failed to restore the running version of its files")
                 }
-            }
-            let Some((_, newest, source)) = running.into_iter().max_by_key(|(started, ..)| *started) else { continue };
-            if let Err(error) = self.volumes.sync_files(&name, source, &newest, Occasion::After(id.to_owned())).await {
-                tracing::warn!(volume = name, error = %line(&error), "failed to restore the running version of its files");
             }
         }
     }
+
+    /// The containers that run with project files in this volume.
+    async fn running_readers(&self, name: &str) -> Vec<Running> {
+        let Ok(volume) = self.volumes.inspect(name).await else { return Vec::new() };
+        let is_volume =
+            |mount: &&Mount| matches!(&mount.kind, MountKind::Bind { source, .. } if *source == volume.mountpoint);
+        let mut running = Vec::new();
+        for id in self.containers.binding(&volume.mountpoint).unwrap_or_default() {
+            if let Ok(Status::Running { pid, started_at_ms } | Status::Paused { pid, started_at_ms }) =
+                self.containers.status(&id).await
+                && let Ok(spec) = self.containers.spec(&id)
+                && let Some(SyncedVolume { source, .. }) =
+                    Notes::of(&spec).synced.into_iter().find(|synced| synced.name == name)
+            {
+                let target = spec.mounts.iter().find(is_volume).map(|mount| mount.target.display().to_string());
+                let copies = spec.rootfs.with_file_name("pinned").join(name);
+                running.push(Running {
+                    id,
+                    started_at_ms,
+                    reader: Reader { pid, target: target.unwrap_or_default(), source, copies },
+                });
+            }
+        }
+        running
+    }
+
+    /// The volume has just got the version `present`, and containers of another one go on seeing their own.
+    async fn pin_other_versions(&self, name: &str, present: &Source, running: Vec<Running>) {
+        // A file that is mounted by itself is rewritten in place, so nothing would ever uncover it again.
+        let differs = |one: &Running| one.reader.source.directory != present.directory && !one.reader.source.in_place;
+        for Running { id, reader, .. } in running.into_iter().filter(differs) {
+            // It may have ended meanwhile, and that must not keep the other container from starting.
+            if let Err(error) = self.volumes.pin_files(name, reader).await {
+                tracing::warn!(container = id, error = %line(&error), "failed to keep its version of the project's files");
+            }
+        }
+    }
+}
+
+struct Running {
+    id: String,
+    started_at_ms: u64,
+    reader: Reader,
 }
 
 /// Makes a volume as usable as the directory in the checkout: an empty one gets that directory's owner and mode, and a

@@ -18,6 +18,8 @@ pub struct Entry {
     pub service_name: String,
     /// The service scales to zero, and a request starts a task.
     pub wake: bool,
+    /// See [`Routing::holds`].
+    pub holds: bool,
     pub backends: Vec<Backend>,
     /// The tasks of its forward auth service. Empty in [`stored`].
     pub auth_backends: Vec<Backend>,
@@ -131,6 +133,7 @@ fn weighted(service: ServiceId, name: &str, routing: &Routing, ready: &[Ready]) 
             service,
             service_name: name.to_owned(),
             wake: routing.wake,
+            holds: routing.holds,
         }
     };
     routing.revealed().map(entry).collect()

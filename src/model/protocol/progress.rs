@@ -198,6 +198,19 @@ pub struct Progress {
     pub waiting: Option<Finding>,
     pub services: Vec<ServiceProgress>,
     pub advance: Advance,
+    /// Of the revision that was asked about.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub release: Option<ReleaseProgress>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct ReleaseProgress {
+    pub revision: u64,
+    pub outcome: crate::model::Outcome,
+    /// After a failure: sentences on what runs now.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub summary: Vec<String>,
 }
 
 #[cfg(test)]

@@ -636,13 +636,26 @@ impl Shell {
         let Some(local) = self.tasks.get_mut(&id).filter(|_| self.worker.may_probe(id)) else { return };
         let spec = &local.task.spec.container;
         let health = local.health.clone().filter(|config| probing::is_on(Some(config))).map(Subject::Health);
-        let readiness = local.task.readiness().map(Subject::Readiness);
+        let readiness = local.task.readiness().map(|probe| match local.task.is_probed_by_ports() {
+            true => Subject::Ports(probe, local.task.awaited_ports.clone()),
+            false => Subject::Readiness(probe),
+        });
         let liveness = spec.liveness.clone().map(Subject::Liveness);
         let endpoints = spec.endpoints.iter().map(|named| Subject::Endpoint(named.name.clone(), named.probe.clone()));
         for subject in [health, readiness, liveness].into_iter().flatten().chain(endpoints) {
             let (engine, clock, turns) = (self.engine.clone(), self.clock.clone(), self.turns.clone());
-            let early = local.task.wake_port.is_some() && age.is_zero() && !matches!(subject, Subject::Liveness(_));
             let is_of_project = local.task.compose.is_some();
+            // The proxy may be holding requests until its port opens.
+            let is_awaited = match &subject {
+                Subject::Liveness(_) => false,
+                Subject::Readiness(probe) | Subject::Ports(probe, _)
+                    if is_of_project && matches!(probe.action, swarm_core::model::ProbeAction::Tcp { .. }) =>
+                {
+                    true
+                }
+                _ => local.task.wake_port.is_some(),
+            };
+            let early = is_awaited && age.is_zero();
             let watch = probing::Watch { engine, clock, turns, task: id, subject, early, is_of_project };
             let status = local.task.status.clone();
             let probe = tokio::spawn(watch.run(status, age, self.observations.clone()));

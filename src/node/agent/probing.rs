@@ -85,6 +85,8 @@ pub async fn watch_health(
 pub(super) enum Subject {
     Health(HealthConfig),
     Readiness(Probe),
+    /// See [`swarm_core::model::Task::awaited_ports`].
+    Ports(Probe, Vec<u16>),
     Liveness(Probe),
     Endpoint(String, Probe),
 }
@@ -93,7 +95,9 @@ impl Subject {
     fn schedule(&self) -> Schedule {
         match self {
             Subject::Health(config) => Schedule::of_health(config),
-            Subject::Readiness(probe) | Subject::Endpoint(_, probe) => Schedule::of_readiness(probe),
+            Subject::Readiness(probe) | Subject::Ports(probe, _) | Subject::Endpoint(_, probe) => {
+                Schedule::of_readiness(probe)
+            }
             Subject::Liveness(probe) => Schedule::of_liveness(probe),
         }
     }
@@ -103,7 +107,9 @@ impl Subject {
         let container = status.container.as_ref();
         let good = match self {
             Subject::Health(_) => container.is_some_and(|container| container.health == Health::Healthy),
-            Subject::Readiness(_) => container.is_some_and(|container| container.ready == Some(true)),
+            Subject::Readiness(_) | Subject::Ports(..) => {
+                container.is_some_and(|container| container.ready == Some(true))
+            }
             Subject::Liveness(_) => false,
             Subject::Endpoint(name, _) => container.is_some_and(|container| container.endpoints.contains(name)),
         };
@@ -115,7 +121,9 @@ impl Subject {
         match (self, verdict) {
             (Subject::Health(_), Verdict::Good) => Some(Observation::Health(Health::Healthy, String::new())),
             (Subject::Health(_), Verdict::Bad) => Some(Observation::Health(Health::Unhealthy, words)),
-            (Subject::Readiness(_), verdict) => Some(Observation::Readiness { ready: verdict == Verdict::Good, words }),
+            (Subject::Readiness(_) | Subject::Ports(..), verdict) => {
+                Some(Observation::Readiness { ready: verdict == Verdict::Good, words })
+            }
             (Subject::Endpoint(name, _), verdict) => {
                 Some(Observation::Endpoint { name: name.clone(), passes: verdict == Verdict::Good })
             }
@@ -147,6 +155,10 @@ impl Watch {
         }
         let (timeout, found) = (schedule.timeout, self.subject.found(&status));
         self.judged(&Judged { verdict: found, failures: 0, news: None });
+        let is_final = |verdict: Verdict| verdict == Verdict::Good && matches!(self.subject, Subject::Ports(..));
+        if is_final(found) {
+            return;
+        }
         let mut prober = Prober::new(self.clock.mono(), schedule, age, found);
         if self.early {
             prober = prober.with_early_runs(self.clock.mono());
@@ -161,6 +173,9 @@ impl Watch {
                 if let Some(what) = news
                     && told.send(Seen::Worker(self.task, what)).await.is_err()
                 {
+                    return;
+                }
+                if is_final(judged.verdict) {
                     return;
                 }
             }
@@ -189,6 +204,7 @@ impl Watch {
     async fn probe_once(&self, timeout: Duration) -> Option<Probed> {
         let turns = match &self.subject {
             Subject::Health(_) => &self.turns.programs,
+            Subject::Ports(..) => &self.turns.connections,
             Subject::Readiness(probe) | Subject::Liveness(probe) | Subject::Endpoint(_, probe) => match probe.action {
                 ProbeAction::Exec { .. } => &self.turns.programs,
                 ProbeAction::Http { .. } | ProbeAction::Tcp { .. } => &self.turns.connections,
@@ -197,6 +213,13 @@ impl Watch {
         let _turn = turns.acquire().await.ok()?;
         Some(match &self.subject {
             Subject::Health(config) => self.engine.check_health(self.task, config.test.clone(), timeout).await,
+            Subject::Ports(_, ports) => {
+                let probes =
+                    ports.iter().map(|port| self.engine.probe(self.task, ProbeAction::Tcp { port: *port }, timeout));
+                let results = futures_util::future::join_all(probes).await;
+                // The first that is open, or else the first.
+                results.into_iter().min_by_key(|probed| !probed.good)?
+            }
             Subject::Readiness(probe) | Subject::Liveness(probe) | Subject::Endpoint(_, probe) => {
                 self.engine.probe(self.task, probe.action.clone(), timeout).await
             }
@@ -209,7 +232,7 @@ impl Watch {
             (Subject::Health(_), Verdict::Open) => Health::Starting,
             (Subject::Health(_), Verdict::Good) => Health::Healthy,
             (Subject::Health(_), Verdict::Bad) => Health::Unhealthy,
-            (Subject::Readiness(_) | Subject::Liveness(_) | Subject::Endpoint(..), _) => return,
+            (Subject::Readiness(_) | Subject::Ports(..) | Subject::Liveness(_) | Subject::Endpoint(..), _) => return,
         };
         self.engine.judged(self.task, health, judged.failures);
     }

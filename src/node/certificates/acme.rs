@@ -9,7 +9,7 @@ use pki::{TrustError, route};
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 use std::time::Duration;
 use swarm_core::backoff::Backoff;
-use swarm_core::certificate::{Fault, FaultKind, NOT_VALIDATED, Outcome};
+use swarm_core::certificate::{Fault, FaultKind, Outcome};
 use swarm_core::model::{AcmeAccount, AcmeOrder, AcmeSettings, Challenge};
 use swarm_core::{Sensitive, WallTime};
 use tokio::time::{Instant, sleep};
@@ -201,11 +201,11 @@ impl<'a> Client<'a> {
     fn unfinished(&self, status: OrderStatus, fault: Fault) -> Fault {
         let host = self.host;
         let message = format!(
-            "{NOT_VALIDATED} {host} yet ({}); if this lasts, check its DNS records and port 80, and run \"swarm route \
+            "the CA has not validated {host} yet ({}); if this lasts, check its DNS records and port 80, and run \"swarm route \
              renew {host}\" for a new order",
             fault.message
         );
-        if status == OrderStatus::Pending { Fault { message, ..fault } } else { fault }
+        if status == OrderStatus::Pending { Fault { message, is_unvalidated: true, ..fault } } else { fault }
     }
 
     /// A CA without renewal information is no error: the certificate keeps its renewal time.
@@ -298,7 +298,7 @@ impl<'a> Client<'a> {
             ),
         };
         let binds = last.status.is_some_and(|status| matches!(status.as_u16(), 429 | 503));
-        Fault { kind, message, retry_after: last.retry_after.filter(|_| binds) }
+        Fault { retry_after: last.retry_after.filter(|_| binds), ..Fault::new(kind, message) }
     }
 }
 

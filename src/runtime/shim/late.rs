@@ -107,7 +107,7 @@ fn checked(result: libc::c_long) -> io::Result<i32> {
     if result < 0 { Err(io::Error::last_os_error()) } else { Ok(result as i32) }
 }
 
-fn clone_mount(mount: &File) -> io::Result<OwnedFd> {
+pub(super) fn clone_mount(mount: &File) -> io::Result<OwnedFd> {
     let flags = libc::OPEN_TREE_CLONE | libc::OPEN_TREE_CLOEXEC | libc::AT_EMPTY_PATH as u32;
     // SAFETY: the empty path is a constant and names the descriptor itself.
     let fd = checked(unsafe { libc::syscall(libc::SYS_open_tree, mount.as_raw_fd(), c"".as_ptr(), flags) })?;
@@ -115,14 +115,14 @@ fn clone_mount(mount: &File) -> io::Result<OwnedFd> {
     Ok(unsafe { OwnedFd::from_raw_fd(fd) })
 }
 
-fn move_mount(from: &impl AsRawFd, to: &impl AsRawFd) -> io::Result<()> {
+pub(super) fn move_mount(from: &impl AsRawFd, to: &impl AsRawFd) -> io::Result<()> {
     let (flags, empty) = (libc::MOVE_MOUNT_F_EMPTY_PATH | libc::MOVE_MOUNT_T_EMPTY_PATH, c"".as_ptr());
     // SAFETY: the empty paths are constants and name the descriptors themselves.
     checked(unsafe { libc::syscall(libc::SYS_move_mount, from.as_raw_fd(), empty, to.as_raw_fd(), empty, flags) })
         .map(drop)
 }
 
-fn set_attributes(mount: &File, flags: i32, set: u64, propagation: u64) -> io::Result<()> {
+pub(super) fn set_attributes(mount: &File, flags: i32, set: u64, propagation: u64) -> io::Result<()> {
     let attributes = libc::mount_attr { attr_set: set, attr_clr: 0, propagation, userns_fd: 0 };
     let (fd, flags, size) = (mount.as_raw_fd(), flags | libc::AT_EMPTY_PATH, size_of::<libc::mount_attr>());
     // SAFETY: the attributes outlive the call and their true size is given; the empty path names the descriptor.

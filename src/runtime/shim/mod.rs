@@ -5,6 +5,7 @@
 //! only in helpers forked from it. It must never need the daemon: a daemon that is killed leaves it undisturbed.
 
 mod client;
+pub(crate) mod cover;
 mod create;
 mod descriptors;
 mod executor;

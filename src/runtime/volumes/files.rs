@@ -7,8 +7,10 @@
 
 mod databases;
 mod manifest;
+mod pin;
 
 pub(super) use manifest::is_unwritten;
+pub use pin::Reader;
 
 use super::shipped::Versions;
 use super::{DATA, Result, Volumes, check, failed, shipped};

@@ -8,6 +8,7 @@ pub mod backups;
 pub mod canaries;
 pub mod certificates;
 pub mod images;
+pub mod releases;
 pub mod standbys;
 pub mod volumes;
 
@@ -275,6 +276,9 @@ impl World {
         if asks.alerts {
             self.start_controller::<alerts::Polls>(leader);
             self.start_controller::<alerts::Deliveries>(leader);
+        }
+        if asks.releases {
+            self.start_controller::<releases::Verdicts>(leader);
         }
         if asks.images {
             self.start_controller::<images::Copies>(leader);

@@ -8,6 +8,7 @@ pub(crate) mod maintenance;
 mod managers;
 mod moves;
 mod pods;
+pub(crate) mod releases;
 pub(crate) mod schedules;
 pub(crate) mod secrets;
 mod updates;
@@ -72,6 +73,7 @@ pub const ALL: &[Scenario] = &[
     pods::GROUP_OUTLASTS_LEADER,
     pods::POD_IS_UPDATED_WHOLE,
     pods::GROUP_WAITS_FOR_ITS_HOST,
+    releases::LEADER_LOST,
 ];
 
 #[cfg(test)]

@@ -499,6 +499,8 @@ pub struct Routing {
     pub is_analysed: bool,
     #[prost(uint64, optional, tag = "11")]
     pub max_latency: ::core::option::Option<u64>,
+    #[prost(bool, tag = "12")]
+    pub holds: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NodeProxy {

@@ -876,6 +876,12 @@ pub struct ComposeService {
     pub own_aliases: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(bool, tag = "8")]
     pub may_be_script: bool,
+    /// Feature level 5.
+    #[prost(bool, tag = "9")]
+    pub rolls_back: bool,
+    /// Feature level 5.
+    #[prost(bool, tag = "10")]
+    pub awaits_port: bool,
 }
 /// --- service ---
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1517,6 +1523,9 @@ pub struct Service {
     /// Feature level 4.
     #[prost(int64, optional, tag = "165")]
     pub stopped: ::core::option::Option<i64>,
+    /// Feature level 5.
+    #[prost(uint64, repeated, tag = "170")]
+    pub failed_versions: ::prost::alloc::vec::Vec<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PathNodes {
@@ -1575,6 +1584,41 @@ pub struct StackRevision {
     /// Feature level 3.
     #[prost(string, tag = "141")]
     pub commit: ::prost::alloc::string::String,
+    /// Feature level 5.
+    #[prost(message, optional, tag = "150")]
+    pub release: ::core::option::Option<Release>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Release {
+    #[prost(enumeration = "Outcome", tag = "1")]
+    pub outcome: i32,
+    #[prost(uint64, tag = "2")]
+    pub since: u64,
+    #[prost(int64, optional, tag = "3")]
+    pub ended: ::core::option::Option<i64>,
+    #[prost(string, repeated, tag = "4")]
+    pub services: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(uint64, optional, tag = "5")]
+    pub fallback: ::core::option::Option<u64>,
+    #[prost(uint64, tag = "6")]
+    pub timeout: u64,
+    #[prost(bool, tag = "7")]
+    pub is_automatic: bool,
+    #[prost(message, optional, tag = "8")]
+    pub failure: ::core::option::Option<ReleaseFailure>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReleaseFailure {
+    #[prost(string, tag = "1")]
+    pub service: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub reason: ::core::option::Option<Reason>,
+    #[prost(bytes = "vec", optional, tag = "3")]
+    pub task: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+    #[prost(uint64, optional, tag = "4")]
+    pub rollback: ::core::option::Option<u64>,
+    #[prost(string, repeated, tag = "5")]
+    pub consequences: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Stack {
@@ -1598,6 +1642,9 @@ pub struct Stack {
     /// Feature level 5.
     #[prost(message, repeated, tag = "151")]
     pub kept_guards: ::prost::alloc::vec::Vec<Guard>,
+    /// Feature level 5.
+    #[prost(uint64, optional, tag = "152")]
+    pub outcome_only_since: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ProjectSource {
@@ -1883,6 +1930,9 @@ pub struct Task {
     /// Feature level 4.
     #[prost(bool, tag = "164")]
     pub placed_on_manager: bool,
+    /// Feature level 5.
+    #[prost(uint32, repeated, tag = "180")]
+    pub awaited_ports: ::prost::alloc::vec::Vec<u32>,
 }
 /// --- container without a service ---
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -2295,6 +2345,9 @@ pub struct IssueFailure {
     pub retry_at: i64,
     #[prost(int64, optional, tag = "6")]
     pub not_before: ::core::option::Option<i64>,
+    /// Feature level 5.
+    #[prost(bool, tag = "7")]
+    pub is_unvalidated: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RouteCertificate {
@@ -3787,6 +3840,41 @@ impl RunState {
             "RUN_STATE_SUCCEEDED" => Some(Self::Succeeded),
             "RUN_STATE_FAILED" => Some(Self::Failed),
             "RUN_STATE_REPLACED" => Some(Self::Replaced),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum Outcome {
+    Unspecified = 0,
+    InProgress = 1,
+    Good = 2,
+    Failed = 3,
+    Superseded = 4,
+}
+impl Outcome {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "OUTCOME_UNSPECIFIED",
+            Self::InProgress => "OUTCOME_IN_PROGRESS",
+            Self::Good => "OUTCOME_GOOD",
+            Self::Failed => "OUTCOME_FAILED",
+            Self::Superseded => "OUTCOME_SUPERSEDED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "OUTCOME_UNSPECIFIED" => Some(Self::Unspecified),
+            "OUTCOME_IN_PROGRESS" => Some(Self::InProgress),
+            "OUTCOME_GOOD" => Some(Self::Good),
+            "OUTCOME_FAILED" => Some(Self::Failed),
+            "OUTCOME_SUPERSEDED" => Some(Self::Superseded),
             _ => None,
         }
     }

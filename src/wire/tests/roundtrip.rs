@@ -263,6 +263,8 @@ fn service(text: &str, number: u64) -> Service {
             exposed: vec!["80/tcp".into()],
             own_aliases: vec!["sql".into()],
             may_be_script: true,
+            rolls_back: true,
+            awaits_port: true,
             volumes_from: vec![text.into()],
             role: ServiceRole::OneShot,
             mounts: vec![ProjectMount {
@@ -283,6 +285,7 @@ fn service(text: &str, number: u64) -> Service {
     };
     Service {
         id: ServiceId(3),
+        failed_versions: vec![number],
         meta: Meta { version: 4, created: stamp(1), updated: stamp(2) },
         spec: spec.clone(),
         previous_spec: Some(spec.clone()),
@@ -364,6 +367,22 @@ fn stack(text: &str, service: &Service) -> Stack {
         }],
         caller: "token ci".into(),
         commit: "0a1b".into(),
+        release: Some(Release {
+            outcome: Outcome::Failed,
+            since: 9,
+            ended: Some(WallTime(10)),
+            services: vec![text.into()],
+            fallback: Some(6),
+            timeout: Duration::from_secs(11),
+            is_automatic: true,
+            failure: Some(ReleaseFailure {
+                service: text.into(),
+                reason: swarm_model::Cause::Exited.with(text),
+                task: Some(TaskId(12)),
+                rollback: Some(8),
+                consequences: vec![text.into()],
+            }),
+        }),
     };
     let revisions = vec![revision, StackRevision::default()];
     let pasted =
@@ -379,7 +398,17 @@ fn stack(text: &str, service: &Service) -> Stack {
     });
     let kept_guards = vec![Guard { service: "web".into(), kind: GuardKind::AllowList, object: text.into() }];
     let expires = Some(WallTime(77));
-    Stack { id: StackId(5), pasted, meta: Meta::default(), name: text.into(), revisions, expires, source, kept_guards }
+    Stack {
+        id: StackId(5),
+        pasted,
+        meta: Meta::default(),
+        name: text.into(),
+        revisions,
+        expires,
+        source,
+        kept_guards,
+        outcome_only_since: Some(4),
+    }
 }
 
 fn monitor(text: &str, number: u64) -> MonitorRecord {

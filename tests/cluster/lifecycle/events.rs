@@ -112,21 +112,36 @@ fn add_trait(site: &Site, project: &mut Project, random: u64) {
     }
 }
 
-/// The release also protects the route, and the automatic rollback must keep that.
+/// The release has new code for every service, and only the web service is broken. It also protects the route, and the
+/// automatic rollback must keep that.
 fn deploy_a_failing_release(site: &Site, project: &mut Project, _: u64) {
-    if project.has("route") {
+    let earlier_facts = project.checkout.facts.clone();
+    let earlier_images = images_of(site, project);
+    let gets_password = project.has("route") && !project.has("password");
+    if gets_password {
         project.add("password");
     }
+    project.edit_code();
     project.release.is_broken = true;
     project.commit(site);
     let output = site.run(&project.developer, &project.deploy_line(&project.developer));
+    let images = images_of(site, project);
+    let fail = |text: String| site.journal.fail(&project.name, Check::Truth, text);
     if output.is_ok {
-        site.journal.fail(&project.name, Check::Truth, "the deploy of a release that cannot start succeeds".into());
-    } else if project.has("password") && !output.text.contains("are not rolled back") {
-        site.journal.fail(&project.name, Check::Truth, "the rollback does not say that the password file stays".into());
+        fail("the deploy of a release that cannot start succeeds".into());
+    } else if images != earlier_images {
+        fail(format!("after the rollback, the services have {images:?} instead of {earlier_images:?}"));
+    } else if gets_password && !output.text.contains("are not rolled back") {
+        fail("the rollback does not say that the password file stays".into());
     }
+    project.checkout.facts = earlier_facts;
     serves_after(site, project, "deploy has rolled back");
     edit(site, project, |it| it.release.is_broken = false);
+}
+
+/// Each service of the project with its image.
+fn images_of(site: &Site, project: &Project) -> String {
+    site.must(site.manager(), &format!("stack services --format {{{{.Name}}}}={{{{.Image}}}} {}", project.name))
 }
 
 fn roll_back(site: &Site, project: &mut Project, _: u64) {

@@ -217,7 +217,7 @@ impl Checkout {
         let mut it =
             Self { name: name.into(), port, release, image: format!("{name}:{}", release.code), ..Self::default() };
         it.service("db", "serve")["image"] = json!(format!("{name}-db:0"));
-        it.service("web", "serve")["deploy"]["update_config"] = json!({ "failure_action": "rollback" });
+        it.service("web", "serve");
         it.append("web", "PEERS", "db");
         it.file(".gitignore", "/.env\n/compose.override.yaml\n");
         it.file(".env", "");

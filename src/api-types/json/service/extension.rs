@@ -75,6 +75,8 @@ fn read_compose(mut object: Object) -> Read<ComposeService> {
         volumes_from: object.strings("VolumesFrom")?,
         own_aliases: object.strings("OwnAliases")?,
         may_be_script: object.bool("MayBeScript")?,
+        rolls_back: object.bool("RollsBack")?,
+        awaits_port: object.bool("AwaitsPort")?,
         role: object.word("Role", &ServiceRole::NAMES)?,
         mounts: object.objects("Mounts")?.into_iter().map(read_project_mount).collect::<Read<_>>()?,
     };
@@ -101,13 +103,24 @@ fn write_project_mount(ProjectMount { source, target, choice, uid, gid, mode }: 
 }
 
 fn write_compose(compose: &ComposeService) -> Value {
-    let ComposeService { name, container_name, role, mounts, exposed, volumes_from, own_aliases, may_be_script } =
-        compose;
+    let ComposeService {
+        name,
+        container_name,
+        role,
+        mounts,
+        exposed,
+        volumes_from,
+        own_aliases,
+        may_be_script,
+        rolls_back,
+        awaits_port,
+    } = compose;
     let fields = Fields::new().set("Service", name).filled("ContainerName", container_name);
     let fields =
         fields.filled("ExposedPorts", exposed).filled("VolumesFrom", volumes_from).filled("OwnAliases", own_aliases);
     let mounts: Vec<Value> = mounts.iter().map(write_project_mount).collect();
     let fields = fields.set("Role", word_of(&ServiceRole::NAMES, role)).filled("MayBeScript", *may_be_script);
+    let fields = fields.filled("RollsBack", *rolls_back).filled("AwaitsPort", *awaits_port);
     fields.filled("Mounts", mounts).into()
 }
 

@@ -9,12 +9,13 @@ use crate::server::error::ApiError;
 use crate::server::lookup;
 use crate::server::request::{Call, Outcome, ok};
 use api_types::backups::StackSnapshot;
+use api_types::volumes::StartedRestore;
 use api_types::warnings::Warnings;
 use axum::body::Body;
 use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse as _;
-use serde_json::{Value, json};
+use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
 use swarm_core::backup::choice::{Choice, Wanted};
@@ -64,13 +65,13 @@ pub async fn list_of_volume(call: Call, name: &str) -> Outcome {
     if found.is_empty() && subjects(&view).values().all(|subject| subject.volume != name) {
         return Err(ApiError::not_found(format!("volume {name} has no snapshots and no x-backup")));
     }
-    ok(found.iter().map(write_snapshot).collect::<Vec<_>>())
+    ok(json!(found.iter().map(write_snapshot).collect::<Vec<_>>()))
 }
 
 /// `GET /backup-targets/{name}/snapshots`: those of the cluster's state.
 pub async fn list_of_cluster(call: Call, name: &str) -> Outcome {
     let found = snapshots(&call.ports, location(find_target(&call.view().await?, name)?, "")).await?;
-    ok(found.iter().filter(|one| one.is_data()).map(write_snapshot).collect::<Vec<_>>())
+    ok(json!(found.iter().filter(|one| one.is_data()).map(write_snapshot).collect::<Vec<_>>()))
 }
 
 /// `GET /stacks/{name}/snapshots`: its complete backups on all targets, oldest first.
@@ -190,9 +191,9 @@ pub async fn volumes(call: Call) -> Outcome {
     let node = node.map(|node| lookup::node(&view, node).map(|node| node.id)).transpose()?;
     let mut started = start(&call, &chosen, node, &mut warnings).await?;
     if let Some(first) = started.first_mut().filter(|_| !warnings.is_empty()) {
-        *first = Warnings::all(WarningCode::Restore, warnings).put_into(first.take());
+        first.warnings = Warnings::all(WarningCode::Restore, warnings);
     }
-    ok(started)
+    ok(json!(started))
 }
 
 struct Chosen {
@@ -219,7 +220,7 @@ async fn start(
     chosen: &[Chosen],
     node: Option<NodeId>,
     warnings: &mut Vec<String>,
-) -> Result<Vec<Value>, ApiError> {
+) -> Result<Vec<StartedRestore>, ApiError> {
     let (view, started) = (call.view().await?, call.ports.cluster.now());
     let names: Vec<String> = chosen.iter().map(|one| one.name.clone()).collect();
     let to = node.or_else(|| recovery::destination(&view, &names)).or(call.ports.cluster.status().node);
@@ -246,15 +247,16 @@ async fn start(
             .copies(&one.name)
             .any(|(node, copy)| node == to && copy.content != swarm_core::model::CopyContent::Removed);
         let holder = view.volume_by_name(&one.name).map(|record| record.node).filter(|node| *node != to);
-        json!({
-            "Name": one.name,
-            "Restore": run_id,
-            "NodeID": to.to_string(),
-            "Node": view.node_name(to),
-            "Snapshot": write_snapshot(&one.snapshot),
-            "KeptAs": has_copy.then(|| kept_name(&one.name, started)),
-            "KeptOn": holder.filter(|node| !view.is_node_lost(*node)).map(|node| view.node_name(node)),
-        })
+        StartedRestore {
+            name: one.name.clone(),
+            restore: run_id,
+            node_id: to.to_string(),
+            node: view.node_name(to),
+            snapshot: write_snapshot(&one.snapshot),
+            kept_as: has_copy.then(|| kept_name(&one.name, started)),
+            kept_on: holder.filter(|node| !view.is_node_lost(*node)).map(|node| view.node_name(node)),
+            warnings: Warnings::default(),
+        }
     };
     Ok(chosen.iter().map(write).collect())
 }

@@ -126,7 +126,7 @@ pub async fn inspect(call: Call, id: &str) -> Outcome {
     let stacks = run.stacks.iter().zip(&mut written.stacks).filter(|(it, _)| it.step == RestoreStep::Downloading);
     let volumes = stacks.flat_map(|(stack, written)| stack.volumes.iter().zip(&mut written.volumes));
     let ask = async |volume: &VolumeRestore, written: &mut RestoredVolume| {
-        written.downloaded = progress(&call, Some(volume.node), &volume.name).await["DoneBytes"].as_u64().unwrap_or(0);
+        written.downloaded = progress(&call, Some(volume.node), &volume.name).await.map_or(0, |it| it.done_bytes);
     };
     let mut requests = Vec::new();
     for (volume, written) in volumes {

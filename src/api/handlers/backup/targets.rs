@@ -7,9 +7,10 @@ use crate::peer::fan_out::within;
 use crate::peer::volumes::{run_backup, snapshots};
 use crate::server::error::ApiError;
 use crate::server::request::{Call, Outcome, empty, ok};
+use api_types::backups::{Requested, Transfer};
 use api_types::backups::{StackBackup, Unprotected};
 use axum::http::StatusCode;
-use serde_json::{Value, json};
+use serde_json::json;
 use std::time::Duration;
 use swarm_core::NodeId;
 use swarm_core::backup::{Location, Operation, Reply, Subject, coverage, default_target, find_target, subjects};
@@ -66,11 +67,11 @@ pub async fn status(call: Call) -> Outcome {
         if record.is_some_and(|it| [&it.backup, &it.verification].iter().any(|it| it.requested > it.served)) {
             let node =
                 view.volume_by_name(&subject.volume).map(|record| record.node).or(call.ports.cluster.status().leader);
-            written["Progress"] = progress(&call, node, &subject.volume).await;
+            written.progress = progress(&call, node, &subject.volume).await;
         }
         listed.push(written);
     }
-    ok(listed)
+    ok(json!(listed))
 }
 
 /// `GET /backups/missing`.
@@ -92,13 +93,13 @@ pub(crate) fn sorted(view: &View) -> Vec<Subject<'_>> {
     all
 }
 
-/// Null if the node does not respond, or is not at work on the volume.
-pub(crate) async fn progress(call: &Call, node: Option<NodeId>, volume: &str) -> Value {
+/// `None` if the node does not respond, or is not at work on the volume.
+pub(crate) async fn progress(call: &Call, node: Option<NodeId>, volume: &str) -> Option<Transfer> {
     match within(PROGRESS_TIMEOUT, run_backup(&call.ports, node, Operation::Progress(volume.to_owned()))).await {
         Ok(Reply::Progress(Some(it))) => {
-            json!({ "Phase": it.phase, "DoneBytes": it.done_bytes, "TotalBytes": it.total_bytes })
+            Some(Transfer { phase: it.phase.to_string(), done_bytes: it.done_bytes, total_bytes: it.total_bytes })
         }
-        _ => Value::Null,
+        _ => None,
     }
 }
 
@@ -152,7 +153,7 @@ async fn request(call: &Call, duty: Duty, choose: impl Fn(&View) -> Result<Vec<S
         let chosen = choose(view)?;
         let write = |it: &Subject<'_>| {
             let request = it.record(view).map_or(0, |record| record.attempts(duty).requested) + 1;
-            json!({ "Target": it.target.name, "Volume": it.volume, "Request": request })
+            json!(Requested { target: it.target.name.clone(), volume: it.volume.clone(), request })
         };
         *response.lock().unwrap_or_else(std::sync::PoisonError::into_inner) = chosen.iter().map(write).collect();
         Ok(control::request(view, &chosen, duty, now)?)

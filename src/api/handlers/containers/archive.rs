@@ -77,7 +77,8 @@ fn worded(failure: Failure, path: &str, id: &str) -> ApiError {
         | Failure::Conflict(_)
         | Failure::Internal(_)
         | Failure::NotImplemented(_)
-        | Failure::Unavailable(_) => failure.into(),
+        | Failure::Unavailable(_)
+        | Failure::Coded(..) => failure.into(),
     }
 }
 

@@ -8,15 +8,16 @@ use crate::server::error::ApiError;
 use crate::server::filters::Filters;
 use crate::server::lookup;
 use crate::server::request::{Call, Outcome, empty, no_content, ok};
+use api_types::volumes::{ClusterVolume, ClusterVolumes, Move, MovedVolume, NodeCopy, Phase, StartedMove};
 use api_types::warnings::Warnings;
 use axum::http::StatusCode;
-use serde_json::{Value, json};
+use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use swarm_core::backup::{coverage, restore};
 use swarm_core::control::volume as control;
-use swarm_core::copies::CopyState;
-use swarm_core::model::{CopyContent, CopyStamp, MovePhase, NodeState, Volume};
+use swarm_core::copies::listed_state;
+use swarm_core::model::{CopyContent, CopyStamp, CopyState, MovePhase, NodeState, Volume};
 use swarm_core::store::View;
 use swarm_core::volume_move::{Inventory, VolumeCopy, plan};
 use swarm_core::warning::{Warning, WarningCode};
@@ -38,35 +39,40 @@ pub(in crate::handlers) async fn inventory(
     fan_out::within(limit, volumes_of(&call.ports, node)?.inventory(only, sizes)).await
 }
 
-pub fn write(view: &View, volume: &Volume) -> Value {
-    let moving = volume.moving.as_ref().map(|moving| {
-        let phase = match moving.phase {
-            MovePhase::Copy => "copy",
-            MovePhase::Cutover => "cutover",
-        };
-        json!({ "NodeID": moving.to.to_string(), "Node": view.node_name(moving.to), "Phase": phase, "Snapshot": moving.restore.as_ref().map(|it| &it.snapshot), "IsPromotion": volume.promotion().is_some() })
+pub fn write(view: &View, volume: &Volume) -> ClusterVolume {
+    let moving = volume.moving.as_ref().map(|moving| Move {
+        node_id: moving.to.to_string(),
+        node: view.node_name(moving.to),
+        phase: match moving.phase {
+            MovePhase::Copy => Phase::Copy,
+            MovePhase::Cutover => Phase::Cutover,
+        },
+        snapshot: moving.restore.as_ref().map(|it| it.snapshot.clone()),
+        is_promotion: volume.promotion().is_some(),
+        ..Move::default()
     });
     let binds = !swarm_core::plan::is_about_to_be_released(view, volume.id);
     let users = volume::users(view, &volume.name).filter(|task| binds && task.is_wanted());
     let bound = users.filter(|task| volume::claims(view, task).iter().any(|claim| claim.id == volume.id));
-    json!({
-        "Name": volume.name,
-        "NodeID": volume.node.to_string(),
-        "Node": view.node_name(volume.node),
-        "Tasks": bound.map(|task| task.id.to_string()).collect::<Vec<_>>(),
-        "Move": moving,
-        "Error": volume.error,
-        "StandbyNode": volume.standby_copy().and_then(|copy| view.node(copy.node)).map(|node| node.display_name()),
-        "Removed": swarm_core::copies::is_removed(view, volume),
-        "Generation": volume.current.as_ref().map(|current| current.generation),
-    })
+    ClusterVolume {
+        name: volume.name.clone(),
+        node_id: volume.node.to_string(),
+        node: view.node_name(volume.node),
+        tasks: bound.map(|task| task.id.to_string()).collect::<Vec<_>>(),
+        moving,
+        error: volume.error.clone(),
+        standby_node: volume.standby_copy().and_then(|copy| view.node(copy.node)).map(|node| node.display_name()),
+        removed: swarm_core::copies::is_removed(view, volume),
+        generation: volume.current.as_ref().map(|current| current.generation),
+        copies: Vec::new(),
+    }
 }
 
 /// The recorded volumes. With `copies=1` every node is asked, and volumes without a record are listed too.
 pub async fn list(call: Call) -> Outcome {
     let filters = Filters::read(&call.query, &["name"])?;
     let view = call.view().await?;
-    let mut volumes: BTreeMap<String, Value> =
+    let mut volumes: BTreeMap<String, ClusterVolume> =
         view.volumes().map(|volume| (volume.name.clone(), write(&view, volume))).collect();
     let mut warnings = Vec::new();
     let inventories = match call.query.flag("copies") {
@@ -74,23 +80,23 @@ pub async fn list(call: Call) -> Outcome {
         false => None,
     };
     for name in inventories.iter().flatten().flat_map(|(_, inventory)| inventory.copies.keys()) {
-        volumes.entry(name.clone()).or_insert_with(|| json!({ "Name": name }));
+        volumes.entry(name.clone()).or_insert_with(|| ClusterVolume { name: name.clone(), ..ClusterVolume::default() });
     }
     volumes.retain(|name, _| filters.any("name", |part| name.contains(part)));
     if let Some(inventories) = &inventories {
         for (name, volume) in &mut volumes {
-            volume["Copies"] = copies(&view, name, inventories, &mut warnings).into();
+            volume.copies = copies(&view, name, inventories, &mut warnings);
         }
     }
     let bound = view.tasks().filter(|task| task.is_wanted() && !task.status.state.is_terminal());
     let bound: BTreeMap<_, _> =
         bound.filter_map(|task| Some((task.id.to_string(), volume::host_anchor(&view, task)?.to_string()))).collect();
-    let response = json!({ "Volumes": volumes.into_values().collect::<Vec<_>>(), "HostDirectoryTasks": bound });
-    let mut response = Warnings(warnings).put_into(response);
-    if let Some(inventories) = inventories {
-        response["FreeBytes"] = inventories.iter().map(|(node, found)| (node.to_string(), found.free_bytes)).collect();
-    }
-    ok(response)
+    ok(json!(ClusterVolumes {
+        volumes: volumes.into_values().collect(),
+        host_directory_tasks: bound,
+        free_bytes: inventories.iter().flatten().map(|(node, found)| (node.to_string(), found.free_bytes)).collect(),
+        warnings: Warnings(warnings),
+    }))
 }
 
 async fn inventories(call: &Call, view: &View, warnings: &mut Vec<Warning>) -> BTreeMap<NodeId, Inventory> {
@@ -122,7 +128,7 @@ fn copies(
     name: &str,
     inventories: &BTreeMap<NodeId, Inventory>,
     warnings: &mut Vec<Warning>,
-) -> Vec<Value> {
+) -> Vec<NodeCopy> {
     let record = view.volume_by_name(name);
     let holder = record.map(|volume| volume.node);
     let others = inventories.iter().filter(|(node, found)| Some(**node) != holder && found.copies.contains_key(name));
@@ -131,7 +137,7 @@ fn copies(
         (_, None) => CopyState::Unreachable,
         (_, Some(None)) => CopyState::Missing,
         (None, Some(Some(_))) => CopyState::NotPlaced,
-        (Some(volume), Some(Some(copy))) => CopyState::of(view, volume, node, copy.held.as_ref()),
+        (Some(volume), Some(Some(copy))) => listed_state(view, volume, node, copy.held.as_ref()),
     };
     let write = |node: NodeId| {
         let copy = inventories.get(&node).map(|inventory| inventory.copies.get(name));
@@ -140,15 +146,15 @@ fn copies(
         let waiting = volume::users(view, name).filter(|_| holder == Some(node));
         let services = running.chain(waiting).map(|task| &task.service_name);
         let users: BTreeSet<_> = services.chain(copy.flatten().into_iter().flat_map(|c| &c.standalone_users)).collect();
-        json!({
-            "NodeID": node.to_string(),
-            "Node": view.node_name(node),
-            "State": state(node).as_str(),
-            "Generation": stamp.map(|stamp| stamp.generation),
-            "Size": copy.flatten().filter(|copy| copy.plain).map_or(json!(-1), |copy| json!(copy.size_bytes)),
-            "Users": users,
-            "UnusedImport": copy.flatten().and_then(|copy| copy.unused_import.as_ref()),
-        })
+        NodeCopy {
+            node_id: node.to_string(),
+            node: view.node_name(node),
+            state: state(node),
+            generation: stamp.map(|stamp| stamp.generation),
+            size: copy.flatten().filter(|copy| copy.plain).map_or(-1, |copy| copy.size_bytes.cast_signed()),
+            users: users.into_iter().cloned().collect(),
+            unused_import: copy.flatten().and_then(|copy| copy.unused_import.clone()),
+        }
     };
     if let Some(volume) = record {
         warnings.extend(
@@ -174,14 +180,17 @@ pub async fn inspect(call: Call, name: &str) -> Outcome {
     let view = call.view().await?;
     let volume = control::find(&view, name)?;
     let mut written = write(&view, volume);
-    if let Some(moving) = volume.moving.as_ref().filter(|moving| moving.restore.is_some()) {
-        written["Move"]["Progress"] = crate::handlers::backup::targets::progress(&call, Some(moving.to), name).await;
-        written["Move"]["CopiedBytes"] = written["Move"]["Progress"]["DoneBytes"].as_u64().unwrap_or(0).into();
-    } else if let Some(moving) = &volume.moving {
-        let staged = inventory(&call, moving.to, Some(name), false).await.map(|found| found.staged.get(name).copied());
-        written["Move"]["CopiedBytes"] = staged.map_or(json!(-1), |bytes| json!(bytes.unwrap_or(0)));
+    if let Some((moving, shown)) = volume.moving.as_ref().zip(written.moving.as_mut()) {
+        let copied = if moving.restore.is_some() {
+            shown.progress = crate::handlers::backup::targets::progress(&call, Some(moving.to), name).await;
+            Some(shown.progress.as_ref().map_or(0, |progress| progress.done_bytes))
+        } else {
+            let found = inventory(&call, moving.to, Some(name), false).await.ok();
+            found.map(|found| found.staged.get(name).copied().unwrap_or(0))
+        };
+        shown.copied_bytes = Some(copied.map_or(-1, u64::cast_signed));
     }
-    ok(written)
+    ok(json!(written))
 }
 
 /// Starts to move the volume and its companions to `node`, or to a suitable node. Whatever is already known to make the
@@ -214,8 +223,8 @@ pub async fn start_move(call: Call, name: &str) -> Outcome {
         }
         decide_and_submit(&call, |view, now| Ok(start(view, to, now)?)).await?;
         let volumes: Vec<_> =
-            sizes.iter().flatten().map(|(name, size)| json!({ "Name": name, "Size": size })).collect();
-        return ok(json!({ "NodeID": to.to_string(), "Node": view.node_name(to), "Volumes": volumes }));
+            sizes.iter().flatten().map(|(name, size)| MovedVolume { name: name.clone(), size: *size }).collect();
+        return ok(json!(StartedMove { node_id: to.to_string(), node: view.node_name(to), volumes }));
     }
     Err(first_error.unwrap_or_else(|| rejected("no other node can run its tasks".to_owned())))
 }

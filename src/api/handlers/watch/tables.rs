@@ -214,7 +214,7 @@ fn render_objects(view: &View, status: &SwarmStatus, scope: &Scope, group: &mut 
         group.row("Networks", network.id.to_string(), &|fields| row::network(network, fields));
     }
     for volume in view.volumes() {
-        let fields = Fields::from(volumes::cluster::write(view, volume)).set("ID", &volume.name);
+        let fields = Fields::from(serde_json::json!(volumes::cluster::write(view, volume))).set("ID", &volume.name);
         group.put("Volumes", volume.name.clone(), &fields);
     }
     for secret in view.secrets() {

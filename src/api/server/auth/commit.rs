@@ -16,7 +16,7 @@ const ATTEMPTS_MAX: usize = 16;
 /// Fails unless the request's tokens are valid now. None of them has been removed while the precondition holds.
 pub async fn verify(call: &Call) -> Result<Precondition, SubmitError> {
     let cluster = &call.unscoped.cluster;
-    let view = cluster.read().await.map_err(|error| SubmitError::Unavailable(error.0))?;
+    let view = cluster.read().await.map_err(SubmitError::Unavailable)?;
     admit(&view, &call.identity.credentials, cluster.now())
         .map_err(|error| Conflict::Refused(Refusal::Forbidden(error.message)))?;
     Ok(Precondition::Version(ObjectRef::Cluster, view.cluster().map_or(0, |cluster| cluster.meta.version)))

@@ -55,7 +55,7 @@ impl Cluster for Narrowed {
 
     fn submit(&self, mut txn: Txn) -> BoxFuture<'_, Result<(), SubmitError>> {
         Box::pin(async move {
-            let view = self.whole.read().await.map_err(|unavailable| SubmitError::Unavailable(unavailable.0))?;
+            let view = self.whole.read().await.map_err(SubmitError::Unavailable)?;
             check(&view, &self.scope, &txn).map_err(|denied| {
                 SubmitError::Conflict(Conflict::Refused(swarm_core::control::Refusal::Forbidden(denied.0)))
             })?;

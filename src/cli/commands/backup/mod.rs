@@ -101,7 +101,7 @@ pub async fn run(context: &Context, command: BackupCommand) -> Result<()> {
         BackupCommand::Ls(args) => return scheduled::ls(&context.client().await?, &args).await,
         BackupCommand::Run(args) => {
             let path = format!("{}/run", target::path(&args.target));
-            return scheduled::run(&context.client().await?, &path, "Backup", args.detach).await;
+            return scheduled::run(&context.client().await?, &path, scheduled::Work::Backup, args.detach).await;
         }
         BackupCommand::Snapshots(args) => {
             let path = format!("{}/snapshots", target::path(&args.target));

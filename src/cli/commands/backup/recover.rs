@@ -5,14 +5,16 @@ use super::target::{self, AccessArgs};
 use super::watch::{Watch, describe};
 use super::{PassphraseArgs, check_private, checked, open, restore_state};
 use crate::Context;
-use crate::client::{Client, Query, autostart, segment};
+use crate::client::{Client, Query, autostart, decode};
 use crate::commands::common::tell;
+use crate::commands::volume::cluster;
 use crate::error::{CliError, Result};
-use crate::json::{list, set, text};
+use crate::json::{set, text};
 use crate::output::table::write_out;
-use crate::output::warnings::relay;
+use crate::output::warnings::show;
 use crate::units::parse_moment;
 use api_types::backups::{RestoreRequest, RestoredVolume};
+use api_types::volumes::{Phase, StartedRestore};
 use clap::Args;
 use serde_json::Value;
 use std::path::Path;
@@ -84,32 +86,34 @@ pub async fn volumes(client: &Client, args: VolumeArgs) -> Result<()> {
     ];
     let names = args.names.iter().map(|name| ("name", Some(name.as_str())));
     let query: Vec<_> = names.chain(options.map(|(key, value)| (key, value.as_deref()))).collect();
-    let started = client.post("/cluster-volumes/restore", &query, None).await?;
-    relay(&started[0]);
-    if let Some(id) = started[0]["Restore"].as_u64().filter(|_| !args.detach) {
+    let started: Vec<StartedRestore> = decode(client.post("/cluster-volumes/restore", &query, None).await?)?;
+    show(started.iter().flat_map(|volume| &volume.warnings.0));
+    if let Some(id) = started.first().and_then(|volume| volume.restore).filter(|_| !args.detach) {
         return runs::follow(client, id, false).await;
     }
-    tell(if args.detach { Vec::new() } else { follow(client, list(&started, "")).await? })
+    tell(if args.detach { Vec::new() } else { follow(client, &started).await? })
 }
 
 /// Waits for restores to end, and returns the failures.
-async fn follow(client: &Client, started: &[Value]) -> Result<Vec<CliError>> {
+async fn follow(client: &Client, started: &[StartedRestore]) -> Result<Vec<CliError>> {
     let (mut watch, mut failures, mut pending) =
         (Watch::new("swarm volume ls --cluster"), Vec::new(), started.to_vec());
     while let Some(volume) = pending.pop() {
-        let (name, node) = (text(&volume, "/Name"), text(&volume, "/Node"));
-        let state = watch.poll(client.get(&format!("/cluster-volumes/{}", segment(name)))).await?;
-        match state.as_ref().map(|state| (state, text(state, "/Move/Phase"), text(state, "/Error"))) {
-            Some((_, "", "")) => {
+        let StartedRestore { name, node, .. } = &volume;
+        let state = watch.poll(cluster::inspect(client, name)).await?;
+        match state.as_ref().map(|state| (&state.moving, state.error.as_str())) {
+            Some((None, "")) => {
                 watch.end(name, Some(&restored(&volume)));
                 continue;
             }
-            Some((_, "", error)) => {
+            Some((None, error)) => {
                 watch.fail(name, error);
                 failures.push(CliError::usage(format!("volume {name} was not restored: {error}")));
                 continue;
             }
-            Some((state, "copy", _)) => watch.progress(name, &describe(&state["Move"]["Progress"])),
+            Some((Some(moving), _)) if moving.phase == Phase::Copy => {
+                watch.progress(name, &describe(moving.progress.as_ref()))
+            }
             Some(_) => watch.progress(name, &format!("stopping its tasks and putting the copy in place on {node}")),
             None => {}
         }
@@ -118,15 +122,13 @@ async fn follow(client: &Client, started: &[Value]) -> Result<Vec<CliError>> {
     Ok(failures)
 }
 
-fn restored(volume: &Value) -> String {
-    let field = |path: &str| text(volume, path).to_owned();
-    let (node, snapshot, time) = (field("/Node"), field("/Snapshot/ID"), field("/Snapshot/Time"));
+fn restored(volume: &StartedRestore) -> String {
     runs::restored(&RestoredVolume {
-        node,
-        snapshot,
-        time,
-        kept_as: field("/KeptAs"),
-        kept_on: field("/KeptOn"),
+        node: volume.node.clone(),
+        snapshot: volume.snapshot.id.clone(),
+        time: volume.snapshot.time.clone(),
+        kept_as: volume.kept_as.clone().unwrap_or_default(),
+        kept_on: volume.kept_on.clone().unwrap_or_default(),
         ..RestoredVolume::default()
     })
 }

@@ -6,12 +6,11 @@ use crate::client::decode;
 use crate::client::{Client, Query};
 use crate::commands::common::tell;
 use crate::error::{CliError, Result};
-use crate::json::{flag, int, text};
 use crate::output::escape;
 use crate::output::table::{Table, write_out};
 use crate::units::{ago, go_duration, human_size};
-use api_types::backups::Unprotected;
-use serde_json::{Value, json};
+use api_types::backups::{Backup, Requested, Snapshot, Unprotected};
+use serde_json::json;
 use time::OffsetDateTime;
 
 const BACKUPS: Table = Table {
@@ -35,41 +34,48 @@ const SNAPSHOTS: Table = Table {
     ..Table::OURS
 };
 
-fn name(backup: &Value) -> &str {
-    Some(text(backup, "/Volume")).filter(|volume| !volume.is_empty()).unwrap_or("(cluster)")
+/// What a user can ask to be done now.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Work {
+    Backup,
+    Verification,
 }
 
-fn age(time: &str) -> String {
-    if time.is_empty() { "never".to_owned() } else { ago(time, OffsetDateTime::now_utc()) }
+fn name(volume: &str) -> &str {
+    if volume.is_empty() { "(cluster)" } else { volume }
+}
+
+fn age(time: Option<&str>) -> String {
+    time.map_or_else(|| "never".to_owned(), |time| ago(time, OffsetDateTime::now_utc()))
 }
 
 /// A restored state is from before the backup that holds it, and its backups are paused.
-fn last_good(backup: &Value) -> String {
-    match text(backup, "/Backup/LastSuccess") {
-        "" if flag(backup, "/Paused") => "unknown".to_owned(),
+fn last_good(backup: &Backup) -> String {
+    match backup.backup.last_success.as_deref() {
+        None if backup.paused => "unknown".to_owned(),
         time => age(time),
     }
 }
 
 pub async fn ls(client: &Client, args: &FormatArgs) -> Result<()> {
-    let row = |backup: &Value| {
-        let verified = backup["Verification"].is_object().then(|| age(text(backup, "/Verification/LastSuccess")));
-        let status = match (text(backup, "/Problem"), text(backup, "/Backup/LastSuccess")) {
-            _ if flag(backup, "/Paused") => "paused",
-            ("", "") => "waiting for the first backup",
-            ("", _) => "ok",
+    let row = |backup: &Backup| {
+        let verified = backup.verification.as_ref().map(|attempts| age(attempts.last_success.as_deref()));
+        let status = match (backup.problem.as_str(), &backup.backup.last_success) {
+            _ if backup.paused => "paused",
+            ("", None) => "waiting for the first backup",
+            ("", Some(_)) => "ok",
             (problem, _) => problem,
         };
         json!({
-            "Name": name(backup),
-            "Target": text(backup, "/Target"),
-            "Mode": text(backup, "/Mode"),
+            "Name": name(&backup.volume),
+            "Target": backup.target,
+            "Mode": backup.mode.as_deref().unwrap_or_default(),
             "Backup": last_good(backup),
             "Verified": verified.unwrap_or_default(),
             "Status": status,
         })
     };
-    let backups = client.list("/backups", &[]).await?;
+    let backups: Vec<Backup> = decode(client.get("/backups").await?)?;
     BACKUPS.print(&backups.iter().map(row).collect::<Vec<_>>(), &args.output())?;
     if !args.is_default() {
         return Ok(());
@@ -85,18 +91,14 @@ pub async fn ls(client: &Client, args: &FormatArgs) -> Result<()> {
 }
 
 /// The line of `swarm status`; empty without backups.
-pub fn summary(backups: &[Value]) -> String {
+pub fn summary(backups: &[Backup]) -> String {
     // RFC 3339 times in UTC sort as text, and "never" before them.
-    let oldest = |duty: &str| {
-        let times = backups.iter().filter(|one| one[duty].is_object()).map(|one| text(&one[duty], "/LastSuccess"));
-        times.min().map(age)
-    };
-    let all = backups.iter().filter(|one| one["Backup"].is_object());
-    let Some(backup) = all.min_by_key(|one| text(one, "/Backup/LastSuccess")).map(last_good) else {
+    let Some(backup) = backups.iter().min_by_key(|one| &one.backup.last_success).map(last_good) else {
         return String::new();
     };
-    let verified = oldest("Verification").map(|age| format!(", oldest verification: {age}")).unwrap_or_default();
-    let volumes = backups.iter().filter(|one| !text(one, "/Volume").is_empty()).count();
+    let verified = backups.iter().filter_map(|one| Some(one.verification.as_ref()?.last_success.as_deref())).min();
+    let verified = verified.map(|time| format!(", oldest verification: {}", age(time))).unwrap_or_default();
+    let volumes = backups.iter().filter(|one| !one.volume.is_empty()).count();
     format!(
         "Backups:   the cluster and {volumes} volume{}; oldest good backup: {backup}{verified}\n",
         if volumes == 1 { "" } else { "s" }
@@ -104,12 +106,17 @@ pub fn summary(backups: &[Value]) -> String {
 }
 
 pub async fn snapshots(client: &Client, path: &str, query: Query<'_>, args: &FormatArgs) -> Result<()> {
-    let row = |one: &Value| {
-        let (id, size) = (format!("{:.8}", text(one, "/ID")), human_size(int(one, "/Size"), 3));
-        let (time, content, cluster) = (seconds(text(one, "/Time")), text(one, "/Content"), text(one, "/Cluster"));
-        json!({ "ID": id, "Time": time, "Size": size, "Content": content, "Cluster": cluster })
+    let row = |one: &Snapshot| {
+        json!({
+            "ID": format!("{:.8}", one.id),
+            "Time": seconds(&one.time),
+            "Size": human_size(one.size.cast_signed(), 3),
+            "Content": one.content,
+            "Cluster": one.cluster.as_deref().unwrap_or_default(),
+        })
     };
-    SNAPSHOTS.print(&client.list(path, query).await?.iter().map(row).collect::<Vec<_>>(), &args.output())
+    let all: Vec<Snapshot> = decode(client.get_with(path, query).await?)?;
+    SNAPSHOTS.print(&all.iter().map(row).collect::<Vec<_>>(), &args.output())
 }
 
 /// An RFC 3339 time in UTC without its fraction.
@@ -117,25 +124,27 @@ pub(super) fn seconds(time: &str) -> String {
     time.split_once('.').map_or_else(|| time.to_owned(), |(whole, _)| format!("{whole}Z"))
 }
 
-/// Posts to `path`, and waits for the attempts at `duty`, a field of the API's `Backup`.
-pub async fn run(client: &Client, path: &str, duty: &str, detach: bool) -> Result<()> {
-    let mut pending = client.post(path, &[], None).await?.as_array().filter(|_| !detach).cloned().unwrap_or_default();
+/// Posts to `path`, and waits for the attempts that this starts.
+pub async fn run(client: &Client, path: &str, work: Work, detach: bool) -> Result<()> {
+    let mut pending: Vec<Requested> = decode(client.post(path, &[], None).await?)?;
     let (mut watch, mut failures) = (Watch::new("swarm backup ls"), Vec::new());
-    while !pending.is_empty() {
-        let Some(all) = watch.poll(client.list("/backups", &[("progress", Some("1"))])).await? else { continue };
+    let noun = if work == Work::Backup { "backup" } else { "verification" };
+    while !detach && !pending.is_empty() {
+        let Some(all) = watch.poll(client.get_with("/backups", &[("progress", Some("1"))])).await? else { continue };
+        let all: Vec<Backup> = decode(all)?;
         pending.retain(|request| {
-            let is_it = |one: &&Value| one["Target"] == request["Target"] && one["Volume"] == request["Volume"];
-            let label = format!("{} on {}", name(request), text(request, "/Target"));
-            let outcome = match all.iter().find(is_it) {
-                Some(backup) if flag(backup, "/Paused") => Err("the target was paused"),
-                Some(backup) if int(&backup[duty], "/Served") >= int(request, "/Request") => {
-                    match text(&backup[duty], "/Error") {
-                        "" => Ok(success(backup, duty)),
-                        error => Err(error),
-                    }
-                }
-                Some(backup) if int(&backup[duty], "/Requested") >= int(request, "/Request") => {
-                    watch.progress(&label, &describe(&backup["Progress"]));
+            let backup = all.iter().find(|one| one.target == request.target && one.volume == request.volume);
+            let attempts =
+                backup.and_then(|one| if work == Work::Backup { Some(&one.backup) } else { one.verification.as_ref() });
+            let label = format!("{} on {}", name(&request.volume), request.target);
+            let outcome = match backup.zip(attempts) {
+                Some((backup, _)) if backup.paused => Err("the target was paused"),
+                Some((backup, attempts)) if attempts.served >= request.request => match attempts.error.as_str() {
+                    "" => Ok(success(backup, work)),
+                    error => Err(error),
+                },
+                Some((backup, attempts)) if attempts.requested >= request.request => {
+                    watch.progress(&label, &describe(backup.progress.as_ref()));
                     return true;
                 }
                 _ => Err("its settings were changed meanwhile"),
@@ -144,7 +153,7 @@ pub async fn run(client: &Client, path: &str, duty: &str, detach: bool) -> Resul
                 Ok(result) => watch.end(&label, Some(&result)),
                 Err(error) => {
                     watch.fail(&label, error);
-                    failures.push(CliError::usage(format!("the {} of {label} failed: {error}", duty.to_lowercase())));
+                    failures.push(CliError::usage(format!("the {noun} of {label} failed: {error}")));
                 }
             }
             false
@@ -154,13 +163,13 @@ pub async fn run(client: &Client, path: &str, duty: &str, detach: bool) -> Resul
     tell(failures)
 }
 
-fn success(backup: &Value, duty: &str) -> String {
-    let snapshot = text(backup, "/Snapshot");
-    match (duty, int(backup, "/Frozen")) {
-        ("Backup", 0) => format!("saved as snapshot {snapshot:.8}"),
-        ("Backup", frozen) => {
+fn success(backup: &Backup, work: Work) -> String {
+    let snapshot = &backup.snapshot;
+    match (work, backup.frozen) {
+        (Work::Backup, 0) => format!("saved as snapshot {snapshot:.8}"),
+        (Work::Backup, frozen) => {
             format!("saved as snapshot {snapshot:.8}, frozen for {}", go_duration(frozen / 1_000_000 * 1_000_000))
         }
-        _ => format!("snapshot {snapshot:.8} is good"),
+        (Work::Verification, _) => format!("snapshot {snapshot:.8} is good"),
     }
 }

@@ -1,12 +1,11 @@
 //! Polls work that the leader carries out, and shows its progress.
 
 use crate::error::{CliError, Result};
-use crate::json::{int, text};
 use crate::output::escape;
 use crate::output::progress::Board;
 use crate::output::table::write_out;
 use crate::units::human_size;
-use serde_json::Value;
+use api_types::backups::Transfer;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -38,9 +37,7 @@ impl Watch {
                 self.answered = Instant::now();
                 Ok(Some(response))
             }
-            Err(
-                error @ (CliError::Daemon { status: 503, .. } | CliError::Connect { .. } | CliError::Broken { .. }),
-            ) => {
+            Err(error) if error.is_transient() => {
                 let hint = format!("the work continues once there is a leader; check it with \"{}\"", self.check);
                 if self.answered.elapsed() < OUTAGE_TIMEOUT {
                     Ok(None)
@@ -81,13 +78,13 @@ impl Drop for Watch {
     }
 }
 
-/// The API's `Progress`, which is null before a node has begun.
-pub(super) fn describe(progress: &Value) -> String {
-    let (done, total) = (int(progress, "/DoneBytes"), int(progress, "/TotalBytes"));
-    match (text(progress, "/Phase"), done, total) {
-        ("", ..) => "waiting".to_owned(),
-        (phase, 0, 0) => phase.to_owned(),
-        (phase, _, 0) => format!("{phase}: {}", human_size(done, 3)),
-        (phase, ..) => format!("{phase}: {} of {}", human_size(done, 3), human_size(total, 3)),
+/// There is no transfer before a node has begun.
+pub(super) fn describe(transfer: Option<&Transfer>) -> String {
+    let Some(Transfer { phase, done_bytes, total_bytes }) = transfer else { return "waiting".to_owned() };
+    let size = |bytes: u64| human_size(bytes.cast_signed(), 3);
+    match (*done_bytes, *total_bytes) {
+        (0, 0) => phase.clone(),
+        (done, 0) => format!("{phase}: {}", size(done)),
+        (done, total) => format!("{phase}: {} of {}", size(done), size(total)),
     }
 }

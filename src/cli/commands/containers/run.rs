@@ -119,7 +119,8 @@ mod tests {
 
     #[test]
     fn a_program_that_cannot_be_run_has_the_exit_code_of_a_shell() {
-        let code = |message: &str| coded(CliError::Daemon { status: 400, message: message.to_owned() }).code();
+        let code =
+            |message: &str| coded(CliError::Daemon { status: 400, code: None, message: message.to_owned() }).code();
         assert_eq!(code("exec: \"x\": executable file not found in $PATH"), 127);
         assert_eq!(code("exec /etc: permission denied"), 126);
         assert_eq!(code("Conflict. The container name \"/x\" is already in use"), 125);

@@ -302,7 +302,7 @@ async fn next(lines: &mut BoxStream<'static, Result<Value>>) -> Result<Option<Va
     if message.is_empty() {
         return Ok(Some(line));
     }
-    Err(CliError::Daemon { status: 500, message: message.to_owned() })
+    Err(CliError::Daemon { status: 500, code: None, message: message.to_owned() })
 }
 
 #[cfg(test)]

@@ -134,7 +134,7 @@ async fn check_no_volumes(client: &Client, id: &str) -> Result<()> {
     if volumes.is_empty() {
         return Ok(());
     }
-    let names: Vec<&str> = volumes.iter().map(|volume| text(volume, "/Name")).collect();
+    let names: Vec<&str> = volumes.iter().map(|volume| volume.name.as_str()).collect();
     Err(CliError::hinted(
         format!("the data of these volumes is on the host: {}", names.join(", ")),
         "pass --move-volumes, or run \"swarm volume release NAME\" to let a volume's services start without its data",

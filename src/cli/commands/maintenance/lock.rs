@@ -118,7 +118,7 @@ async fn acquire(client: &Client, request: &Value, id: &str, no_wait: bool) -> R
     let mut is_announced = false;
     let granted = loop {
         match retried(async || client.post("/maintenance/lock", &[], Some(request)).await).await {
-            Err(CliError::Daemon { status: 409, message }) if !no_wait => {
+            Err(CliError::Daemon { status: 409, message, .. }) if !no_wait => {
                 if !std::mem::replace(&mut is_announced, true) {
                     eprintln!("Waiting: {}", escape::line(&message));
                 }

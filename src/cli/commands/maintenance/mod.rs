@@ -128,7 +128,7 @@ fn new_id() -> String {
 
 async fn status(client: &Client, as_json: bool) -> Result<()> {
     let run = match client.get("/maintenance").await {
-        Err(CliError::Daemon { status: 404, message }) if message.starts_with("no maintenance") => {
+        Err(CliError::Daemon { status: 404, code: None, .. }) => {
             write_out(if as_json { "null\n" } else { "No maintenance has been run.\n" });
             return Ok(());
         }

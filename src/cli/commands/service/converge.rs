@@ -11,6 +11,7 @@ use crate::output::escape;
 use crate::output::warnings::{show, warn};
 use crate::units::go_duration;
 use api_types::progress::{ProgressQuery, ProgressResponse};
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use swarm_model::progress::{Finding, Progress, ServiceProgress, Stall, State, TIMEOUT_DEFAULT, Verdict};
 use swarm_model::warning::WarningCode;
@@ -28,6 +29,8 @@ pub struct Waiting {
     pub timeout: TimeoutOption,
     /// Return once everything runs, as Compose does, and leave the watch to the cluster.
     pub skips_watch: bool,
+    /// Say so when everything runs and the watch begins.
+    pub announces_live: bool,
     /// The deploy has sent no registry credentials.
     pub lacks_registry_auth: bool,
 }
@@ -52,7 +55,7 @@ pub async fn follow(
     path: &str,
     mut query: ProgressQuery,
     waiting: Waiting,
-    mut render: impl FnMut(&Progress),
+    mut render: impl AsyncFnMut(&Progress),
 ) -> Result<Ending> {
     let path = format!("{path}/progress");
     let timeout = waiting.timeout.limit();
@@ -61,7 +64,7 @@ pub async fn follow(
     loop {
         let response = poll(client, &path, &query, timeout).await?;
         let progress = &response.progress;
-        render(progress);
+        render(progress).await;
         let is_final = match progress.verdict {
             Verdict::Pending => false,
             Verdict::Live => waiting.skips_watch,
@@ -112,28 +115,54 @@ pub async fn wait_stack(client: &Client, stack: &str, query: ProgressQuery, wait
 /// With `names`, each line and each error begins with the name of its service.
 async fn until_running(client: &Client, path: &str, query: ProgressQuery, waiting: Waiting, names: bool) -> Result<()> {
     let mut report = Report::new(waiting.quiet, names);
-    let ending = follow(client, path, query, waiting, |progress| report.show(progress)).await;
+    let mut logs: BTreeMap<String, Option<String>> = BTreeMap::new();
+    let render = async |progress: &Progress| {
+        report.show(progress);
+        if let Some(release) =
+            progress.release.as_ref().filter(|_| waiting.announces_live && progress.verdict == Verdict::Live)
+        {
+            report.announce(&format!("Revision {} is live, and is being watched for failures.", release.revision));
+        }
+        // At once, because a rollback may remove the task with its log.
+        for found in progress.failures.iter().filter(|found| found.suspect.is_some()) {
+            if logs.len() < EXPLAINED_MAX && !logs.contains_key(&found.service) {
+                logs.insert(found.service.clone(), last_lines::fetch(client, found).await);
+            }
+        }
+    };
+    let ending = follow(client, path, query, waiting, render).await;
     report.finish();
     let Ending { response: ProgressResponse { progress, warnings, .. }, expired } = ending?;
     show(&warnings.0);
 
     let service = |found: &Finding| progress.services.iter().find(|service| service.name == found.service);
+    let is_undone = progress.release.as_ref().is_some_and(|release| !release.summary.is_empty());
     let stalled = progress.waiting.as_ref().zip(expired);
     let mut errors = Vec::new();
     for (found, expired) in progress.failures.iter().map(|it| (it, None)).chain(stalled.map(|(it, at)| (it, Some(at))))
     {
-        if errors.len() < EXPLAINED_MAX {
-            last_lines::print(client, found).await;
-        }
+        let lines = if expired.is_some() {
+            last_lines::fetch(client, found).await
+        } else {
+            logs.remove(&found.service).flatten()
+        };
+        lines.into_iter().for_each(|lines| eprintln!("{lines}"));
         let (message, hint) = match expired.zip(service(found)) {
             Some((limit, service)) => timed_out(found, service, limit),
-            None => (found.reason.text.clone(), hint(found, service(found), waiting)),
+            None => (found.reason.text.clone(), hint(found, service(found), waiting, is_undone)),
         };
         let prefix = if names && !found.service.is_empty() { format!("{}: ", found.service) } else { String::new() };
         errors.push(CliError::hinted(prefix + &escape::line(&message), hint));
     }
     if errors.is_empty() && expired.is_some() {
         errors.push(CliError::hinted("timed out", "the cluster keeps trying; see \"swarm status\""));
+    }
+    if let Some(summary) =
+        progress.release.as_ref().map(|release| &release.summary).filter(|summary| !summary.is_empty())
+    {
+        let lines: Vec<_> = summary.iter().map(|sentence| escape::line(sentence)).collect();
+        let hint = errors.first().and_then(CliError::hint).unwrap_or_default();
+        errors.push(CliError::hinted(lines.join("\n"), hint));
     }
     let is_open = |service: &ServiceProgress| service.state.verdict() == Verdict::Pending;
     if progress.verdict == Verdict::Failed && progress.services.iter().any(is_open) {
@@ -157,7 +186,7 @@ fn timed_out(found: &Finding, service: &ServiceProgress, limit: Duration) -> (St
     )
 }
 
-fn hint(found: &Finding, service: Option<&ServiceProgress>, waiting: Waiting) -> String {
+fn hint(found: &Finding, service: Option<&ServiceProgress>, waiting: Waiting, is_undone: bool) -> String {
     let name = &found.service;
     match found.reason.cause {
         Cause::Stopped => "it is stored, and takes effect after \"swarm compose start\"".to_owned(),
@@ -168,7 +197,10 @@ fn hint(found: &Finding, service: Option<&ServiceProgress>, waiting: Waiting) ->
         Cause::CanaryRejected => {
             "\"swarm route logs --errors\" and \"swarm service logs\" show the canaries' requests".to_owned()
         }
-        Cause::JobFailed => {
+        Cause::Timeout => {
+            format!("see \"swarm service logs {name}\"; if it needs longer to start, deploy with a higher --timeout")
+        }
+        Cause::JobFailed if !is_undone => {
             "\"swarm service logs\" shows its tasks' output; \"swarm service update --force\" runs it again".to_owned()
         }
         Cause::FileConflict => {
@@ -178,6 +210,7 @@ fn hint(found: &Finding, service: Option<&ServiceProgress>, waiting: Waiting) ->
             "the services are running, and their routes are served as soon as this is fixed; see \"swarm route ls\""
                 .to_owned()
         }
+        _ if is_undone => "fix the cause and deploy again".to_owned(),
         _ if service.is_some_and(|service| service.state == State::RolledBack) => {
             format!("\"swarm service ps --no-trunc {name}\" shows why the new tasks failed")
         }

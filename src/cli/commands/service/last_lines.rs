@@ -13,17 +13,15 @@ const LINE_CHARS_MAX: usize = 400;
 /// The task's node may be the reason for the failure.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Prints them on standard error, if there are any.
-pub async fn print(client: &Client, found: &Finding) {
-    let Some(task) = &found.suspect else { return };
-    if let Ok(Ok(lines)) = tokio::time::timeout(TIMEOUT, fetch(client, task)).await
-        && !lines.is_empty()
-    {
-        eprintln!("Last log lines of task {}.{}.{}:{lines}", found.service, task.slot, short_id(&task.id));
-    }
+/// The lines under a heading, if there are any.
+pub async fn fetch(client: &Client, found: &Finding) -> Option<String> {
+    let task = found.suspect.as_ref()?;
+    let lines =
+        tokio::time::timeout(TIMEOUT, quoted(client, task)).await.ok()?.ok().filter(|lines| !lines.is_empty())?;
+    Some(format!("Last log lines of task {}.{}.{}:{lines}", found.service, task.slot, short_id(&task.id)))
 }
 
-async fn fetch(client: &Client, task: &Suspect) -> Result<String> {
+async fn quoted(client: &Client, task: &Suspect) -> Result<String> {
     let query = [("stdout", Some("1")), ("stderr", Some("1")), ("tail", Some(LINES))];
     let log = client.bytes(&format!("/tasks/{}/logs", segment(&task.id)), &query).await?;
     let (mut reader, mut bytes) = (Reader::new(log, task.tty), Vec::new());

@@ -64,7 +64,7 @@ pub async fn run(client: &Client, args: PauseArgs, paused: bool) -> Result<()> {
 async fn wait(client: &Client, (name, id): (&str, &str), paused: bool, options: WaitOptions) -> Result<()> {
     let began = Instant::now();
     let mut shown = None;
-    let render = |progress: &Progress| {
+    let render = async |progress: &Progress| {
         let is_news = !options.quiet && began.elapsed() >= QUIET_TIME && shown != progress.waiting;
         if let Some(waiting) = progress.waiting.as_ref().filter(|_| is_news) {
             eprintln!("{}", escape::line(&waiting.reason.text));

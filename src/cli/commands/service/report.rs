@@ -40,6 +40,11 @@ impl Report {
         }
     }
 
+    /// Adds a line below those of the services. The same line is not repeated.
+    pub fn announce(&mut self, line: &str) {
+        self.board.iter_mut().for_each(|board| board.set("", line));
+    }
+
     pub fn finish(self) {
         self.board.into_iter().for_each(Board::finish);
     }

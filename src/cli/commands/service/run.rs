@@ -52,7 +52,7 @@ pub async fn run(client: &Client, args: RunArgs) -> Result<()> {
     };
     progress("started");
     let query = ProgressQuery::of(Goal::Run(iteration.unsigned_abs()));
-    let result = converge::follow(client, &path(id), query, args.wait.into(), |_| ()).await?.response.progress;
+    let result = converge::follow(client, &path(id), query, args.wait.into(), async |_| ()).await?.response.progress;
     if let Some(failure) = result.failures.into_iter().next() {
         let hint = format!("\"swarm service logs {name}\" shows its tasks' output");
         return Err(CliError::hinted(failure.reason.text, hint));

@@ -19,6 +19,11 @@ impl TimeoutOption {
         Self { timeout: seconds.map(|seconds| i64::from(seconds) * 1_000_000_000) }
     }
 
+    /// In nanoseconds.
+    pub(crate) fn given(self) -> Option<i64> {
+        self.timeout.map(|ns| ns.max(0))
+    }
+
     /// Zero is no limit.
     pub fn limit(self) -> Duration {
         self.timeout.map_or(TIMEOUT_DEFAULT, |ns| Duration::from_nanos(u64::try_from(ns).unwrap_or(0)))

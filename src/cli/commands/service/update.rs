@@ -14,6 +14,7 @@ use crate::json::{drop_empty, int, list_mut, object, set, text};
 use crate::output::table::write_out;
 use crate::output::warnings::relay;
 use crate::units::parse_count;
+use api_types::ErrorCode;
 use clap::Args;
 use serde_json::{Value, json};
 
@@ -31,7 +32,7 @@ pub struct UpdateArgs {
     /// Replace the tasks even if the spec is unchanged
     #[arg(long)]
     force: bool,
-    /// Roll back to the spec before the last update
+    /// Roll back to the last good version
     #[arg(long)]
     rollback: bool,
     #[command(flatten)]
@@ -69,7 +70,7 @@ pub struct RollbackArgs {
     dry_run: DryRunOptions,
     #[command(flatten)]
     wait: WaitOptions,
-    /// Version to roll back to, from "swarm service history" [default: the one before the last update]
+    /// Version to roll back to, from "swarm service history" [default: the last good one]
     #[arg(long, value_name = "VERSION")]
     to: Option<u64>,
     #[arg(value_name = "SERVICE")]
@@ -128,9 +129,7 @@ pub async fn modify(
         change(&mut service["Spec"]).await?;
         match write(client, &service, headers, &[]).await {
             Ok(_) => return Ok((id, super::version(&service))),
-            Err(CliError::Daemon { status, message }) if message.contains("out of sequence") => {
-                last = Some(CliError::Daemon { status, message });
-            }
+            Err(error) if error.has_code(ErrorCode::OutOfSequence) => last = Some(error),
             Err(error) => return Err(error),
         }
     }
@@ -164,8 +163,8 @@ async fn roll_back(
 ) -> Result<()> {
     let mut last = None;
     WaitOptions { detach: wait.detach || dry_run.dry_run, ..wait }.check(client)?;
-    let to = to.map(|revision| revision.to_string());
-    let mut how = vec![("rollback", Some("previous")), ("to", to.as_deref())];
+    let to = to.map_or_else(|| api_types::LAST_GOOD.to_owned(), |revision| revision.to_string());
+    let mut how = vec![("rollback", Some("previous")), ("to", Some(to.as_str()))];
     how.extend(dry_run.dry_run.then_some(DRY_RUN));
     for _ in 0..WRITE_TRIES {
         let service = find(client, name).await?;
@@ -175,9 +174,7 @@ async fn roll_back(
                 write_out(&format!("{name}\n"));
                 return converge::wait(client, text(&service, "/ID"), super::version(&service), wait).await;
             }
-            Err(CliError::Daemon { status, message }) if message.contains("out of sequence") => {
-                last = Some(CliError::Daemon { status, message });
-            }
+            Err(error) if error.has_code(ErrorCode::OutOfSequence) => last = Some(error),
             Err(error) => return Err(error),
         }
     }

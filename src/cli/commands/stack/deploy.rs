@@ -245,6 +245,7 @@ pub(super) async fn wait(client: &Client, args: &DeployArgs, stack: &Stack, resp
         quiet: args.quiet,
         timeout: args.timeout,
         skips_watch: args.extras.skips_watch,
+        announces_live: args.extras.source.is_some() && !args.extras.skips_watch,
         lacks_registry_auth: !args.with_registry_auth,
     };
     if let Some(query) = progress_query(response) {
@@ -289,6 +290,7 @@ impl DeployArgs {
             self.images.resolve(client, &stack.name, &mut body, built),
         )?;
         set_some(&mut body, "/TTL", self.ttl);
+        set_some(&mut body, "/Timeout", self.timeout.given().filter(|_| self.extras.source.is_some()));
         build::pin(&mut body, built);
         // A digest from earlier needs its platforms too. Without the registry, a node that has the image can still run it.
         for reference in self.extras.pins.iter().filter(|(name, reference)| name != reference).map(|(_, it)| it) {

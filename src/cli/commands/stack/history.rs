@@ -19,13 +19,15 @@ const CHANGES_WIDTH: usize = 80;
 const REVISIONS: Table = Table {
     headers: &[
         ("Revision", "REVISION"),
+        ("Outcome", "OUTCOME"),
         ("Written", "WRITTEN"),
         ("By", "BY"),
         ("Commit", "COMMIT"),
         ("Author", "AUTHOR"),
         ("Changes", "CHANGES"),
+        ("Error", "ERROR"),
     ],
-    template: "{{.Revision}}\t{{.Written}}\t{{.By}}\t{{.Commit}}\t{{.Changes}}",
+    template: "{{.Revision}}\t{{.Outcome}}\t{{.Written}}\t{{.By}}\t{{.Commit}}\t{{.Changes}}",
     quiet: "Number",
     ..Table::OURS
 };
@@ -69,7 +71,9 @@ fn rows(revisions: &[Revision], whole: bool, now: OffsetDateTime) -> Vec<Value> 
             "Written": ago(&revision.written_at, now),
             "Author": revision.author,
             "Caller": revision.caller,
-            "By": by(&revision.caller, &revision.author),
+            "By": if revision.is_automatic { "the cluster".to_owned() } else { by(&revision.caller, &revision.author) },
+            "Outcome": revision.outcome.map_or("", |outcome| outcome.as_str()),
+            "Error": revision.failure.as_ref().map(|it| format!("{}: {}", it.service, it.reason)).unwrap_or_default(),
             "Commit": if whole { revision.commit.clone() } else { short_commit(&revision.commit) },
             "Changes": if whole { words } else { ellipsis(&words, CHANGES_WIDTH) },
         })

@@ -195,7 +195,7 @@ async fn forget(client: &Client, stack: &str) -> Result<()> {
 pub(super) async fn wait_until_ended(client: &Client, stack: &str, services: Vec<String>) -> Result<bool> {
     let query = ProgressQuery { services, ..ProgressQuery::of(Goal::Ended) };
     let waiting = Waiting { timeout: TimeoutOption::NONE, ..Waiting::default() };
-    let ending = converge::follow(client, &path(stack, ""), query, waiting, |_| ()).await?;
+    let ending = converge::follow(client, &path(stack, ""), query, waiting, async |_| ()).await?;
     Ok(ending.response.progress.verdict == Verdict::Done)
 }
 

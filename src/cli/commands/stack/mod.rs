@@ -95,7 +95,13 @@ pub async fn run(context: &Context, command: StackCommand) -> Result<()> {
         StackCommand::History(args) => history::run(&context.client().await?, args).await,
         StackCommand::Rollback(args) => rollback::run(&context.client().await?, args).await,
         StackCommand::Backup { detach, stack } => {
-            backup::scheduled::run(&context.client().await?, &path(&stack.get()?, "/backup"), "Backup", detach).await
+            backup::scheduled::run(
+                &context.client().await?,
+                &path(&stack.get()?, "/backup"),
+                backup::scheduled::Work::Backup,
+                detach,
+            )
+            .await
         }
         StackCommand::Snapshots { format, stack } => {
             backup::runs::snapshots(&context.client().await?, &stack.get()?, &format).await

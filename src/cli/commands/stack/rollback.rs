@@ -15,7 +15,7 @@ use serde_json::json;
 
 #[derive(Debug, Args)]
 pub struct RollbackArgs {
-    /// Revision to roll back to, from "swarm stack history" [default: the previous one]
+    /// Revision to roll back to, from "swarm stack history" [default: the last good one]
     #[arg(long, value_name = "REVISION")]
     to: Option<u64>,
     /// Return at once, without waiting for the services to converge

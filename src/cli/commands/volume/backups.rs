@@ -31,11 +31,11 @@ fn path(name: &str, verb: &str) -> String {
 }
 
 pub async fn backup(client: &Client, args: RunArgs) -> Result<()> {
-    scheduled::run(client, &path(&args.name, "backup"), "Backup", args.detach).await
+    scheduled::run(client, &path(&args.name, "backup"), scheduled::Work::Backup, args.detach).await
 }
 
 pub async fn verify(client: &Client, args: RunArgs) -> Result<()> {
-    scheduled::run(client, &path(&args.name, "verify"), "Verification", args.detach).await
+    scheduled::run(client, &path(&args.name, "verify"), scheduled::Work::Verification, args.detach).await
 }
 
 pub async fn snapshots(client: &Client, args: SnapshotsArgs) -> Result<()> {

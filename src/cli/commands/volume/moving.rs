@@ -1,15 +1,14 @@
 //! `swarm volume move`, and the moves of `swarm node update --move-volumes`.
 
 use super::cluster;
-use crate::client::{Client, segment};
+use crate::client::{Client, decode, segment};
 use crate::commands::common::tell;
 use crate::error::{CliError, Result};
-use crate::json::{int, list, object, text};
 use crate::output::progress::Board;
 use crate::output::table::write_out;
 use crate::units::human_size;
+use api_types::volumes::{ClusterVolume, Phase, StartedMove};
 use clap::Args;
-use serde_json::Value;
 use std::time::{Duration, Instant};
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -47,13 +46,13 @@ pub async fn run(client: &Client, args: MoveArgs) -> Result<()> {
 pub async fn evacuate(client: &Client, id: &str, detach: bool) -> Result<()> {
     let mut failures: Vec<CliError> = Vec::new();
     for volume in cluster::held_by(client, id).await? {
-        let name = text(&volume, "/Name");
+        let name = volume.name.as_str();
         // It may be moving together with an earlier one, or have left with it.
-        if state_on(id, client.get(&path(name)).await)?.is_none_or(|state| object(&state, "/Move").is_some()) {
+        if state_on(id, cluster::inspect(client, name).await)?.is_none_or(|state| state.moving.is_some()) {
             continue;
         }
         let Err(error) = move_volume(client, name, None, detach).await else { continue };
-        let has_left = matches!(state_on(id, client.get(&path(name)).await), Ok(None));
+        let has_left = matches!(state_on(id, cluster::inspect(client, name).await), Ok(None));
         // Volumes that share a task fail for the same reason.
         if !has_left && failures.iter().all(|known| known.to_string() != error.to_string()) {
             failures.push(error);
@@ -64,10 +63,10 @@ pub async fn evacuate(client: &Client, id: &str, detach: bool) -> Result<()> {
 
 /// A volume's state, unless it has left the node `id`. During a drain the leader drops the record of a volume that holds
 /// only project files, at any moment.
-fn state_on(id: &str, response: Result<Value>) -> Result<Option<Value>> {
+fn state_on(id: &str, response: Result<ClusterVolume>) -> Result<Option<ClusterVolume>> {
     match response {
         Err(error) if error.is_not_found() => Ok(None),
-        state => Ok(Some(state?).filter(|state| text(state, "/NodeID") == id)),
+        state => Ok(Some(state?).filter(|state| state.node_id == id)),
     }
 }
 
@@ -76,9 +75,8 @@ pub(super) fn path(name: &str) -> String {
 }
 
 async fn move_volume(client: &Client, name: &str, node: Option<&str>, detach: bool) -> Result<()> {
-    let started = client.post(&format!("{}/move", path(name)), &[("node", node)], None).await?;
-    let volumes = list(&started, "/Volumes");
-    for other in volumes.iter().map(|volume| text(volume, "/Name")).filter(|other| *other != name) {
+    let started: StartedMove = decode(client.post(&format!("{}/move", path(name)), &[("node", node)], None).await?)?;
+    for other in started.volumes.iter().map(|volume| volume.name.as_str()).filter(|other| *other != name) {
         eprintln!("volume {other} moves too, because it shares a task with {name}");
     }
     if detach {
@@ -91,7 +89,7 @@ async fn move_volume(client: &Client, name: &str, node: Option<&str>, detach: bo
 }
 
 /// Shows progress until all volumes of the move have arrived, or it was given up.
-async fn follow(client: &Client, started: &Value, board: &mut Board) -> Result<()> {
+async fn follow(client: &Client, started: &StartedMove, board: &mut Board) -> Result<()> {
     let (mut answered, mut logged) = (Instant::now(), Instant::now());
     loop {
         let log_figures = logged.elapsed() >= LOG_INTERVAL;
@@ -99,24 +97,24 @@ async fn follow(client: &Client, started: &Value, board: &mut Board) -> Result<(
             logged = Instant::now();
         }
         let mut moving = false;
-        for volume in list(started, "/Volumes") {
-            let name = text(volume, "/Name");
-            let state = match client.get(&path(name)).await {
+        for volume in &started.volumes {
+            let name = volume.name.as_str();
+            let state = match cluster::inspect(client, name).await {
                 Ok(state) => state,
-                Err(error) if is_outage(&error) && answered.elapsed() < OUTAGE_TIMEOUT => {
+                Err(error) if error.is_transient() && answered.elapsed() < OUTAGE_TIMEOUT => {
                     moving = true;
                     continue;
                 }
-                Err(error) if is_outage(&error) => {
+                Err(error) if error.is_transient() => {
                     let hint = "the move continues once there is a leader; check it with \"swarm volume ls --cluster\"";
                     return Err(CliError::hinted(error.to_string(), hint));
                 }
                 Err(error) => return Err(error),
             };
             answered = Instant::now();
-            moving |= object(&state, "/Move").is_some();
-            let line = format!("{name}: {}", progress(&state, text(started, "/NodeID"), int(volume, "/Size"))?);
-            match log_figures || object(&state, "/Move").is_none() {
+            moving |= state.moving.is_some();
+            let line = format!("{name}: {}", progress(&state, &started.node_id, volume.size.cast_signed())?);
+            match log_figures || state.moving.is_none() {
                 true => board.set(name, &line),
                 false => board.set_words(name, &line),
             }
@@ -128,34 +126,37 @@ async fn follow(client: &Client, started: &Value, board: &mut Board) -> Result<(
     }
 }
 
-pub(super) fn is_outage(error: &CliError) -> bool {
-    matches!(error, CliError::Daemon { status: 503, .. } | CliError::Connect { .. } | CliError::Broken { .. })
-}
-
 /// One line about a volume that was sent to the node `target`; an error if it did not get there.
-fn progress(state: &Value, target: &str, size: i64) -> Result<String> {
-    let (node, to, copied) = (text(state, "/Node"), text(state, "/Move/Node"), int(state, "/Move/CopiedBytes"));
-    Ok(match text(state, "/Move/Phase") {
-        "" if text(state, "/NodeID") == target => format!("moved to {node}"),
-        "" => {
-            let (name, reason) = (text(state, "/Name"), text(state, "/Error"));
-            return Err(CliError::usage(format!("volume {name} was not moved and stays on {node}: {reason}")));
+fn progress(state: &ClusterVolume, target: &str, size: i64) -> Result<String> {
+    let ClusterVolume { name, node, error, .. } = state;
+    let Some(moving) = &state.moving else {
+        if state.node_id == target {
+            return Ok(format!("moved to {node}"));
         }
-        "copy" if copied < 0 => format!("waiting for {to}, which is not responding"),
-        "copy" if copied < size => format!("copying to {to}: {} of {}", human_size(copied, 3), human_size(size, 3)),
-        "copy" => format!("copying recent changes to {to}"),
-        _ => format!("stopping its tasks and copying the last changes to {to}"),
+        return Err(CliError::usage(format!("volume {name} was not moved and stays on {node}: {error}")));
+    };
+    let (to, copied) = (&moving.node, moving.copied_bytes.unwrap_or(0));
+    Ok(match moving.phase {
+        Phase::Copy if copied < 0 => format!("waiting for {to}, which is not responding"),
+        Phase::Copy if copied < size => {
+            format!("copying to {to}: {} of {}", human_size(copied, 3), human_size(size, 3))
+        }
+        Phase::Copy => format!("copying recent changes to {to}"),
+        Phase::Cutover => format!("stopping its tasks and copying the last changes to {to}"),
     })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::json;
+
+    fn on_host_1() -> ClusterVolume {
+        ClusterVolume { name: "db".into(), node_id: "1".into(), node: "host1".into(), ..ClusterVolume::default() }
+    }
 
     #[test]
     fn a_move_that_ends_anywhere_but_on_its_target_is_an_error_with_the_reason() {
-        let state = json!({"Name": "db", "NodeID": "1", "Node": "host1", "Error": "host2: no space left on device"});
+        let state = ClusterVolume { error: "host2: no space left on device".into(), ..on_host_1() };
         assert_eq!(progress(&state, "1", 0).unwrap(), "moved to host1");
         let error = progress(&state, "2", 0).unwrap_err().to_string();
         assert_eq!(error, "volume db was not moved and stays on host1: host2: no space left on device");
@@ -163,9 +164,9 @@ mod tests {
 
     #[test]
     fn a_volume_without_a_record_has_left_its_node_but_another_error_proves_nothing() {
-        let failed = |status| state_on("1", Err(CliError::Daemon { status, message: String::new() }));
+        let failed = |status| state_on("1", Err(CliError::Daemon { status, code: None, message: String::new() }));
         assert_eq!(failed(404).unwrap(), None);
         assert!(failed(503).is_err());
-        assert_eq!(["1", "2"].map(|id| state_on(id, Ok(json!({"NodeID": "1"}))).unwrap().is_some()), [true, false]);
+        assert_eq!(["1", "2"].map(|id| state_on(id, Ok(on_host_1())).unwrap().is_some()), [true, false]);
     }
 }

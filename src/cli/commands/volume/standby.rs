@@ -1,15 +1,15 @@
 //! `swarm volume standbys` and `swarm volume promote`.
 
-use super::moving::{OUTAGE_TIMEOUT, POLL_INTERVAL, is_outage, path};
+use super::moving::{OUTAGE_TIMEOUT, POLL_INTERVAL, path};
 use crate::client::{Client, decode};
 use crate::error::{CliError, Result};
-use crate::json::{object, text};
 use crate::output::escape;
 use crate::output::prompt::confirm;
 use crate::output::table::{Output, Table, write_out};
 use crate::output::warnings::show;
 use crate::units::human_size;
 use api_types::standbys::{StandbyCopy, StandbyGroup};
+use api_types::volumes::ClusterVolume;
 use clap::Args;
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
@@ -114,21 +114,21 @@ pub async fn promote(client: &Client, args: PromoteArgs) -> Result<()> {
     // Names the copy that the user agreed to, in case the cluster has promoted it meanwhile.
     client.post(&route, &[("node", Some(copy.node_id.as_str())), host_is_off], None).await?;
     let state = settled(client, &args.name).await?;
-    if text(&state, "/NodeID") != copy.node_id {
-        return Err(CliError::usage(format!("volume {} was not promoted: {}", args.name, text(&state, "/Error"))));
+    if state.node_id != copy.node_id {
+        return Err(CliError::usage(format!("volume {} was not promoted: {}", args.name, state.error)));
     }
     write_out(&format!("{}\n", group.volumes.join("\n")));
     Ok(())
 }
 
 /// The volume's state once its promotion has ended.
-async fn settled(client: &Client, name: &str) -> Result<Value> {
+async fn settled(client: &Client, name: &str) -> Result<ClusterVolume> {
     let mut answered = Instant::now();
     loop {
-        match client.get(&path(name)).await {
-            Ok(state) if object(&state, "/Move").is_none() => return Ok(state),
+        match super::cluster::inspect(client, name).await {
+            Ok(state) if state.moving.is_none() => return Ok(state),
             Ok(_) => answered = Instant::now(),
-            Err(error) if is_outage(&error) && answered.elapsed() < OUTAGE_TIMEOUT => {}
+            Err(error) if error.is_transient() && answered.elapsed() < OUTAGE_TIMEOUT => {}
             Err(error) => {
                 return Err(CliError::hinted(
                     error.to_string(),

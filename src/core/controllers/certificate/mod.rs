@@ -14,7 +14,7 @@ mod source;
 mod status;
 
 pub use plan::{Job, Plan, Work, plan};
-pub use record::{Fault, FaultKind, NOT_VALIDATED, Outcome, record, renew};
+pub use record::{Fault, FaultKind, Outcome, record, renew};
 pub use source::Source;
 pub(crate) use status::expires_in;
 pub use status::{State, Status, problems, status};

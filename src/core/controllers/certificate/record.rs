@@ -24,9 +24,6 @@ const ADVICE_INTERVAL: Duration = HOUR.saturating_mul(6);
 /// Characters of an error. Much of it is the CA's text.
 const MESSAGE_MAX: usize = 2000;
 
-/// Starts the message of an order whose validation has no result.
-pub const NOT_VALIDATED: &str = "the CA has not validated";
-
 /// The result of a [`Job`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
@@ -49,12 +46,14 @@ pub struct Fault {
     /// The cause and the remedy.
     pub message: String,
     pub retry_after: Option<Duration>,
+    /// See [`IssueFailure::is_unvalidated`].
+    pub is_unvalidated: bool,
 }
 
 impl Fault {
     /// One without `Retry-After`.
     pub fn new(kind: FaultKind, message: impl Into<String>) -> Self {
-        Self { kind, message: message.into(), retry_after: None }
+        Self { kind, message: message.into(), retry_after: None, is_unvalidated: false }
     }
 }
 
@@ -106,11 +105,11 @@ pub fn record(view: &View, job: &Job, outcome: Outcome, now: WallTime) -> Txn {
             }
         }
         Outcome::Failed(fault) if job.subject() == ObjectRef::Issuers => {
-            issuers.failure = Some(back_off(&old_issuers.failure, &job.source, &fault, now));
+            issuers.failure = Some(back_off(view, &old_issuers.failure, &job.source, &fault, now));
             issuers.account.take_if(|_| fault.kind == FaultKind::AccountGone);
         }
         Outcome::Failed(fault) => {
-            new.failure = Some(back_off(&old.failure, &job.source, &fault, now));
+            new.failure = Some(back_off(view, &old.failure, &job.source, &fault, now));
             new.order.take_if(|_| matches!(fault.kind, FaultKind::OrderEnded | FaultKind::AccountGone));
             if let Work::Order { account: used, .. }
             | Work::Complete { account: used, .. }
@@ -151,7 +150,7 @@ fn advised(issued: &IssuedCertificate, (start, end): (WallTime, WallTime), id: C
     chosen.min(issued.obtained + life / 10 * 9).max(earliest)
 }
 
-fn back_off(last: &Option<IssueFailure>, source: &Source, fault: &Fault, now: WallTime) -> IssueFailure {
+fn back_off(view: &View, last: &Option<IssueFailure>, source: &Source, fault: &Fault, now: WallTime) -> IssueFailure {
     let (mut outages, mut rejections) = source.failed(last, now).map_or((0, 0), |last| (last.outages, last.rejections));
     let delay = match fault.kind {
         FaultKind::Outage | FaultKind::AccountGone => {
@@ -166,7 +165,8 @@ fn back_off(last: &Option<IssueFailure>, source: &Source, fault: &Fault, now: Wa
     let not_before = fault.retry_after.map(|wait| now + wait.min(RETRY_AFTER_MAX));
     let message = fault.message.chars().take(MESSAGE_MAX).map(|c| if c.is_control() { ' ' } else { c }).collect();
     let retry_at = (now + delay).max(not_before.unwrap_or_default());
-    IssueFailure { attempt: source.attempt(), message, outages, rejections, retry_at, not_before }
+    let is_unvalidated = fault.is_unvalidated && crate::feature::level(view) >= 5;
+    IssueFailure { attempt: source.attempt(), message, outages, rejections, retry_at, not_before, is_unvalidated }
 }
 
 /// Ends a host name's back-off. With `force`, a certificate that is not due is replaced too.
@@ -199,7 +199,7 @@ pub fn renew(view: &View, host: &str, force: bool, now: WallTime) -> Result<Txn,
     }
     let failed = end_backoff(&mut new.failure)?;
     // Some CAs never end an order that they cannot validate. One that is about to be issued is kept.
-    let is_stuck = new.failure.as_ref().is_some_and(|failure| failed && failure.message.starts_with(NOT_VALIDATED));
+    let is_stuck = new.failure.as_ref().is_some_and(|failure| failed && failure.is_unvalidated);
     new.order.take_if(|_| is_stuck);
     let current = new.issued.as_ref().filter(|issued| issued.origin == source.origin());
     match current.map(|issued| issued.renew_at) {

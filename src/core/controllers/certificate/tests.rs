@@ -1,5 +1,5 @@
 use super::plan::{JOBS_MAX, KEEP_UNUSED};
-use super::*;
+use super::{Outcome, *};
 use crate::model::*;
 use crate::store::{Change, Object, ObjectRef, Store, Txn, View};
 use crate::{CertificateId, ClusterId, SecretId, Sensitive, ServiceId, WallTime};

@@ -10,7 +10,7 @@ mod standing;
 mod tests;
 mod verdict;
 
-pub use listing::CopyState;
+pub use listing::listed_state;
 pub use standing::{Seen, Standing, disown, give_up, seen, standings};
 pub use verdict::{Doubt, Fault, Verdict, awaited, judge};
 

@@ -255,7 +255,7 @@ fn the_list_of_copies_tells_each_standing_apart() {
     ] {
         let view = store([(up, Recorded), (up, has), (up, Nothing)]).view();
         let record = view.volume_by_name(NAME).unwrap();
-        let state = |node: NodeId| CopyState::of(&view, record, node, view.disk(node).unwrap().copies.get(NAME));
+        let state = |node: NodeId| listed_state(&view, record, node, view.disk(node).unwrap().copies.get(NAME));
         assert_eq!([HOLDER, NodeId(2)].map(state), [CopyState::Current, expected], "{has:?}");
     }
 }

@@ -7,6 +7,9 @@
 
 pub mod network;
 pub mod release;
+mod startup;
+
+pub use startup::began_too_early;
 
 use crate::ServiceId;
 use crate::model::*;

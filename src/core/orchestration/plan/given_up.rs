@@ -49,6 +49,15 @@ pub fn is_stopped_server(view: &View, service: &Service) -> bool {
         && ended_slots(view, service).iter().any(|task| is_current(view, service, task))
 }
 
+/// Whether a deploy should start the service again, as `compose up` would: it is a server or has run like one, and has
+/// ended for good in some slot.
+pub fn has_quit(view: &View, service: &Service) -> bool {
+    let watch = service.spec.update.clone().unwrap_or_default().monitor;
+    let is_undeclared = service.spec.role() == Some(ServiceRole::Undeclared);
+    let has_quit = |task: &Arc<Task>| is_current(view, service, task) && task.has_quit_serving(watch);
+    is_stopped_server(view, service) || is_undeclared && ended_slots(view, service).iter().any(has_quit)
+}
+
 fn last_tasks<'a>(view: &View, service: &Service, slots: &'a BTreeMap<SlotKey, Slot>) -> Vec<&'a Arc<Task>> {
     let belongs = |key: SlotKey| match key {
         SlotKey::Number(_) => true,

@@ -42,7 +42,7 @@ pub use availability::{Allowance, held_back, serving};
 pub use canary::update_message;
 pub use contents::{reap_contents, released_contents};
 pub use evict::evict;
-pub use given_up::{ended_slots, is_stopped_server, slots_left_behind};
+pub use given_up::{ended_slots, has_quit, is_stopped_server, slots_left_behind};
 pub use held::has_stopped;
 pub use preflight::is_pulling;
 pub use reap::{reap_attachments, reap_networks, reap_service, reap_strays};

@@ -10,7 +10,7 @@ use super::once;
 use super::sidecars;
 use super::slots::{Ground, Slot, SlotKey};
 use super::task::{can_be_made, create, desire, end, successor};
-use super::update::Failures;
+use super::update::{Failures, is_excused, is_under_way};
 use super::version::is_current;
 use crate::model::*;
 use crate::store::View;
@@ -295,7 +295,13 @@ fn next<R: RngCore>(
             if !belongs || !may_restart(policy, old) {
                 return None;
             }
-            Some(again(view, service, key, old, now, rng))
+            let mut new = again(view, service, key, old, now, rng);
+            let is_updating =
+                old.origin == TaskOrigin::Update && is_under_way(service) && is_current(view, service, old);
+            if is_updating && is_excused(view, service, old) {
+                new.origin = TaskOrigin::Update;
+            }
+            Some(new)
         }
         Loss::Node(ground) => {
             // Global services have no other node for it; what must not run twice does not.

@@ -38,6 +38,7 @@ pub(super) fn fresh<R: RngCore>(
         origin,
         restricted_image: service.token_images.contains(&service.spec.task.container.image),
         wake_port: service.spec.wake_port(),
+        awaited_ports: service.spec.awaited_ports(),
         compose: service.spec.compose.clone(),
         job_iteration: job::iteration(service),
         ..Task::new(TaskId::random(rng), service.id, number, Arc::new(service.task_spec()))
@@ -57,6 +58,7 @@ pub(super) fn added<R: RngCore>(view: &View, service: &Service, slot: SlotKey, r
         new.host_ports = host_ports(before);
         new.restricted_image = service.token_images.contains(&before.task.container.image);
         new.wake_port = before.wake_port();
+        new.awaited_ports = before.awaited_ports();
     }
     let serving =
         || view.tasks_of_service(service.id).find(|task| task.is_wanted() && !is_current(view, service, task));
@@ -77,6 +79,7 @@ pub(super) fn successor<R: RngCore>(view: &View, service: &Service, slot: SlotKe
         new.host_ports = old.host_ports.clone();
         new.restricted_image = old.restricted_image;
         new.wake_port = old.wake_port;
+        new.awaited_ports.clone_from(&old.awaited_ports);
     }
     new
 }

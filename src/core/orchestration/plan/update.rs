@@ -6,7 +6,7 @@
 use super::availability::Allowance;
 use super::given_up::{ended_for_good, left_behind};
 use super::preflight::{self, PULL_AHEAD, Pull};
-use super::restart::is_finished;
+use super::restart::{is_finished, may_restart, policy};
 use super::sidecars::{self, Pods};
 use super::slots::{Slot, SlotKey};
 use super::task::{create, desire, fresh};
@@ -112,7 +112,8 @@ impl Failures {
             self.canaries.is_some() || task.up_since.is_none_or(|up| is_within(up, ended, self.config.monitor));
         let has_succeeded = service.spec.has_succeeded(task);
         let counts = sidecars::is_update_failure(view, service, task).unwrap_or(task.origin == TaskOrigin::Update);
-        if !counts || has_succeeded || !monitored || !is_current(view, service, task) {
+        if !counts || has_succeeded || !monitored || !is_current(view, service, task) || is_excused(view, service, task)
+        {
             return;
         }
         status.failures += 1;
@@ -137,7 +138,7 @@ impl Failures {
                     if let Some(lacking) = lacking {
                         status.message += &format!("; cannot roll back: {lacking} no longer exists");
                     }
-                    status.verdict = Some(task.status.cause.with(&status.message));
+                    status.verdict = Some(task.failure());
                 }
             }
         }
@@ -153,6 +154,13 @@ impl Failures {
     pub fn take_rollback(&mut self) -> Option<Change> {
         self.rollback.take()
     }
+}
+
+/// It has ended while a dependency was still starting, and gets another attempt that counts in its place.
+pub(super) fn is_excused(view: &View, service: &Service, task: &Task) -> bool {
+    task.status.state == TaskState::Failed
+        && may_restart(&policy(view, service, task), task)
+        && crate::dependency::began_too_early(view, service, task)
 }
 
 /// `ended` before `up` is the clock of another leader: nobody can tell, and nothing is held against the update.
@@ -419,7 +427,7 @@ fn halt(view: &View, service: &Service, status: UpdateStatus, error: &Reason) ->
         false => (UpdateState::Paused, "update"),
     };
     let message = format!("{what} paused: {error}");
-    let status = UpdateStatus { state, verdict: Some(error.cause.with(&message)), message, ..status };
+    let status = UpdateStatus { state, verdict: Some(error.clone()), message, ..status };
     Change::ServiceUpdateStatus { service: service.id, status }
 }
 

@@ -21,6 +21,10 @@ pub fn is_current(view: &View, service: &Service, task: &Task) -> bool {
     if task.wake_port.is_some_and(|port| service.spec.endpoint.routes.iter().all(|route| route.port != port)) {
         return false;
     }
+    // The same, if the service has stopped publishing the ports that it waits for.
+    if task.up_since.is_none() && task.is_probed_by_ports() && task.awaited_ports != service.spec.awaited_ports() {
+        return false;
+    }
     if lacks_ingress(view, service, task) {
         return false;
     }

@@ -51,6 +51,7 @@ fn service(id: u128, priority: i32, once: bool) -> Service {
         meta: Meta::default(),
         spec: Arc::new(spec),
         previous_spec: None,
+        failed_versions: Vec::new(),
         spec_version: 1,
         previous_spec_version: 0,
         spec_written: Default::default(),

@@ -265,6 +265,7 @@ fn a_stack_keeps_the_backups_that_an_administrator_has_set() {
         crate::store::Object::Stack(
             Stack {
                 id,
+                outcome_only_since: None,
                 meta: Meta::default(),
                 name,
                 revisions,

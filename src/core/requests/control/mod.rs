@@ -35,12 +35,12 @@ pub use node::{check_demotion, only_manager, remove_node, update_node};
 pub use one_off::{OneOffRequest, as_if_deployed, create_one_off, one_off_spec};
 pub use pause::pause_service;
 pub use quota::set_quota;
-pub use rollback::{RollbackGuards, promote_service, rollback_service, rollback_service_to};
+pub use rollback::{RollbackGuards, promote_service, rollback_service, rollback_service_to, rollback_service_to_good};
 pub use run::{cancel_run, run_job};
 pub use service::{create_service, remove_service, update_service};
 pub use stack::{
     Deed, Deployed, Deployment, Done, PathContent, PathContents, StackPart, copied_name, find_stack, forget_stack,
-    next_to_remove, remove_stack_parts, stack_parts,
+    has_recovered, next_to_remove, remove_stack_parts, stack_parts,
 };
 pub use stop::stop_service;
 

@@ -1,6 +1,6 @@
 //! Going back to what a service was, and going on with what waits for it.
 
-use super::service::{bound_history, find, replace};
+use super::service::{bound_history, find, note_outcome, replace};
 use super::{Refusal, txn};
 use crate::model::*;
 use crate::store::{Change, ObjectRef, Precondition, Txn, View, fits};
@@ -45,6 +45,40 @@ pub fn rollback_service(
     };
     let message = "manually requested rollback".to_owned();
     go_back(view, old, &guards.of_service(view, old, previous), old.previous_spec_version, message, now)
+}
+
+/// Beyond the API: goes back to the newest version that had not failed, and differs in more than a restart or a scale.
+pub fn rollback_service_to_good(
+    view: &View,
+    id: ServiceId,
+    version: u64,
+    guards: RollbackGuards,
+    now: WallTime,
+) -> Result<Txn, Refusal> {
+    let old = find(view, id, version)?;
+    let is_wanted = |record: &SpecRecord| {
+        !old.failed_versions.contains(&record.spec_version) && !record.spec.is_same_version(&old.spec)
+    };
+    let Some(at) = old.history.iter().position(is_wanted) else {
+        // The history may be turned off, or too large to be kept.
+        if old.history.is_empty() {
+            return rollback_service(view, id, version, guards, now);
+        }
+        return Err(Refusal::NotNow(format!(
+            "service {0} has no earlier good version that differs in more than a restart or a scale; choose one from \
+             \"swarm service history {0}\" with --to",
+            old.spec.name
+        )));
+    };
+    let record = &old.history[at];
+    let mut earlier = (*record.spec).clone();
+    // A count that was set apart from the update stays.
+    let successor = at.checked_sub(1).map_or(&old.spec, |newer| &old.history[newer].spec);
+    if successor.mode == earlier.mode {
+        earlier.mode = old.spec.mode.clone();
+    }
+    let message = "manually requested rollback".to_owned();
+    go_back(view, old, &guards.of_service(view, old, &earlier), record.spec_version, message, now)
 }
 
 /// Beyond the API: goes back to the spec of that revision, as the history tells them.
@@ -103,6 +137,9 @@ pub(super) fn go_back(
     };
     new.put_spec(Arc::clone(spec), view.spec_history_limit());
     new.hold_contents(view, &old.spec);
+    if spec_version != old.spec_version {
+        note_outcome(view, old, &mut new, now);
+    }
     new.spec_version = spec_version;
     bound_history(&mut new);
     Ok(replace(old, new, now))

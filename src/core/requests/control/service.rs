@@ -2,6 +2,7 @@
 
 use super::references::fill_contents;
 use super::{Refusal, check_version, credentials, txn};
+use crate::health::progress::{self, State};
 use crate::model::*;
 use crate::schedule::{self};
 use crate::store::{Change, Object, ObjectRef, Precondition, Txn, View, fits};
@@ -112,10 +113,27 @@ pub fn update_service(
     new.spec_version = spec_version;
     if task_changed {
         new.one_shot = crate::dependency::release::next_record(view, old);
+        note_outcome(view, old, &mut new, now);
     }
     new.repeated_revision = (new.spec == old.spec).then_some(new.revision);
     bound_history(&mut new);
     Ok(replace(old, new, now))
+}
+
+/// Records in `new` whether the version of `old`, which it replaces, has failed or was never promoted.
+pub(super) fn note_outcome(view: &View, old: &Service, new: &mut Service, now: WallTime) {
+    if crate::feature::level(view) < 5 {
+        return;
+    }
+    // One that was good once stays so, whatever has broken since.
+    let was_verified =
+        old.update_status.as_ref().is_some_and(|status| status.completed.is_some() && status.failures == 0);
+    let fails = || matches!(progress::of_service(view, old, None, now).state, State::Failed | State::Failing);
+    new.note_outcome(old.spec_version, has_paused(old) || old.canaries().is_some() || !was_verified && fails());
+}
+
+fn has_paused(service: &Service) -> bool {
+    under_way(service).is_some_and(|status| status.state == UpdateState::Paused)
 }
 
 /// Whether `new` gets its own spec version, which begins an update and runs a job again. While canaries wait, a new restart
@@ -159,8 +177,8 @@ fn gone_on(status: &UpdateStatus, now: WallTime) -> UpdateStatus {
 /// What one goes back to once `spec` is written, and its version. What an update is still bringing in was not found
 /// good yet: a change beside it leaves what it would go back to, but for that change.
 fn before(old: &Service, spec: &ServiceSpec, task_changed: bool) -> (Option<Arc<ServiceSpec>>, u64) {
-    let never_promoted = task_changed && old.canaries().is_some();
-    if *spec == *old.spec || never_promoted {
+    let was_never_good = task_changed && (old.canaries().is_some() || has_paused(old) && old.previous_spec.is_some());
+    if *spec == *old.spec || was_never_good {
         return (old.previous_spec.clone(), old.previous_spec_version);
     }
     if !task_changed && under_way(old).is_some() {

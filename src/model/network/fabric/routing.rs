@@ -15,6 +15,8 @@ pub struct Routing {
     pub routes: Vec<Route>,
     /// The service scales to zero, and a request starts a task.
     pub wake: bool,
+    /// It is meant to have tasks, so requests may wait for a replacement when the last one has gone.
+    pub holds: bool,
     /// Tasks of this version are canaries, and together get `canary_weight` percent of the requests.
     pub canary_version: u64,
     pub canary_weight: u32,
@@ -44,6 +46,7 @@ impl Routing {
         Self {
             routes: spec.endpoint.routes.clone(),
             wake: service.wakes() && !service.is_halted(),
+            holds: service.wanted_replicas() != Some(0) && !service.is_halted(),
             canary_version: fixed.map_or(0, |_| service.spec_version),
             canary_weight: stepped.or(fixed.map(|update| update.canary_weight)).unwrap_or(0),
             earlier_version,

@@ -17,7 +17,7 @@ pub fn fill_contents(view: &View, task: &mut TaskSpec, old: Option<&Service>) ->
         if same == old.spec.task {
             *task = same;
             for (content, version) in
-                task.container.contents_mut().filter(|_| old.follows_contents() && !old.is_undecided())
+                task.container.contents_mut().filter(|_| old.follows_contents() && !old.is_undecided(view))
             {
                 *version = old.content_wanted(view, content, *version);
             }

@@ -144,6 +144,9 @@ pub struct IssueFailure {
     pub retry_at: WallTime,
     /// The CA's `Retry-After`, which users cannot override.
     pub not_before: Option<WallTime>,
+    /// The validation of the open order has no result yet. Feature level 5.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_unvalidated: bool,
 }
 
 /// The certificate of one host name.

@@ -9,6 +9,9 @@ const SCRIPT_TIME: Duration = Duration::from_secs(600);
 /// Higher exit codes stand for a signal.
 const OWN_EXIT_CODES: std::ops::Range<i32> = 1..128;
 
+/// Of a published range, the first ports are probed.
+const AWAITED_PORTS_MAX: usize = 16;
+
 /// Whether a service is meant to exit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ServiceRole {
@@ -70,6 +73,12 @@ pub struct ComposeService {
     /// Its file gives neither a role nor a restart condition, so it may be a script that must not be repeated. See
     /// [`Task::is_failed_script`]. Feature level 5.
     pub may_be_script: bool,
+    /// Its file gives no `failure_action`, so it goes back with a release that fails. Feature level 5.
+    #[serde(default)]
+    pub rolls_back: bool,
+    /// A new task is ready once one of its published ports is open. See [`Task::awaited_ports`]. Feature level 5.
+    #[serde(default)]
+    pub awaits_port: bool,
 }
 
 /// The host paths of one version of a service, and the nodes that had them when it was deployed.
@@ -83,6 +92,10 @@ pub struct PathNodes {
 impl ComposeService {
     /// Entries of each list of names or ports.
     pub const LIST_MAX: usize = 100;
+
+    pub fn needs_level_5(&self) -> bool {
+        self.may_be_script || self.rolls_back || self.awaits_port
+    }
 }
 
 impl super::ServiceSpec {
@@ -104,9 +117,22 @@ impl super::ServiceSpec {
     /// Removes what a cluster at this feature level cannot store, and what a project can do without. Projects must
     /// stay deployable while hosts are upgraded one at a time.
     pub fn limit_compose_to(&mut self, feature_level: u32) {
-        if let Some(compose) = self.compose.as_mut().filter(|compose| compose.may_be_script && feature_level < 5) {
-            std::sync::Arc::make_mut(compose).may_be_script = false;
+        if let Some(compose) = self.compose.as_mut().filter(|compose| compose.needs_level_5() && feature_level < 5) {
+            let compose = std::sync::Arc::make_mut(compose);
+            compose.may_be_script = false;
+            compose.rolls_back = false;
+            compose.awaits_port = false;
         }
+    }
+
+    /// See [`Task::awaited_ports`].
+    pub fn awaited_ports(&self) -> Vec<u16> {
+        let is_wanted = self.compose.as_ref().is_some_and(|compose| compose.awaits_port) && !self.runs_with_release();
+        let ports = self.endpoint.ports.iter().filter(|port| is_wanted && port.protocol == super::Protocol::Tcp);
+        let mut ports: Vec<u16> = ports.map(|port| port.target_port).collect();
+        ports.dedup();
+        ports.truncate(AWAITED_PORTS_MAX);
+        ports
     }
 
     /// `None` unless `swarm deploy` has deployed it. What is always restarted is a server, whatever was recorded.
@@ -175,14 +201,16 @@ impl TaskStatus {
 }
 
 impl Task {
-    /// It runs, and only a health check that it has not passed yet keeps it from being up. Requests that wake a service
-    /// are held, so they may as well wait for the verdict.
+    /// It runs, and only a health check that it has not passed yet or a port that it has not opened keeps it from being up.
+    /// Requests that wake a service are held, so they may as well wait for the verdict.
     pub fn can_serve_unchecked(&self) -> bool {
         let Some(container) = self.status.container.as_ref().filter(|_| self.compose.is_some()) else { return false };
         let is_starting = self.status.state == TaskState::Starting && container.pid != 0 && self.wake_port.is_none();
-        container.health == Health::Starting
-            && container.ready != Some(false)
-            && (is_starting || self.status.is_overdue())
+        // Others may need one of its unpublished ports before it can open a published one.
+        let is_unready = container.ready == Some(false) && !self.is_probed_by_ports();
+        let is_unchecked = container.health == Health::Starting && is_starting;
+        !is_unready
+            && (is_unchecked || self.status.state == TaskState::Running && container.health != Health::Unhealthy)
     }
 
     /// For how long it had been up when it ended, if it behaved like a server: it was healthy, or ran for long.
@@ -205,6 +233,20 @@ impl Task {
             && is_first
             && has_given_up
             && self.time_as_server().is_none()
+    }
+
+    /// Whether it looks like a server that has quit with 0, although its file does not say what it is. A script that
+    /// ends within the `watch` of its deploy does not.
+    pub fn has_quit_serving(&self, watch: Duration) -> bool {
+        let lifetime = self.ended.zip(self.up_since).map(|(ended, up_since)| ended.since(up_since));
+        self.status.state == TaskState::Complete
+            && self.compose.as_ref().is_some_and(|compose| compose.may_be_script)
+            && lifetime.is_some_and(|lifetime| lifetime > watch)
+    }
+
+    /// Whether its readiness probe is the one of [`Task::awaited_ports`].
+    pub fn is_probed_by_ports(&self) -> bool {
+        !self.awaited_ports.is_empty() && self.spec.container.readiness.is_none() && self.wake_port.is_none()
     }
 
     pub fn is_one_shot(&self) -> bool {

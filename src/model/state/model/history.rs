@@ -3,6 +3,8 @@
 use super::{Service, ServiceSpec, SpecRecord, UpdateState};
 use std::sync::Arc;
 
+const FAILED_VERSIONS_MAX: usize = 100;
+
 impl Service {
     /// Makes `spec` the present one and remembers the one before, of which the newest `limit` are kept. Versions and
     /// status are the caller's; the version of the task that is remembered is the one before the call.
@@ -24,6 +26,15 @@ impl Service {
         self.history.insert(0, record);
         self.history.truncate(usize::try_from(limit).unwrap_or(usize::MAX));
         self.revision += 1;
+    }
+
+    /// Records how `version` was doing when it was replaced.
+    pub fn note_outcome(&mut self, version: u64, has_failed: bool) {
+        self.failed_versions.retain(|other| *other != version);
+        if has_failed {
+            self.failed_versions.insert(0, version);
+            self.failed_versions.truncate(FAILED_VERSIONS_MAX);
+        }
     }
 
     /// Whether the spec that a client read at object version `read` is still the present one, except that the service

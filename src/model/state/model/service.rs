@@ -516,6 +516,9 @@ pub struct Service {
     /// Docker does. Feature level 3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub repeated_revision: Option<u64>,
+    /// The spec versions that had failed when they were replaced, newest first. Feature level 5.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub failed_versions: Vec<u64>,
     /// Removal was asked for: tasks are stopped, then the service goes.
     pub removing: bool,
 }
@@ -632,6 +635,7 @@ impl Service {
             awaits_client: false,
             removing: false,
             repeated_revision: None,
+            failed_versions: Vec::new(),
         }
     }
 

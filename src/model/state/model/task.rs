@@ -362,6 +362,10 @@ pub struct Task {
     /// Its service scales to zero, so requests may be waiting for it on this port. It is probed early and often.
     #[serde(default)]
     pub wake_port: Option<u16>,
+    /// Without another readiness probe, it is ready once one of these ports accepts a connection, and is not probed after
+    /// that. Any of them will do, because files often publish a port that is closed, such as a debugger's. Feature level 5.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub awaited_ports: Vec<u16>,
     /// Its service is paused. Set by the store.
     #[serde(default)]
     pub paused: bool,
@@ -424,6 +428,7 @@ impl Task {
             preferred_node: None,
             restricted_image: false,
             wake_port: None,
+            awaited_ports: Vec::new(),
             paused: false,
             volumes: BTreeMap::new(),
             proposal: None,
@@ -480,10 +485,18 @@ impl Task {
         self.status.container.as_ref().map_or(&[], |container| &container.endpoints)
     }
 
-    /// The readiness probe in force: the spec's, or else a connection to the [`Self::wake_port`].
+    /// The readiness probe in force: the spec's, or else a connection to the [`Self::wake_port`] or the first of the
+    /// [`Self::awaited_ports`].
     pub fn readiness(&self) -> Option<super::Probe> {
-        let implied = || Some(super::Probe::of(super::ProbeAction::Tcp { port: self.wake_port? }));
+        let port = self.wake_port.or(self.awaited_ports.first().copied());
+        let implied = || Some(super::Probe::of(super::ProbeAction::Tcp { port: port? }));
         self.spec.container.readiness.clone().or_else(implied)
+    }
+
+    /// Why a task that should still run has ended.
+    pub fn failure(&self) -> Reason {
+        let reason = self.status.reason().unwrap_or_else(|| Cause::Exited.with("its command exited with 0"));
+        reason.reworded(|text| format!("a new task has ended: {text}"))
     }
 
     /// Has an address on the network.

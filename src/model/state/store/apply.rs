@@ -423,6 +423,9 @@ fn roll_back(view: &View, service: &mut Service, stamp: Stamp, history_limit: u3
         let version = Some(service.previous_spec_version);
         service.one_shot.skipped = version.filter(|_| service.has_run_before(&previous, version));
     }
+    if feature::level(view) >= 5 {
+        service.note_outcome(service.spec_version, true);
+    }
     service.put_spec(previous, history_limit);
     service.hold_contents(view, &left);
     std::mem::swap(&mut service.spec_version, &mut service.previous_spec_version);
@@ -449,16 +452,23 @@ fn take_contents(view: &View, service: &mut Service, stamp: Stamp) {
     for (content, version) in spec.task.container.contents_mut() {
         *version = service.content_wanted(view, content, *version);
     }
-    // Canaries are of the update they were given with.
-    if let Some(update) = &mut spec.update {
+    let is_paused =
+        status.is_some_and(|status| matches!(status.state, UpdateState::Paused | UpdateState::RollbackPaused));
+    // Canaries are of the update they were given with. If that has paused, this is its correction.
+    let keeps_canaries = is_paused && service.canaries().is_some();
+    if let Some(update) = spec.update.as_mut().filter(|_| !keeps_canaries) {
         (update.canary, update.canary_promote_after, update.canary_weight) = (0, None, 0);
         update.canary_analysis = None;
+    }
+    if is_paused {
+        service.note_outcome(service.spec_version, true);
     }
     service.put_spec(Arc::new(spec), view.spec_history_limit());
     service.spec_version = fresh;
     service.spec_written = stamp;
-    // The leader begins it.
-    service.update_status = None;
+    // Without canaries the leader begins it.
+    let begun = UpdateStatus { started_index: stamp.index, ..UpdateStatus::begun(fresh, stamp.wall) };
+    service.update_status = keeps_canaries.then_some(begun);
 }
 
 fn drop_content(view: &mut View, stamp: Stamp, content: ContentId, version: u64, events: &mut Vec<Event>) {

@@ -75,22 +75,24 @@ impl Service {
         }
     }
 
-    /// What is being looked at does not change meanwhile: a paused update, canaries, a way back. New contents come when
-    /// that is over.
-    pub fn is_undecided(&self) -> bool {
+    /// Whether new contents have to wait, because canaries are being judged or a rollback is under way. A paused update
+    /// takes them, since they may be its correction. Managers below feature level 5 let them wait then too.
+    pub fn is_undecided(&self, view: &View) -> bool {
         let status = self.update_status.as_ref().filter(|status| status.spec_version == self.spec_version);
-        let stands = status.is_some_and(|status| match status.state {
-            UpdateState::Paused | UpdateState::RollbackStarted | UpdateState::RollbackPaused => true,
-            UpdateState::Updating | UpdateState::Completed | UpdateState::RollbackCompleted => false,
-        });
-        stands || self.canaries().is_some()
+        status.is_some_and(|status| match status.state {
+            UpdateState::Paused | UpdateState::RollbackPaused => crate::feature::level(view) < 5,
+            UpdateState::RollbackStarted => true,
+            UpdateState::Updating | UpdateState::Completed | UpdateState::RollbackCompleted => {
+                self.canaries().is_some()
+            }
+        })
     }
 
     /// Has an older content than it should.
     pub fn lacks_contents(&self, view: &View) -> bool {
         let mut contents = self.spec.task.container.contents();
         self.follows_contents()
-            && !self.is_undecided()
+            && !self.is_undecided(view)
             && contents.any(|(content, version)| self.content_wanted(view, content, version) != version)
     }
 

@@ -189,8 +189,8 @@ pub fn service(view: &View, spec: &ServiceSpec, id: ServiceId) -> Result<(), Ref
     if !spec.no_backup.is_empty() {
         feature::require_level(view, 5, "\"x-backup: false\"")?;
     }
-    if spec.compose.as_ref().is_some_and(|compose| compose.may_be_script) {
-        feature::require_level(view, 5, "Swarm.Compose.MayBeScript")?;
+    if spec.compose.as_ref().is_some_and(|compose| compose.needs_level_5()) {
+        feature::require_level(view, 5, "Swarm.Compose.MayBeScript, RollsBack or AwaitsPort")?;
     }
     if spec.schedule.as_ref().is_some_and(|schedule| schedule.in_previews) {
         feature::require_level(view, 5, "a schedule that runs in previews")?;

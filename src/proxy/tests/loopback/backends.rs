@@ -87,6 +87,28 @@ async fn a_removed_backend_finishes_its_requests_and_gets_no_more() {
 }
 
 #[tokio::test]
+async fn a_request_waits_for_the_replacement_of_the_last_task_and_is_sent_once() {
+    let holding = |backends: &[_]| vec![Route { holds: true, ..route(backends) }];
+    let mut proxy = Proxy::start(limits(), holding(&[])).await;
+    assert_eq!(proxy.connect().await.request(GET).await.status(), 503, "it has never had a task");
+
+    let (old, new) = (Backend::new().await, Backend::new().await);
+    proxy.set_routes(holding(&[old.address])).await;
+    proxy.set_routes(holding(&[])).await;
+    let mut held = proxy.send(POST).await;
+    until(async || proxy.counters().await.active["id"] == 1).await;
+    proxy.set_routes(holding(&[new.address])).await;
+    assert_eq!(new.accept().await.answer(OK).await.body, "hi");
+    assert_eq!(held.message().await.body, "ok");
+
+    proxy.set_routes(holding(&[])).await;
+    held.send(GET).await;
+    until(async || proxy.counters().await.active["id"] == 1).await;
+    proxy.set_routes(vec![route(&[])]).await;
+    assert_eq!(held.message().await.status(), 503, "the service was stopped");
+}
+
+#[tokio::test]
 async fn requests_are_held_until_a_task_listens() {
     let asleep = Route { wake: true, ..route(&[]) };
     let mut proxy = Proxy::start(Limits { held: 1, ..limits() }, vec![asleep.clone()]).await;

@@ -27,7 +27,7 @@ pub fn advertise(text: &str) -> Result<Option<IpAddr>, Failure> {
     let addr = one(text, 0, "advertise address")?.ip();
     if addr.is_unspecified() {
         return Err(Failure::Invalid(
-            "the advertise address must be one that other nodes can reach, not 0.0.0.0".to_owned(),
+            "the advertise address must be one that other nodes can reach, not 0.0.0.0 - specify one with --advertise-addr".to_owned(),
         ));
     }
     Ok(Some(addr))

@@ -2,6 +2,7 @@
 
 use super::{addresses, backup, logs, metrics, proxy};
 use crate::doctor;
+use api::backend::ErrorCode;
 use api::backend::{
     Answer, Cluster, Dialled, DoctorRequest, Failure, InitRequest, IssuedClient, JoinRequest, JoinTokens, LogOptions,
     LogRecords, LogSelector, ManagerPeer, MemberCounters, RestoreReport, RestoreRequest, SigningCa, SubmitError,
@@ -61,20 +62,23 @@ impl BoundCluster {
     }
 
     fn member(&self) -> Result<MemberStatus, Failure> {
-        self.node.status().member.ok_or_else(|| Failure::Unavailable(NOT_MEMBER.to_owned()))
+        self.node.status().member.ok_or_else(|| Failure::Coded(ErrorCode::NotInSwarm, NOT_MEMBER.to_owned()))
     }
 
     /// Why this node found no leader, where it is its own fault.
-    fn own_fault(&self, error: WriteError) -> String {
+    fn own_fault(&self, error: WriteError) -> Unavailable {
         match (error, self.node.status().error) {
-            (WriteError::NoLeader, trouble) if !trouble.is_empty() => trouble,
-            (error, _) => error.to_string(),
+            (WriteError::NoLeader, trouble) if !trouble.is_empty() => Unavailable { message: trouble, code: None },
+            (error, _) => {
+                let code = matches!(error, WriteError::NoLeader).then_some(ErrorCode::NoLeader);
+                Unavailable { message: error.to_string(), code }
+            }
         }
     }
 
     fn writer(&self) -> Result<(MemberStatus, Writer), Failure> {
         let member = self.member()?;
-        let writer = member.writer.clone().ok_or_else(|| Failure::Unavailable(NOT_MANAGER.to_owned()))?;
+        let writer = member.writer.clone().ok_or_else(|| Failure::Coded(ErrorCode::Worker, NOT_MANAGER.to_owned()))?;
         Ok((member, writer))
     }
 
@@ -88,7 +92,7 @@ impl BoundCluster {
     /// What makes certificates and keys, and the store as this manager has it.
     fn issuer(&self) -> Result<(Arc<Issuer>, View), Failure> {
         let (member, writer) = self.writer()?;
-        let issuer = member.issuer.ok_or_else(|| Failure::Unavailable(NOT_MANAGER.to_owned()))?;
+        let issuer = member.issuer.ok_or_else(|| Failure::Coded(ErrorCode::Worker, NOT_MANAGER.to_owned()))?;
         Ok((issuer, writer.feed.view()))
     }
 }
@@ -96,7 +100,9 @@ impl BoundCluster {
 pub(super) fn node_error(error: NodeError) -> Failure {
     let text = node::error::chain(&error);
     match error {
-        NodeError::AlreadyMember | NodeError::NotMember | NodeError::Stopping => Failure::Unavailable(text),
+        NodeError::AlreadyMember => Failure::Coded(ErrorCode::AlreadyInSwarm, text),
+        NodeError::Member(_) if error.has_no_manager() => Failure::Coded(ErrorCode::NoManager, text),
+        NodeError::NotMember | NodeError::Stopping => Failure::Unavailable(text),
         // Docker's status for it (`notAvailableError` in moby's cluster package).
         NodeError::Member(_) if error.not_now() => Failure::Unavailable(text),
         NodeError::Member(_) if error.is_wrong_key() => Failure::Unauthorized(text),
@@ -171,8 +177,8 @@ impl Cluster for BoundCluster {
 
     fn read(&self) -> BoxFuture<'_, Result<View, Unavailable>> {
         Box::pin(async move {
-            let (_, writer) = self.writer().map_err(|failure| Unavailable(failure.to_string()))?;
-            writer.read().await.map_err(|error| Unavailable(self.own_fault(error)))
+            let (_, writer) = self.writer().map_err(Unavailable::from)?;
+            writer.read().await.map_err(|error| self.own_fault(error))
         })
     }
 
@@ -189,7 +195,7 @@ impl Cluster for BoundCluster {
 
     fn submit(&self, txn: Txn) -> BoxFuture<'_, Result<(), SubmitError>> {
         Box::pin(async move {
-            let (_, writer) = self.writer().map_err(|failure| SubmitError::Unavailable(failure.to_string()))?;
+            let (_, writer) = self.writer().map_err(|failure| SubmitError::Unavailable(failure.into()))?;
             swarm_core::feature::admit_write(&writer.feed.view(), &txn).map_err(Conflict::Refused)?;
             match writer.submit(&txn).await {
                 Ok(_) => Ok(()),
@@ -299,7 +305,7 @@ impl Cluster for BoundCluster {
     fn issue_client(&self, token: AccessId, request: Vec<u8>) -> Answer<'_, IssuedClient> {
         Box::pin(async move {
             let (issuer, view) = self.issuer()?;
-            let cluster = view.cluster().ok_or_else(|| Failure::Unavailable(NOT_MEMBER.to_owned()))?;
+            let cluster = view.cluster().ok_or_else(|| Failure::Coded(ErrorCode::NotInSwarm, NOT_MEMBER.to_owned()))?;
             let found = cluster.access_tokens.iter().find(|found| found.id == token);
             let found = found.ok_or_else(|| Failure::NotFound(format!("access token {token} not found")))?;
             let issued = issuer.client(cluster, found, &request).map_err(|refusal| match refusal.is_for_now() {
@@ -334,7 +340,7 @@ impl Cluster for BoundCluster {
     fn next_authority(&self, given: Option<SigningCa>) -> Answer<'_, model::ClusterCa> {
         Box::pin(async move {
             let (issuer, view) = self.issuer()?;
-            let cluster = view.cluster().ok_or_else(|| Failure::Unavailable(NOT_MEMBER.to_owned()))?;
+            let cluster = view.cluster().ok_or_else(|| Failure::Coded(ErrorCode::NotInSwarm, NOT_MEMBER.to_owned()))?;
             let given = given.as_ref().map(|given| (given.certificate.as_str(), &given.key));
             let made = issuer.next_authority(cluster, given);
             made.map_err(|error| Failure::Invalid(node::error::chain(&error)))

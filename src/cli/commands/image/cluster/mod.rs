@@ -14,6 +14,7 @@ use crate::json::{flag, int, list, text, texts};
 use crate::output::table::write_out;
 use crate::output::warnings::relay;
 use crate::units::{human_size, short_id};
+use api_types::ErrorCode;
 use archive::Image;
 use clap::Args;
 use futures_util::StreamExt as _;
@@ -260,11 +261,11 @@ pub(super) async fn import(client: &Client, args: &super::transfer::ImportArgs) 
 pub(super) async fn push(client: &Client, name: &str, args: &ClusterArgs, quiet: bool) -> Result<()> {
     let query = [("name", Some(name)), ("stack", args.stack.as_deref())];
     let uploaded = post(client, "/cluster-images/push", &query, None).await.map_err(|error| match error {
-        CliError::Daemon { message, .. } if message.contains("Worker nodes can't") => CliError::hinted(
+        CliError::Daemon { code: Some(ErrorCode::Worker), .. } => CliError::hinted(
             "a worker cannot add cluster images",
             "pipe \"swarm save IMAGE\" on this node to \"swarm load --cluster\" on a manager",
         ),
-        CliError::Daemon { status: 404, message } if message.starts_with("No such image") => CliError::hinted(
+        CliError::Daemon { status: 404, code: None, .. } => CliError::hinted(
             format!("the node that you are connected to has no image {name}"),
             "for an image on this machine, pipe \"docker save IMAGE\" to \"swarm load --cluster\"",
         ),

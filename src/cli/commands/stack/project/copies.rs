@@ -2,50 +2,35 @@
 
 use crate::client::{Client, decode, segment};
 use crate::error::{CliError, Result};
-use serde::Deserialize;
+use api_types::volumes::{ClusterVolume, ClusterVolumes, NodeCopy};
 use std::collections::BTreeMap;
+use swarm_model::model::CopyState;
 
-/// The response to `GET /cluster-volumes?copies=1`.
-#[derive(Debug, Deserialize)]
-#[serde(rename_all = "PascalCase")]
+/// The copies that exist.
+#[derive(Debug)]
 pub struct Inventory {
     pub volumes: Vec<Volume>,
     /// By node ID. A node that did not respond is absent.
-    #[serde(default)]
     pub free_bytes: BTreeMap<String, u64>,
 }
 
-#[derive(Debug, Deserialize)]
-#[serde(rename_all = "PascalCase")]
+#[derive(Debug)]
 pub struct Volume {
     pub name: String,
     pub copies: Vec<NodeCopy>,
 }
 
-#[derive(Debug, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct NodeCopy {
-    #[serde(rename = "NodeID")]
-    pub node_id: String,
-    pub node: String,
-    pub state: String,
-    /// It rises when a task starts on the copy.
-    pub generation: Option<u64>,
-    /// Negative if unknown.
-    pub size: i64,
-    pub users: Vec<String>,
-    /// The ID of the import that filled it, until a container is given the volume.
-    pub unused_import: Option<String>,
-}
-
 impl Inventory {
     /// For `sizes`, each node walks all its volumes.
     pub async fn fetch(client: &Client, sizes: bool) -> Result<Self> {
-        let mut all: Self = decode(
+        let all: ClusterVolumes = decode(
             client.get_with("/cluster-volumes", &[("copies", Some("1")), ("brief", (!sizes).then_some("1"))]).await?,
         )?;
-        all.volumes.iter_mut().for_each(|volume| volume.copies.retain(|copy| copy.state != "missing"));
-        Ok(all)
+        let existing = |ClusterVolume { name, mut copies, .. }| {
+            copies.retain(|copy| copy.state != CopyState::Missing);
+            Volume { name, copies }
+        };
+        Ok(Self { volumes: all.volumes.into_iter().map(existing).collect(), free_bytes: all.free_bytes })
     }
 
     /// `None` if no node has a copy.
@@ -62,7 +47,7 @@ impl Volume {
     }
 
     pub fn check_reachable(&self) -> Result<()> {
-        let Some(lost) = self.copies.iter().find(|copy| copy.state == "unreachable") else { return Ok(()) };
+        let Some(lost) = self.copies.iter().find(|copy| copy.state == CopyState::Unreachable) else { return Ok(()) };
         let message = format!("volume {} is on node {}, which does not respond", self.name, lost.node);
         Err(CliError::hinted(message, "try again when \"swarm node ls\" shows it as ready"))
     }

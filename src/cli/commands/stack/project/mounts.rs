@@ -317,15 +317,16 @@ impl Decision<'_> {
         (self.choice == MountChoice::Files && self.source.is_mounted_writable).then_some(&above.nested)
     }
 
-    /// Returns the mounts that share this directory with the services that mount one above it, and a note for the plan.
+    /// Returns the mounts that share this directory with the services that mount one above it, and the writes that it
+    /// leaves out.
     /// Fails if a new mount would hide what containers have written.
     fn nest(
         &self,
         all: &[Self],
         deployed: &Deployed,
         warnings: &mut Vec<Warning>,
-    ) -> Result<(Vec<LocalMount>, String)> {
-        let (mut added, mut note) = (Vec::new(), String::new());
+    ) -> Result<(Vec<LocalMount>, Option<String>)> {
+        let (mut added, mut unseen) = (Vec::new(), None);
         let (LocalMount { place, name, .. }, is_volume) = (self.source.first, self.choice == MountChoice::Volume);
         for Enclosing { outer, is_writable, nested, is_free } in &self.enclosing {
             let Some(above) = all.iter().find(|it| it.source.first.name == outer.name) else { continue };
@@ -360,10 +361,10 @@ impl Decision<'_> {
                         .with(format!("{place}: {name} is apart from {outer}, so {service} does not see it there")),
                 );
             } else if *is_free && *is_writable && !self.source.is_mounted_writable {
-                note = format!("; not what {} writes to {}", outer.service, nested.target);
+                unseen = Some(format!("what {} writes to {}", outer.service, nested.target));
             }
         }
-        Ok((added, note))
+        Ok((added, unseen))
     }
 }
 
@@ -414,7 +415,7 @@ pub fn plan(stack: &mut Stack, checkout: &Checkout, deployed: &Deployed) -> Resu
     let mut incomplete = Vec::new();
     let mut ignored: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
     for decision @ Decision { source, choice, reason, mounts, .. } in &decided {
-        let ((added, note), volume) =
+        let ((added, unseen), volume) =
             (decision.nest(&decided, deployed, &mut plan.warnings)?, decision.volume(deployed));
         // Files that an earlier release has uploaded get no record until they change.
         let mut is_recorded = true;
@@ -466,7 +467,8 @@ pub fn plan(stack: &mut Stack, checkout: &Checkout, deployed: &Deployed) -> Resu
                 described
             }
         };
-        plan.left_out.extend(note.strip_prefix("; not ").map(|writes| format!("{writes}, in {}", source.first.name)));
+        let note = unseen.as_ref().map(|writes| format!("; not {writes}")).unwrap_or_default();
+        plan.left_out.extend(unseen.map(|writes| format!("{writes}, in {}", source.first.name)));
         let record =
             decision.record(stack, checkout, deployed).map_err(|error| CliError::file("read", &source.path, &error))?;
         for local in mounts.iter().chain(&added) {

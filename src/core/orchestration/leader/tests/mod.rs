@@ -24,6 +24,7 @@ mod members;
 mod moves;
 mod network_of;
 mod once;
+mod outcomes;
 mod pause;
 mod plug;
 mod pods;

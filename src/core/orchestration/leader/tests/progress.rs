@@ -146,7 +146,8 @@ fn a_job_fails_when_a_slot_is_given_up() {
     world.fate("job:2", Fate::FailsAfter(SECOND));
     let mode = ServiceMode::ReplicatedJob { max_concurrent: 2, total_completions: 2 };
     let job = world.create(ServiceSpec { mode, ..one_shot("job", "job:1") });
-    assert_eq!(wait(&mut world, &[job], 0).0.services[0].state, State::Completed);
+    let (progress, _) = wait(&mut world, &[job], 0);
+    assert_eq!(progress.services[0].state, State::Completed);
     world.update(job, |spec| spec.task.container.image = "job:2".into());
     assert_eq!(wait(&mut world, &[job], 0).0.failures[0].reason.cause, Cause::JobFailed);
 }

@@ -1,10 +1,12 @@
 //! What a stack is, by the labels of what there is, and what it was.
 
 use super::Refusal;
-use crate::StackId;
+use super::outcome::{self, Purpose};
 use crate::control::service::{HISTORY_BYTES_MAX, spec_bytes};
+use crate::health::progress::Verdict;
 use crate::model::*;
 use crate::store::{Change, Object, ObjectRef, Precondition, View};
+use crate::{StackId, WallTime};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -74,16 +76,26 @@ fn without_foreign(view: &View, spec: &Arc<ServiceSpec>, own: impl Fn(&Labels) -
     spec
 }
 
+/// Whether the stack's newest revision, which has failed or was superseded, is still deployed and runs after all.
+pub fn has_recovered(view: &View, stack: &Stack, now: WallTime) -> bool {
+    let Some(newest) = stack.revisions.first() else { return false };
+    newest.release.as_ref().is_some_and(|release| outcome::verdict(view, release, now) == Verdict::Done)
+        && newest.is_same_version(&present(view, &stack.name))
+}
+
 /// The stack is the one that the user saw.
 pub(super) fn check_seen(view: &View, name: &str, expected: u64) -> Result<(), Refusal> {
     let stack = view.stack_by_name(name);
-    if stack.map_or(0, |stack| stack.meta.version) == expected {
+    if stack.map_or(0..=0, |stack| stack.deployed_version()..=stack.meta.version).contains(&expected) {
         return Ok(());
     }
     let newest = stack.and_then(|stack| stack.revisions.first());
     let by = newest.map(|newest| newest.author.as_str()).filter(|author| !author.is_empty());
     let by = by.map(|author| format!(" by {author}")).unwrap_or_default();
     let became = match newest {
+        Some(newest) if newest.release.as_ref().is_some_and(|release| release.is_automatic) => {
+            "a release has failed and was rolled back".to_owned()
+        }
         Some(newest) => format!("revision {} was deployed{by}", newest.number),
         None => "it was removed".to_owned(),
     };
@@ -104,22 +116,45 @@ pub(super) fn write(
     let old = view.stack_by_name(name);
     let mut revisions = old.map(|stack| stack.revisions.clone()).unwrap_or_default();
     let next = |revisions: &[StackRevision]| revisions.first().map_or(1, |newest| newest.number + 1);
-    if !before.is_empty() && !revisions.iter().any(|known| known.is_like(&before)) {
-        let number = next(&revisions);
-        revisions.insert(0, StackRevision { number, written: after.written, found: true, ..before.clone() });
+    let has_outcomes = crate::feature::level(view) >= 5;
+    let is_found = !matches!(deployment.purpose, Purpose::Revert(_))
+        && !before.is_empty()
+        && !revisions.iter().any(|known| known.is_like(&before));
+    // A count that undoes a scale is a change, even if it is the recorded one.
+    let is_repeated = !is_found
+        && revisions
+            .first()
+            .is_some_and(|newest| newest.is_like(&after) && (before.is_like(&after) || !newest.is_like(&before)));
+    let mut was_live = false;
+    let number = next(&revisions) + u64::from(is_found);
+    if let Some(newest) = revisions.first_mut().filter(|_| !is_repeated) {
+        was_live = deployment.close(newest, number);
     }
+    let mut unproven = revisions.first().filter(|newest| !newest.is_good()).and_then(|newest| newest.release.clone());
+    if is_found {
+        let release = has_outcomes.then(|| deployment.found_release(revisions.first()));
+        unproven.take_if(|_| release.as_ref().is_some_and(|release| release.outcome == Outcome::Good));
+        let number = next(&revisions);
+        revisions.insert(0, StackRevision { number, written: after.written, found: true, release, ..before.clone() });
+    }
+    let earlier = if is_repeated { &revisions[1..] } else { &revisions[..] };
+    let fallback = outcome::fallback(earlier, &before, was_live);
+    let release = has_outcomes.then(|| deployment.open(&after, unproven.as_ref(), fallback));
     match revisions.first_mut() {
-        // A count that undoes a scale is a change, even if it is the recorded one.
-        Some(newest) if newest.is_like(&after) && (before.is_like(&after) || !newest.is_like(&before)) => {
-            newest.free_replicas = after.free_replicas
+        Some(newest) if is_repeated || is_found && before.is_like(&after) => {
+            newest.free_replicas = after.free_replicas;
+            // Another attempt at a revision that is not good yet gets its own verdict.
+            if matches!(newest.outcome(), Some(Outcome::Failed | Outcome::Superseded)) {
+                let fallback = fallback.filter(|number| *number != newest.number);
+                newest.release = release.map(|release| Release { fallback: release.fallback.and(fallback), ..release });
+            }
         }
         newest => {
             // A revision ends with the replica counts that it was scaled to: those are what undoing this one restores.
             if let Some(newest) = newest.filter(|newest| newest.is_like(&before)) {
                 newest.services = before.services;
             }
-            let number = next(&revisions);
-            revisions.insert(0, StackRevision { number, ..after });
+            revisions.insert(0, StackRevision { number, release, ..after });
         }
     }
     let revision = revisions.first().map_or(0, |newest| newest.number);
@@ -134,9 +169,10 @@ pub(super) fn write(
         pasted,
         source: protection.source.clone().or_else(|| old?.source.clone()),
         kept_guards: protection.kept_guards.iter().filter(|_| crate::feature::level(view) >= 5).cloned().collect(),
+        outcome_only_since: None,
     };
     match old {
-        Some(old) if **old == stack => (revision, None),
+        Some(old) if Stack { outcome_only_since: None, ..Stack::clone(old) } == stack => (revision, None),
         Some(old) => {
             let seen = Precondition::Version(ObjectRef::Stack(old.id), old.meta.version);
             (revision, Some((vec![seen], Change::Replace(Object::Stack(Arc::new(stack))))))
@@ -145,8 +181,20 @@ pub(super) fn write(
     }
 }
 
-/// Keeps the present one and so many before it, fewer when they are large: a stack is written as a whole.
+/// Keeps the present one and so many before it, fewer when they are large: a stack is written as a whole. The revision
+/// that the present one falls back to stays beyond that, unless the two alone are too large.
 fn bound(revisions: &mut Vec<StackRevision>, limit: u32) {
+    let wanted = revisions.first().and_then(|newest| newest.release.as_ref()?.fallback);
+    let fallback = revisions.iter().find(|revision| Some(revision.number) == wanted).cloned();
+    truncate(revisions, limit);
+    if let Some(fallback) = fallback.filter(|fallback| revisions.iter().all(|kept| kept.number != fallback.number))
+        && part_bytes(&fallback).chain(part_bytes(&revisions[0])).sum::<usize>() <= 2 * HISTORY_BYTES_MAX
+    {
+        revisions.push(fallback);
+    }
+}
+
+fn truncate(revisions: &mut Vec<StackRevision>, limit: u32) {
     revisions.truncate(usize::try_from(limit).unwrap_or(usize::MAX).saturating_add(1));
     if revisions.len() <= 1 {
         return;

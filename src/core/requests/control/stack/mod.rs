@@ -9,14 +9,16 @@ mod copy;
 mod handover;
 mod history;
 mod host_paths;
+mod outcome;
 mod pasted;
 mod preview;
 mod protect;
 mod removal;
 mod restore;
+mod revert;
 
 pub use copy::copied_name;
-pub use history::find_stack;
+pub use history::{find_stack, has_recovered};
 pub use host_paths::{PathContent, PathContents};
 pub use removal::{StackPart, next_to_remove, remove_stack_parts, stack_parts};
 
@@ -114,6 +116,9 @@ pub struct Deployment {
     orphans: BTreeSet<String>,
     commit: String,
     expires: Option<WallTime>,
+    purpose: outcome::Purpose,
+    /// See [`Release::timeout`].
+    timeout: Duration,
 }
 
 impl Deployment {
@@ -146,6 +151,8 @@ impl Deployment {
             hostnames: BTreeMap::new(),
             caller: String::new(),
             commit: String::new(),
+            purpose: outcome::Purpose::Deploy,
+            timeout: swarm_model::progress::TIMEOUT_DEFAULT,
             pasted: pasted::Pasted::No,
             expires: view.stack_by_name(name).and_then(|stack| stack.expires),
         })
@@ -435,7 +442,7 @@ impl Deployment {
         // The deploy could not succeed without another attempt.
         let must_run = self.awaited.contains(&name) || spec.compose.is_some() && !spec.mode.is_job();
         if must_run && crate::dependency::release::has_failed(&view, old)
-            || crate::plan::is_stopped_server(&view, old)
+            || crate::plan::has_quit(&view, old)
             || self.recreated.contains(&name)
         {
             spec.task.force_update = old.spec.task.force_update + 1;

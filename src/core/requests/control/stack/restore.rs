@@ -1,5 +1,6 @@
 //! Back to what a stack was: its services, networks that are gone, contents of its secrets and configs.
 
+use super::outcome::Purpose;
 use super::{Deed, Deployed, Deployment, Done, Refused, history, of};
 use crate::control::rollback::go_back;
 use crate::control::{Refusal, RollbackGuards, create_service, credentials};
@@ -13,13 +14,13 @@ use std::sync::Arc;
 
 /// How the parts that a revision names are called now: networks that were made anew, contents that were written again.
 #[derive(Debug, Default)]
-struct Renamed {
+pub(super) struct Renamed {
     networks: BTreeMap<NetworkId, NetworkId>,
     contents: BTreeMap<(ContentId, u64), u64>,
 }
 
 impl Deployment {
-    /// Brings the stack back to the revision of the number `to`, else to the one before the present; what is not in it
+    /// Brings the stack back to the revision of the number `to`, else to the last good one that differs; what is not in it
     /// goes. Ids of what is made anew are drawn from `id`.
     pub fn restore(
         mut self,
@@ -30,6 +31,7 @@ impl Deployment {
     ) -> Result<Deployed, Refused> {
         let revision = self.wanted(to)?;
         self.commit.clone_from(&revision.commit);
+        self.purpose = Purpose::Rollback;
         let mut renamed = Renamed::default();
         let view = self.view();
         for service in history::services(&view, &self.name) {
@@ -50,8 +52,19 @@ impl Deployment {
         }
         let number = revision.number;
         let view = self.view();
-        let mut specs: Vec<Arc<ServiceSpec>> =
-            revision.services.iter().map(|spec| renamed.apply(&view, spec)).collect();
+        let specs = revision.services.iter().map(|spec| renamed.apply(&view, spec)).collect();
+        self.services_again(specs, &revision, guards, &mut || ServiceId(id()))?;
+        self.end(author, Some(number), StackId(id()))
+    }
+
+    /// Writes these specs of the revision.
+    pub(super) fn services_again(
+        &mut self,
+        mut specs: Vec<Arc<ServiceSpec>>,
+        revision: &StackRevision,
+        guards: RollbackGuards,
+        id: &mut dyn FnMut() -> ServiceId,
+    ) -> Result<(), Refused> {
         for spec in specs.iter_mut().filter(|spec| revision.has_free_replicas(&spec.name)) {
             // A count that a later deploy set is undone with it.
             match self.before.has_free_replicas(&spec.name) {
@@ -66,8 +79,7 @@ impl Deployment {
         }
         specs.iter_mut().for_each(|spec| self.protect_earlier(Arc::make_mut(spec), guards));
         self.release_ports(&specs.iter().map(|spec| &**spec).collect::<Vec<_>>());
-        self.in_any_order(specs, &mut |deployment, spec| deployment.service_again(spec, &revision, ServiceId(id())))?;
-        self.end(author, Some(number), StackId(id()))
+        self.in_any_order(specs, &mut |deployment, spec| deployment.service_again(spec, revision, id()))
     }
 
     /// The revision to go back to.
@@ -80,10 +92,20 @@ impl Deployment {
             if known.is_empty() { "none".to_owned() } else { known.join(", ") }
         };
         let Some(to) = to else {
-            let Some(last) = earlier.first() else {
+            if earlier.is_empty() {
                 return Err(Refusal::NotNow(format!("stack {name} has no previous revision")));
+            }
+            // What is left of a revision that has failed may be the last good one already, and that is the answer then.
+            let has_failed = present.is_some_and(|present| present.outcome() == Some(Outcome::Failed));
+            let is_other = |revision: &&StackRevision| has_failed || !revision.is_same_version(&self.before);
+            let Some(last) = earlier.iter().filter(|revision| revision.is_good()).find(is_other) else {
+                return Err(Refusal::NotNow(format!(
+                    "stack {name} has no earlier good revision that differs in more than a restart or a scale; choose one \
+                     with --to: {}",
+                    list(earlier)
+                )));
             };
-            return match present.filter(|present| !present.is_like(&self.before)) {
+            return match present.filter(|present| !has_failed && !present.is_same_version(&self.before)) {
                 None => Ok(last.clone()),
                 // Whether that is to be undone, or what was deployed before it, only a person can say.
                 Some(present) => Err(Refusal::NotNow(format!(
@@ -163,6 +185,13 @@ impl Deployment {
         };
         self.check_own("service", &name, &old.spec.labels)?;
         credentials::renew(&mut spec, &old.spec);
+        if spec.task.force_update != old.spec.task.force_update
+            && spec.is_same_version(&old.spec)
+            && old.held.is_empty()
+        {
+            // A restart since then is nothing to undo.
+            Arc::make_mut(&mut spec).task.force_update = old.spec.task.force_update;
+        }
         if old.spec == spec && !self.handover.is_giver(old.id) {
             self.keep(ObjectRef::Service(old.id), &name);
             return Ok(());
@@ -177,6 +206,9 @@ impl Deployment {
         let recorded = Service { one_shot: release::next_record(&view, old), ..Service::clone(old) };
         if recorded.has_run_before(&spec, earlier) {
             skip_run(&mut txn);
+        }
+        if matches!(self.purpose, Purpose::Revert(_)) && version != old.spec_version {
+            txn = super::with_service(txn, |service| service.note_outcome(old.spec_version, true));
         }
         let txn = self.handover.allocate(txn);
         self.take(txn, done).map_err(failed)
@@ -217,7 +249,7 @@ impl Deployed {
 }
 
 impl Renamed {
-    fn apply(&self, view: &View, spec: &Arc<ServiceSpec>) -> Arc<ServiceSpec> {
+    pub(super) fn apply(&self, view: &View, spec: &Arc<ServiceSpec>) -> Arc<ServiceSpec> {
         let mut spec = Arc::clone(spec);
         let new = Arc::make_mut(&mut spec);
         for network in &mut new.task.networks {

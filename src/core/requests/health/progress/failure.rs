@@ -1,12 +1,17 @@
 //! The ways in which a service fails for good.
 
 use super::super::replicas;
+use super::super::restarts::is_recycled;
 use super::super::services::{failed_job, has_failed, stopped_update};
+use super::service::CRASH_MEMORY;
 use super::slots::Slots;
-use crate::model::{Service, Task, TaskState, UpdateState, UpdateStatus};
+use super::{ServiceProgress, State};
+use crate::dependency::began_too_early;
+use crate::model::{FailureAction, Service, Task, TaskState, UpdateState, UpdateStatus};
 use crate::plan::{self, ended_slots, is_current, service_reason};
 use crate::store::View;
 use crate::{Cause, Reason};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// Why the service will not run as specified unless somebody changes something.
@@ -71,6 +76,53 @@ pub(super) fn of_update(status: &UpdateStatus, failed: Option<&Arc<Task>>) -> Re
         Some(task) => reason.reworded(|text| format!("{text}: {}", task.status.err)),
         None => reason,
     }
+}
+
+/// Why the cluster has rolled the service back.
+pub(super) fn of_rollback(view: &View, service: &Service, status: &UpdateStatus) -> Reason {
+    let tasks = view.tasks_of_service(service.id).filter(|task| task.spec_version == service.previous_spec_version);
+    of_update(status, tasks.filter(|task| has_failed(task)).max_by_key(|task| task.ended_index))
+}
+
+/// A task that a project's service has started after the log index `since`, and that has crashed soon after. An update
+/// watches each task only for its own `monitor` time, and a first deploy has no update.
+pub(super) fn crash<'a>(view: &'a View, service: &Service, slots: &Slots, since: u64) -> Option<&'a Arc<Task>> {
+    let config = service.spec.update.clone().unwrap_or_default();
+    if service.spec.compose.is_none() || slots.must_complete || config.failure_action == FailureAction::Continue {
+        return None;
+    }
+    let has_crashed = |task: &&Arc<Task>| {
+        let lifetime = task.ended.zip(task.up_since).map(|(ended, up_since)| ended.since(up_since));
+        let is_fault = match task.status.state {
+            TaskState::Failed => !matches!(task.status.cause, Cause::ContainerLost | Cause::LeaseExpired),
+            TaskState::Complete => !service.spec.has_succeeded(task) && !is_recycled(task),
+            _ => false,
+        };
+        // Once the leader has dealt with it, which may have begun a rollback. A sidecar fails when its pod ends.
+        is_fault
+            && !task.is_wanted()
+            && task.network_of.is_none()
+            && task.meta.created.index > since
+            && lifetime.is_none_or(|lifetime| lifetime <= CRASH_MEMORY.max(config.monitor))
+            && is_current(view, service, task)
+            && !began_too_early(view, service, task)
+    };
+    let crashed: Vec<&Arc<Task>> = view.tasks_of_service(service.id).filter(has_crashed).collect();
+    let crashed_slots = crashed.iter().map(|task| task.replica()).collect::<BTreeSet<_>>().len();
+    let is_too_many = crashed_slots as f32 / slots.wanted.max(1) as f32 > config.max_failure_ratio;
+    crashed.into_iter().max_by_key(|task| task.ended_index).filter(|_| is_too_many)
+}
+
+/// What has made a change of the service fail, without the state that this has left it in and without advice, because a
+/// rollback outdates both. `None` if it has not failed. `found` is its progress since the log index `since`.
+pub fn cause_of_failure(view: &View, service: &Service, found: &ServiceProgress, since: u64) -> Option<Reason> {
+    if let Some(status) = automatic_rollback(service, Some(since)) {
+        return Some(of_rollback(view, service, status));
+    }
+    let reason = found.reason.clone().filter(|_| found.state == State::Failed)?;
+    let of_task =
+        || last_failure(view, service).filter(|task| task.status.cause == reason.cause).map(|task| task.failure());
+    Some(paused_update(service).and_then(|status| status.verdict.clone()).or_else(of_task).unwrap_or(reason))
 }
 
 /// Of a job that has given up a slot, once its other tasks have ended.

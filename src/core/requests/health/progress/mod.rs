@@ -10,12 +10,14 @@
 mod advance;
 mod failure;
 mod goals;
+mod release;
 mod routes;
 mod service;
 mod slots;
 
-pub use failure::permanent_failure;
+pub use failure::{cause_of_failure, permanent_failure};
 pub use goals::{ended, of_run, paused};
+pub use release::of_release;
 pub use routes::are_proxies_starting;
 pub use service::of_service;
 pub(super) use service::shortfall;
@@ -48,11 +50,14 @@ pub struct Judged {
     pub warnings: BTreeSet<Warning>,
 }
 
-/// Whether these services run.
+/// Whether the tasks of these services run. `since` is as in [`Change`].
+pub fn of_services(view: &View, services: &[&Service], since: Option<u64>, now: WallTime) -> Progress {
+    combine(services, services.iter().map(|service| of_service(view, service, since, now)).collect())
+}
+
+/// Whether these services run, and the change has reached their routes and files.
 pub fn running(view: &View, services: &[&Service], change: Change, now: WallTime) -> Judged {
-    let all: Vec<ServiceProgress> =
-        services.iter().map(|service| of_service(view, service, change.since, now)).collect();
-    let mut judged = Judged { progress: combine(services, all), warnings: BTreeSet::new() };
+    let mut judged = Judged { progress: of_services(view, services, change.since, now), warnings: BTreeSet::new() };
     for service in services {
         judged.warnings.extend(warnings(view, service, change));
     }
@@ -95,22 +100,33 @@ fn combine(services: &[&Service], all: Vec<ServiceProgress>) -> Progress {
         all.iter().map(|service| service.state.verdict()).min().unwrap_or(Verdict::Done)
     };
 
-    // A service that waits for another is as late as that one.
-    let is_dependent =
-        |service: &ServiceProgress| service.reason.as_ref().is_some_and(|it| it.cause == Cause::Dependency);
-    let mut open: Vec<&ServiceProgress> = with_verdict(Verdict::Pending).chain(with_verdict(Verdict::Live)).collect();
-    if !open.iter().all(|service| is_dependent(service)) {
-        open.retain(|service| !is_dependent(service));
-    }
-    let slowest = open.iter().min_by_key(|service| service.advance.is_trying);
+    let open = open(&all);
+    let slowest = slowest(&all);
     let advance = Advance {
         mark: Advance::mark_of(all.iter().map(|service| service.advance.mark)),
         allowance_ms: open.iter().map(|service| service.advance.allowance_ms).max().unwrap_or(0),
         is_busy: open.iter().any(|service| service.advance.is_busy),
         is_trying: slowest.is_some_and(|service| service.advance.is_trying),
     };
-    let waiting = slowest.filter(|_| verdict == Verdict::Pending).map(|service| finding(service));
-    Progress { verdict, failures, waiting, advance, services: all }
+    let waiting = slowest.filter(|_| verdict == Verdict::Pending).map(finding);
+    Progress { verdict, failures, waiting, advance, services: all, release: None }
+}
+
+/// The services that are waited for. One that waits for another is as late as that one, and is left out.
+fn open(all: &[ServiceProgress]) -> Vec<&ServiceProgress> {
+    let is_dependent =
+        |service: &ServiceProgress| service.reason.as_ref().is_some_and(|it| it.cause == Cause::Dependency);
+    let is_open = |service: &&ServiceProgress| matches!(service.state.verdict(), Verdict::Pending | Verdict::Live);
+    let mut open: Vec<&ServiceProgress> = all.iter().filter(is_open).collect();
+    if !open.iter().all(|service| is_dependent(service)) {
+        open.retain(|service| !is_dependent(service));
+    }
+    open
+}
+
+/// The service that a timeout would blame.
+pub fn slowest(all: &[ServiceProgress]) -> Option<&ServiceProgress> {
+    open(all).into_iter().min_by_key(|service| (service.advance.is_trying, service.state == State::Working))
 }
 
 fn warnings(view: &View, service: &Service, change: Change) -> BTreeSet<Warning> {

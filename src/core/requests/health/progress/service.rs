@@ -14,8 +14,8 @@ use std::time::Duration;
 
 /// Slots that are described one by one.
 const SLOTS_MAX: usize = 10;
-/// A task that crashed after running for longer than this does not prolong the watch of its successor.
-const CRASH_MEMORY: Duration = Duration::from_secs(60);
+/// A task that crashes after running for longer than this is not held against its version.
+pub(super) const CRASH_MEMORY: Duration = Duration::from_secs(60);
 
 /// Judges the present version of the service. `since` is as in [`super::Change`].
 pub fn of_service(view: &View, service: &Service, since: Option<u64>, now: WallTime) -> ServiceProgress {
@@ -41,7 +41,7 @@ pub fn of_service(view: &View, service: &Service, since: Option<u64>, now: WallT
         done: slots.done.len() as u64,
         wanted: slots.wanted,
         slots: describe(view, service, &slots, now),
-        update: update_note(view, service, since),
+        update: update_note(view, service, &slots, since),
         watch_seconds: watch.filter(|_| state == State::Watching).map(|left| left.as_millis().div_ceil(1000) as u64),
         suspect: suspect(view, service, since).filter(|_| state.verdict() < super::Verdict::Live),
         route_fault: routes::fault(view, service, now),
@@ -78,10 +78,10 @@ fn judge(
         return (if rollback.is_some() { State::Working } else { State::Watching }, None);
     }
     if let Some(status) = rollback {
-        let tasks = view.tasks_of_service(service.id).filter(|task| task.spec_version == service.previous_spec_version);
-        let last = tasks.filter(|task| has_failed(task)).max_by_key(|task| task.ended_index);
-        let reason = failure::of_update(status, last).reworded(|text| format!("service rolled back: {text}"));
-        return (State::RolledBack, Some(reason));
+        return (
+            State::RolledBack,
+            Some(failure::of_rollback(view, service, status).reworded(|text| format!("service rolled back: {text}"))),
+        );
     }
     let state = match slots.done.iter().all(|task| task.status.state.is_terminal()) {
         true if slots.wanted == 0 && !service.spec.mode.is_job() => State::Idle,
@@ -125,7 +125,8 @@ fn failed(view: &View, service: &Service, slots: &Slots, since: Option<u64>) -> 
         let verdict = if runs_on { "is not ready" } else { "cannot run" };
         return Some(reason.reworded(|text| format!("the service {verdict}: {text}")));
     }
-    failure::of_job(slots).filter(|_| service.spec.mode.is_job())
+    let crash = || Some(failure::crash(view, service, slots, since?)?.failure());
+    failure::of_job(slots).filter(|_| service.spec.mode.is_job()).or_else(crash)
 }
 
 pub(super) fn canaries_wait(service: &Service) -> bool {
@@ -235,11 +236,11 @@ fn describe(view: &View, service: &Service, slots: &Slots, now: WallTime) -> Vec
     open.into_iter().take(SLOTS_MAX).map(of_slot).collect()
 }
 
-fn update_note(view: &View, service: &Service, since: Option<u64>) -> Option<String> {
+fn update_note(view: &View, service: &Service, slots: &Slots, since: Option<u64>) -> Option<String> {
     if let Some(status) = failure::automatic_rollback(service, since) {
         return Some(format!("service rollback: {}", failure::of_update(status, None)));
     }
-    service.update_status.as_ref().filter(|status| status.state == UpdateState::Updating)?;
+    service.update_status.as_ref().filter(|status| status.state == UpdateState::Updating && !slots.is_complete())?;
     service_reason(view, service)
 }
 

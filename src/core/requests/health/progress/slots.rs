@@ -54,7 +54,9 @@ impl Slots {
         let mut all: BTreeSet<Replica> = BTreeSet::new();
         let mut newest: BTreeMap<Replica, Arc<Task>> = BTreeMap::new();
         let mut has_surplus = false;
-        for task in view.tasks_of_service(service.id).filter(|task| task.is_wanted() && counts(task)) {
+        // A job's task that has completed is not wanted any more, and has done its slot.
+        let holds_slot = |task: &Task| task.is_wanted() || task.desired == TaskState::Complete;
+        for task in view.tasks_of_service(service.id).filter(|task| holds_slot(task) && counts(task)) {
             if !is_present(task) {
                 has_surplus |= service.job.is_none();
                 all.extend(service.job.is_none().then(|| task.replica()));

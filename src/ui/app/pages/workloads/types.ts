@@ -55,6 +55,11 @@ export interface StackRevision {
   /** The state that a deploy found after other commands had changed the stack. */
   Found?: boolean;
   Restores?: number;
+  /** Absent if it was deployed before all nodes were upgraded. */
+  Outcome?: "in-progress" | "good" | "failed" | "superseded";
+  /** It is the cluster's own rollback. */
+  IsAutomatic?: boolean;
+  Failure?: { Service: string; Text: string };
   Services: ServiceSpec[];
   Networks: { ID?: string; Name: string; External?: boolean; Swarm?: object }[];
   Secrets: { Name: string; ContentVersion: number }[];

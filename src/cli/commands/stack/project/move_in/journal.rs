@@ -214,7 +214,9 @@ mod tests {
             "NodeID": "n", "Node": "host1", "State": "current", "Generation": generation, "Size": 1, "Users": [],
             "UnusedImport": unused_import,
         });
-        serde_json::from_value(json!({ "Volumes": [{ "Name": "data", "Copies": [copy] }] })).unwrap()
+        let copies = vec![serde_json::from_value(copy).unwrap()];
+        let volume = super::super::super::copies::Volume { name: "data".into(), copies };
+        Inventory { volumes: vec![volume], free_bytes: Default::default() }
     }
 
     #[test]

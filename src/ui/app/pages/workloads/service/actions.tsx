@@ -28,7 +28,7 @@ function rollBack({ ID, Name, Revision }: Service, to: number | undefined, dryRu
     const { Version, Spec } = await api.get<ServiceDetails>(path`/services/${ID}`);
     const [current] = await api.get<ServiceRevision[]>(path`/services/${ID}/history`);
     if (current?.Revision !== Revision) throw new Error(`${Name} has changed since this dialog opened: open it again`);
-    const query = { version: Version.Index, rollback: "previous", to, dryRun };
+    const query = { version: Version.Index, rollback: "previous", to: to ?? "good", dryRun };
     return api.post<DryRun>(path`/services/${ID}/update`, { query, body: Spec });
   });
 }

@@ -28,19 +28,17 @@ export function RollBackStack({ stack, to }: { stack: Stack; to?: number }) {
 
 function RollBackDialog({ stack: { Name, Version }, initial }: { stack: Stack; initial: number | undefined }) {
   const history = useResource<{ Revisions: StackRevision[] }>(path`/stacks/${Name}`);
-  const [chosen, setChosen] = useState(initial);
-  const [latest, previous] = history.data?.Revisions ?? [];
-  const to = chosen ?? (previous ?? latest)?.Revision;
+  // Without a choice, the manager picks the last good revision.
+  const [to, setChosen] = useState(initial);
   // With the version, the server refuses if someone has deployed since the dialog opened.
   const rollBack = (dryRun: boolean) =>
     api.post<DryRun>(path`/stacks/${Name}/rollback`, { query: { to, dryRun }, body: { Author: author(), Version } });
   return (
     <ActionDialog
       title={`Roll back ${Name}`}
-      command={["swarm", "stack", "rollback", "--to", String(to ?? "REVISION"), Name]}
+      command={["swarm", "stack", "rollback", ...(to === undefined ? [] : ["--to", String(to)]), Name]}
       confirm="Roll back"
       destructive
-      disabled={to === undefined}
       wide
       run={() => rollBack(false)}
       done={`Rolling back ${Name}`}
@@ -50,17 +48,18 @@ function RollBackDialog({ stack: { Name, Version }, initial }: { stack: Stack; i
         {({ Revisions }) => (
           <label class="field">
             <span>Revision</span>
-            <select value={to} onChange={(event) => setChosen(Number(event.currentTarget.value))}>
-              {Revisions.map(({ Revision, WrittenAt }, index) => (
+            <select value={to ?? ""} onChange={(event) => setChosen(Number(event.currentTarget.value) || undefined)}>
+              <option value="">The last good one</option>
+              {Revisions.map(({ Revision, WrittenAt, Outcome }, index) => (
                 <option value={Revision}>
-                  {`${Revision}, of ${dateTime(WrittenAt)}${index === 0 ? " (undoes the changes since the last deploy)" : ""}`}
+                  {`${Revision}, of ${dateTime(WrittenAt)}${Outcome === "failed" ? ", failed" : ""}${index === 0 ? " (undoes the changes since the last deploy)" : ""}`}
                 </option>
               ))}
             </select>
           </label>
         )}
       </Loaded>
-      {to !== undefined && <Preview input={to} dryRun={() => rollBack(true)} />}
+      <Preview input={to ?? 0} dryRun={() => rollBack(true)} />
     </ActionDialog>
   );
 }

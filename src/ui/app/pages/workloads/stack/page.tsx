@@ -115,9 +115,18 @@ function StackOverview({ stack, own }: { stack: Stack; own: Service[] }) {
   );
 }
 
-function revisionNote({ Author, Found, Restores }: StackRevision): string {
+const OUTCOMES = {
+  "in-progress": " It is being released.",
+  good: "",
+  failed: " It has failed.",
+  superseded: " Another change came before it was verified.",
+};
+
+function revisionNote({ Author, Found, Restores, IsAutomatic, Outcome, Failure }: StackRevision): string {
   if (Found) return "Changes that were made outside a deploy, as the next deploy found them.";
-  return `${Restores ? `Rolled back to revision ${Restores}` : "Deployed"}${Author ? ` by ${Author}` : ""}.`;
+  const author = IsAutomatic ? "the cluster" : Author;
+  const deed = `${Restores ? `Rolled back to revision ${Restores}` : "Deployed"}${author ? ` by ${author}` : ""}.`;
+  return deed + OUTCOMES[Outcome ?? "good"] + (Failure ? ` ${Failure.Service}: ${Failure.Text}` : "");
 }
 
 function Revisions({ stack }: { stack: Stack }) {

@@ -1,0 +1,125 @@
+//! The responses of the routes under `/cluster-volumes`.
+
+use crate::backups::{Snapshot, Transfer};
+use crate::warnings::Warnings;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use swarm_model::model::CopyState;
+
+/// The response to `GET /cluster-volumes`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct ClusterVolumes {
+    pub volumes: Vec<ClusterVolume>,
+    /// The tasks that stay with a host directory, each with the ID of that node.
+    pub host_directory_tasks: BTreeMap<String, String>,
+    /// By node ID, with `copies=1`. A node that did not respond is absent.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub free_bytes: BTreeMap<String, u64>,
+    #[serde(flatten)]
+    pub warnings: Warnings,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct ClusterVolume {
+    pub name: String,
+    /// The node that holds it. Empty if it has no record.
+    #[serde(rename = "NodeID", skip_serializing_if = "String::is_empty")]
+    pub node_id: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub node: String,
+    /// The IDs of the tasks that it keeps on that node.
+    pub tasks: Vec<String>,
+    #[serde(rename = "Move")]
+    pub moving: Option<Move>,
+    /// Why its last move has failed.
+    pub error: String,
+    pub standby_node: Option<String>,
+    /// The record has outlived its data.
+    pub removed: bool,
+    pub generation: Option<u64>,
+    /// With `copies=1`, the current one first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub copies: Vec<NodeCopy>,
+}
+
+/// A move, a restore or a promotion that is under way.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct Move {
+    #[serde(rename = "NodeID")]
+    pub node_id: String,
+    pub node: String,
+    pub phase: Phase,
+    /// The snapshot that is being restored.
+    pub snapshot: Option<String>,
+    pub is_promotion: bool,
+    /// Of a restore, if one volume was asked for.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub progress: Option<Transfer>,
+    /// What the target has received, or -1 if it is unreachable, if one volume was asked for.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub copied_bytes: Option<i64>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Phase {
+    #[default]
+    Copy,
+    Cutover,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct NodeCopy {
+    #[serde(rename = "NodeID")]
+    pub node_id: String,
+    pub node: String,
+    pub state: CopyState,
+    /// It rises when a task starts on the copy.
+    pub generation: Option<u64>,
+    /// Negative if unknown.
+    pub size: i64,
+    pub users: Vec<String>,
+    /// The ID of the import that filled it, until a container is given the volume.
+    pub unused_import: Option<String>,
+}
+
+/// The response to `POST /cluster-volumes/{name}/move`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct StartedMove {
+    #[serde(rename = "NodeID")]
+    pub node_id: String,
+    pub node: String,
+    pub volumes: Vec<MovedVolume>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct MovedVolume {
+    pub name: String,
+    pub size: u64,
+}
+
+/// An entry of the response to `POST /cluster-volumes/restore`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct StartedRestore {
+    pub name: String,
+    /// The restore that also runs migrations again, if one is needed.
+    pub restore: Option<u64>,
+    #[serde(rename = "NodeID")]
+    pub node_id: String,
+    pub node: String,
+    pub snapshot: Snapshot,
+    /// The new name of the copy that is replaced.
+    pub kept_as: Option<String>,
+    /// The node that keeps the previous copy.
+    pub kept_on: Option<String>,
+    /// The first entry has those of the whole request.
+    #[serde(flatten)]
+    pub warnings: Warnings,
+}

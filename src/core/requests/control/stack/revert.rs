@@ -1,0 +1,151 @@
+//! The cluster's own rollback of a release that has failed.
+//!
+//! Nobody is there to confirm anything, so it does less than a user's rollback. It changes only services, keeps their
+//! guards, and leaves the newest contents of secrets and configs in place: the services hold the earlier ones.
+
+use super::outcome::Purpose;
+use super::restore::Renamed;
+use super::{Deed, Deployed, Deployment, Refused, history};
+use crate::control::RollbackGuards;
+use crate::database::is_database;
+use crate::dependency::{has_started, release};
+use crate::model::{ReleaseFailure, Service, ServiceSpec, StackRevision, Task, TaskState, TaskStatus};
+use crate::plan::is_current;
+use crate::store::{ObjectRef, View};
+use crate::{ServiceId, StackId};
+use std::sync::Arc;
+
+/// Services that one sentence names, and sentences about single services.
+const NAMED_MAX: usize = 10;
+
+impl Deployment {
+    /// Returns what the revision `failed` has changed to the revision `good`, and records the failure. `None` if it has
+    /// changed nothing that can go back.
+    pub fn revert(
+        mut self,
+        failed: &StackRevision,
+        good: &StackRevision,
+        mut failure: ReleaseFailure,
+        id: &mut dyn FnMut() -> u128,
+    ) -> Result<Option<Deployed>, Refused> {
+        let view = self.view();
+        let is_changed = |name: &str| match (failed.service(name), good.service(name)) {
+            (Some(new), Some(old)) => !new.is_same_but_restarted(old),
+            (new, old) => new.is_some() != old.is_some(),
+        };
+        let mut notes = Vec::new();
+        let mut staying = Vec::new();
+        for service in history::services(&view, &self.name).iter().filter(|service| is_changed(&service.spec.name)) {
+            let name = &service.spec.name;
+            let earlier = good.service(name);
+            if let Some(why) = reason_to_stay(&view, service, earlier, &failure) {
+                notes.push(format!("{name} stays on revision {}, because {why}.", failed.number));
+                staying.push(name.clone());
+                continue;
+            }
+            if service.spec.runs_with_release() && has_run(&view, service) {
+                notes.push(format!(
+                    "{name} had completed, and its changes to the data stay. To restore the data from a backup, run \
+                     \"swarm stack restore --at {} {}\".",
+                    failed.written.rfc3339(),
+                    self.name
+                ));
+            }
+            notes.extend(kept_passwords(&service.spec, failed, good));
+            if earlier.is_none() {
+                self.remove(&view, service)?;
+            }
+        }
+        let returning = good.services.iter().filter(|spec| is_changed(&spec.name) && !staying.contains(&spec.name));
+        let specs: Vec<Arc<ServiceSpec>> = returning.map(|spec| Renamed::default().apply(&view, spec)).collect();
+        let returned: Vec<String> = specs.iter().map(|spec| short_name(spec).to_owned()).collect();
+        self.services_again(specs, good, RollbackGuards::Keep, &mut || ServiceId(id()))?;
+
+        let is_removed =
+            |done: &&super::Done| done.deed == Deed::Remove && matches!(done.object, ObjectRef::Service(_));
+        let removed = self.done.iter().filter(is_removed).filter_map(|done| failed.service(&done.name));
+        let removed: Vec<String> = removed.map(|spec| short_name(spec).to_owned()).collect();
+        if returned.is_empty() && removed.is_empty() {
+            return Ok(None);
+        }
+        if !returned.is_empty() {
+            let verb = if returned.len() == 1 { "runs" } else { "run" };
+            failure.consequences.push(format!("{} {verb} revision {} again.", list(&returned), good.number));
+        }
+        if !removed.is_empty() {
+            let verb = if removed.len() == 1 { "is" } else { "are" };
+            failure.consequences.push(format!(
+                "{} {verb} not in revision {}, and {verb} removed.",
+                list(&removed),
+                good.number
+            ));
+        }
+        notes.extend(self.protection.notices.iter().map(|notice| format!("{notice}.")));
+        notes.dedup();
+        failure.consequences.extend(notes.into_iter().take(NAMED_MAX));
+        failure.consequences.iter_mut().for_each(TaskStatus::cut);
+        self.commit.clone_from(&good.commit);
+        self.purpose = Purpose::Revert(failure);
+        self.end("", Some(good.number), StackId(id())).map(Some)
+    }
+}
+
+/// Why a service that the failed release has changed does not go back to its `earlier` spec.
+fn reason_to_stay(
+    view: &View,
+    service: &Service,
+    earlier: Option<&Arc<ServiceSpec>>,
+    failure: &ReleaseFailure,
+) -> Option<&'static str> {
+    let is_back = service.update_status.as_ref().is_some_and(|status| status.is_automatic)
+        && earlier.is_some_and(|earlier| earlier.task.container.image == service.spec.task.container.image);
+    if !service.spec.rolls_back_with_release() && !is_back {
+        return Some("its failure_action says so");
+    }
+    let mut tasks =
+        view.tasks_of_service(service.id).filter(|task| task.is_wanted() && is_current(view, service, task));
+    let is_running = |task: &Task| has_started(task) && !task.status.state.is_terminal();
+    if service.spec.runs_with_release() {
+        // Stopping a migration halfway may leave the data in neither state.
+        return tasks.any(|task| is_running(task)).then_some("it is still running");
+    }
+    // A newer server converts its files at its start, and the older one may refuse or damage them.
+    let container = &service.spec.task.container;
+    let is_upgraded =
+        is_database(container) && earlier.is_some_and(|earlier| earlier.task.container.image != container.image);
+    let has_opened_data = failure.service != service.spec.name && tasks.any(|task| is_running(task));
+    (is_upgraded && has_opened_data).then_some("its new image may have converted the database")
+}
+
+/// Whether the present version of a one-shot has really run to its end.
+fn has_run(view: &View, service: &Service) -> bool {
+    let has_exited =
+        |task: &Arc<Task>| task.status.state == TaskState::Complete && task.spec_version == service.spec_version;
+    release::has_completed(view, service)
+        && service.one_shot.skipped != Some(service.spec_version)
+        && view.tasks_of_service(service.id).any(has_exited)
+}
+
+/// A route always has the newest content of its password file.
+fn kept_passwords(spec: &ServiceSpec, failed: &StackRevision, good: &StackRevision) -> Vec<String> {
+    let secrets = spec.endpoint.routes.iter().filter_map(|route| route.options.basic_auth.as_ref());
+    let is_new = |name: &String| failed.contents.iter().any(|it| it.name == *name && !good.contents.contains(it));
+    let changed = secrets.filter(|secret| is_new(&secret.name));
+    changed.map(|secret| format!("The passwords in secret {} are not rolled back.", secret.name)).collect()
+}
+
+/// Its key in the compose file.
+fn short_name(spec: &ServiceSpec) -> &str {
+    spec.compose.as_ref().map(|compose| &compose.name).filter(|name| !name.is_empty()).unwrap_or(&spec.name)
+}
+
+/// `web, worker and nightly`.
+fn list(names: &[String]) -> String {
+    match names {
+        [others @ .., last] if (1..NAMED_MAX).contains(&others.len()) => format!("{} and {last}", others.join(", ")),
+        _ if names.len() > NAMED_MAX => {
+            format!("{} and {} more", names[..NAMED_MAX].join(", "), names.len() - NAMED_MAX)
+        }
+        _ => names.join(", "),
+    }
+}
