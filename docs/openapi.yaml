@@ -2423,7 +2423,9 @@ definitions:
       ExpiresAt: {type: string, format: date-time}
       Name: {type: string}
       Revisions: {type: array, items: {$ref: "#/definitions/StackRevision"}, description: Newest first}
-  Outcome: {type: string, enum: [in-progress, good, failed, superseded]}
+  Outcome:
+    type: string
+    enum: [in-progress, good, failed, superseded]
   StackRevision:
     type: object
     properties:

@@ -76,6 +76,7 @@ fn state() -> FabricState {
         policy: None,
         stack: String::new(),
         routing: Default::default(),
+        earlier_targets: Vec::new(),
         named: Vec::new(),
         acts_for: None,
     };

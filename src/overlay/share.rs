@@ -10,7 +10,7 @@ use ipnet::IpNet;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use swarm_model::fabric::{Catalog, Doubt};
-use swarm_model::model::{Balance, EndpointMode, Family, PolicyRule, Subnet, rules_for};
+use swarm_model::model::{Balance, EndpointMode, Family, PolicyRule, Protocol, Subnet, rules_for};
 use swarm_model::{NodeId, ServiceId};
 
 /// What a client asks for that stands for tasks.
@@ -38,7 +38,15 @@ pub(crate) struct Backends {
     pub keeping: BTreeSet<IpAddr>,
     /// `None` keeps the port.
     pub port: Option<u16>,
+    /// The tasks of an earlier version that listen on another port.
+    pub earlier_ports: BTreeMap<IpAddr, u16>,
     pub pick: Pick,
+}
+
+impl Backends {
+    pub fn port_of(&self, task: IpAddr) -> Option<u16> {
+        self.earlier_ports.get(&task).copied().or(self.port)
+    }
 }
 
 /// An endpoint on a network with policies.
@@ -74,7 +82,7 @@ impl Share {
     pub fn of_node(plan: &NetworkPlan) -> Self {
         let fronts = plan.host_ports.iter().map(|(at, to)| {
             let (receiving, keeping) = (vec![to.ip()], [to.ip()].into());
-            (Front::Port(*at), Backends { receiving, keeping, port: Some(to.port()), pick: Pick::InTurn })
+            (Front::Port(*at), Backends { receiving, keeping, port: Some(to.port()), ..Backends::default() })
         });
         Self {
             fronts: fronts.collect(),
@@ -100,6 +108,7 @@ impl Share {
         let (mut share, mut receiving, mut keeping) = (Self::default(), BTreeMap::new(), BTreeSet::new());
         let is_proxied = plan.net.ingress && service.is_some_and(|service| !service.routing.is_empty());
         let mut passing: BTreeMap<&str, BTreeSet<IpAddr>> = BTreeMap::new();
+        let mut versions: Vec<(IpAddr, u64)> = Vec::new();
         let mut members = catalog.members(id);
         // Of a task with an address of its own two may be known for a moment, where a lost node comes back: the last counts.
         members.sort_by_key(|member| member.endpoint.receives);
@@ -114,6 +123,7 @@ impl Share {
                     Some(slot) => share.routes.insert(addr, slot),
                     None => share.routes.remove(&addr),
                 };
+                versions.push((addr, member.endpoint.spec_version));
                 share.proxied.extend(is_proxied.then_some(addr));
                 receiving.extend(member.receives().then_some((addr, member.distance)));
                 keeping.extend((member.avoided != Some(Doubt::Lost)).then_some(addr));
@@ -135,7 +145,12 @@ impl Share {
             let fits = |addr: &IpAddr| Family::of(*addr) == front.family();
             let receiving: Vec<IpAddr> = nearest(&receiving, fits);
             let pick = Pick::new(service.balance, &receiving, loads);
-            share.fronts.insert(front, Backends { receiving, keeping: keeping.clone(), port, pick });
+            let is_tcp = matches!(front, Front::Port((_, Protocol::Tcp, _)));
+            let moved = service.earlier_targets.iter().find(|target| is_tcp && Some(target.present) == port);
+            let earlier =
+                |&(addr, version): &(IpAddr, u64)| Some((addr, moved.filter(|it| it.version == version)?.earlier));
+            let earlier_ports = versions.iter().filter_map(earlier).collect();
+            share.fronts.insert(front, Backends { receiving, keeping: keeping.clone(), port, earlier_ports, pick });
         }
         // A task that fails the probe also loses its open connections, so that clients find the one that passes.
         for named in service.named.iter().filter(|_| has_vips) {
@@ -144,7 +159,7 @@ impl Share {
                 let fits = |addr: &IpAddr| Family::of(*addr) == Family::of(vip);
                 let receiving: Vec<IpAddr> = nearest(&receiving, |addr| fits(addr) && passing.contains(addr));
                 let (keeping, pick) = (&keeping & &passing, Pick::new(service.balance, &receiving, loads));
-                share.fronts.insert(Front::Vip(vip), Backends { receiving, keeping, port: None, pick });
+                share.fronts.insert(Front::Vip(vip), Backends { receiving, keeping, pick, ..Backends::default() });
             }
         }
         share

@@ -46,7 +46,9 @@ impl Stale {
         for front in old.fronts.keys().chain(new.fronts.keys()) {
             let (old, new) = (old.fronts.get(front), new.fronts.get(front));
             let only_gains = old.zip(new).is_some_and(|(old, new)| {
-                !old.receiving.is_empty() && old.port == new.port && old.keeping.is_subset(&new.keeping)
+                !old.receiving.is_empty()
+                    && (old.port, &old.earlier_ports) == (new.port, &new.earlier_ports)
+                    && old.keeping.is_subset(&new.keeping)
             });
             self.is_checked &= only_gains;
             if !only_gains || self.fronts.contains_key(front) {
@@ -63,7 +65,8 @@ impl Stale {
         };
         let misleads = |now: &Option<Backends>| match now {
             Some(now) => {
-                !now.keeping.contains(&c.answers.ip()) || now.port.is_some_and(|port| port != c.answers.port())
+                !now.keeping.contains(&c.answers.ip())
+                    || now.port_of(c.answers.ip()).is_some_and(|port| port != c.answers.port())
             }
             None => c.answers.ip() != asked,
         };

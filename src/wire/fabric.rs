@@ -3,11 +3,12 @@
 use crate::convert::{Wire, WireError, message, or_default, unless_default};
 use crate::pb::dispatch as pb;
 use std::collections::BTreeMap;
-use swarm_model::fabric::{FabricDelta, FabricEndpoint, FabricNetwork, FabricPeer, FabricService};
+use swarm_model::fabric::{EarlierTarget, FabricDelta, FabricEndpoint, FabricNetwork, FabricPeer, FabricService};
 use swarm_model::location::Location;
 use swarm_model::{NetworkId, NodeId, ServiceId, TaskId};
 
 message!(Location => pb::Location { is_outbound_only, local, public, zone });
+message!(EarlierTarget => pb::EarlierTarget { version, present, earlier });
 
 impl Wire for FabricDelta {
     type Pb = pb::Fabric;
@@ -132,6 +133,7 @@ fn service_to_wire((id, service): (&ServiceId, &FabricService)) -> pb::FabricSer
         stack: service.stack.clone(),
         acts_for: service.acts_for.clone(),
         routing: unless_default(&service.routing),
+        earlier_targets: service.earlier_targets.to_wire(),
     }
 }
 
@@ -148,6 +150,7 @@ fn service_from_wire(pb: pb::FabricService) -> Result<(ServiceId, FabricService)
         stack: pb.stack,
         acts_for: pb.acts_for,
         routing: or_default(pb.routing)?,
+        earlier_targets: Wire::from_wire(pb.earlier_targets)?,
     };
     Ok((Wire::from_wire(pb.id)?, service))
 }

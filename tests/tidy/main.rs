@@ -266,7 +266,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
     ),
     ("calendar", &[]),
     ("canary", &["controller", "store", "units"]),
-    ("certificate", &["controller", "spec", "store"]),
+    ("certificate", &["controller", "feature", "spec", "store"]),
     ("connections", &[]),
     ("consensus", &[]),
     ("constraint", &[]),
@@ -284,6 +284,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
             "group",
             "guard",
             "hazard",
+            "health",
             "image",
             "image_policy",
             "location",
@@ -305,7 +306,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
     ("copies", &["backup", "feature", "location", "spec", "store", "volume"]),
     ("database", &["spec", "store"]),
     ("database_files", &[]),
-    ("dependency", &["plan", "store"]),
+    ("dependency", &["database", "plan", "store"]),
     ("dispatch", &["fabric", "feature", "lease", "store"]),
     ("distribution", &["access", "dispatch", "feature", "image", "store"]),
     ("dns", &["fabric"]),
@@ -439,6 +440,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
     ("pod", &["feature", "store"]),
     ("progress", &[]),
     ("readiness", &["fabric", "maintenance", "store"]),
+    ("releases", &["control", "controller", "health", "progress", "store", "units"]),
     (
         "rehearsal",
         &[

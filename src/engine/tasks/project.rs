@@ -14,6 +14,9 @@ use swarm_core::model::{
     ProjectMount, Task, clean_path,
 };
 
+/// How long a container may be frozen while the files of its volume are replaced.
+const FREEZE_MAX: std::time::Duration = std::time::Duration::from_secs(2);
+
 /// A volume of a container, and the container's version of the files in it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct SyncedVolume {
@@ -113,8 +116,14 @@ impl LocalEngine {
     /// Brings the container's volumes to its version of the files.
     pub(super) async fn sync_files_for_start(&self, id: &str, notes: &Notes) -> Result<(), EngineError> {
         for SyncedVolume { name, source } in &notes.synced {
+            let running = self.running_readers(name).await;
+            // So that they never read the new files before their own are pinned. One that is frozen already refuses.
+            let mut frozen = Vec::new();
+            for other in running.iter().filter(|other| other.needs_pins(source)) {
+                frozen.extend(self.containers.freeze_for(&other.id, FREEZE_MAX).await);
+            }
             self.volumes.sync_files(name, source.clone(), id, Occasion::Start).await.map_err(|error| line(&error))?;
-            self.pin_other_versions(name, source, self.running_readers(name).await).await;
+            self.pin_other_versions(name, source, running).await;
         }
         Ok(())
     }
@@ -163,9 +172,7 @@ impl LocalEngine {
 
     /// The volume has just got the version `present`, and containers of another one go on seeing their own.
     async fn pin_other_versions(&self, name: &str, present: &Source, running: Vec<Running>) {
-        // A file that is mounted by itself is rewritten in place, so nothing would ever uncover it again.
-        let differs = |one: &Running| one.reader.source.directory != present.directory && !one.reader.source.in_place;
-        for Running { id, reader, .. } in running.into_iter().filter(differs) {
+        for Running { id, reader, .. } in running.into_iter().filter(|one| one.needs_pins(present)) {
             // It may have ended meanwhile, and that must not keep the other container from starting.
             if let Err(error) = self.volumes.pin_files(name, reader).await {
                 tracing::warn!(container = id, error = %line(&error), "failed to keep its version of the project's files");
@@ -178,6 +185,13 @@ struct Running {
     id: String,
     started_at_ms: u64,
     reader: Reader,
+}
+
+impl Running {
+    /// A file that is mounted by itself is rewritten in place, so nothing would ever uncover it again.
+    fn needs_pins(&self, present: &Source) -> bool {
+        self.reader.source.directory != present.directory && !self.reader.source.in_place
+    }
 }
 
 /// Makes a volume as usable as the directory in the checkout: an empty one gets that directory's owner and mode, and a

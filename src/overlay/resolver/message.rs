@@ -228,6 +228,7 @@ mod tests {
             policy: None,
             stack: String::new(),
             routing: Default::default(),
+            earlier_targets: Vec::new(),
             named: Vec::new(),
             acts_for: None,
         };

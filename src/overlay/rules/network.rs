@@ -230,7 +230,7 @@ pub(crate) fn elements(net: &Net, uplink: Option<End>, share: &Share, table: &Ta
         let list = if backends.receiving.is_empty() { vec![gateway] } else { backends.pick.list(&backends.receiving) };
         all.put(family, fronts, &key, Value::Chain(draw(&backends.pick, list.len() as u32, &join(&key, " . "))));
         for (number, task) in (FIRST..).zip(list) {
-            let to = std::iter::once(Field::Addr(task)).chain(backends.port.map(Field::Port)).collect();
+            let to = std::iter::once(Field::Addr(task)).chain(backends.port_of(task).map(Field::Port)).collect();
             all.put(family, tasks, &[&key[..], &[Field::Mark(number)]].concat(), Value::Data(to));
         }
     }

@@ -542,6 +542,17 @@ pub struct FabricService {
     /// Feature level 3.
     #[prost(string, optional, tag = "141")]
     pub acts_for: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(message, repeated, tag = "150")]
+    pub earlier_targets: ::prost::alloc::vec::Vec<EarlierTarget>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EarlierTarget {
+    #[prost(uint64, tag = "1")]
+    pub version: u64,
+    #[prost(uint32, tag = "2")]
+    pub present: u32,
+    #[prost(uint32, tag = "3")]
+    pub earlier: u32,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct FabricEndpoint {

@@ -198,7 +198,9 @@ fn hint(found: &Finding, service: Option<&ServiceProgress>, waiting: Waiting, is
             "\"swarm route logs --errors\" and \"swarm service logs\" show the canaries' requests".to_owned()
         }
         Cause::Timeout => {
-            format!("see \"swarm service logs {name}\"; if it needs longer to start, deploy with a higher --timeout")
+            format!(
+                "see \"swarm service logs {name}\"; check that it listens on the port in your file, or deploy with a higher --timeout"
+            )
         }
         Cause::JobFailed if !is_undone => {
             "\"swarm service logs\" shows its tasks' output; \"swarm service update --force\" runs it again".to_owned()

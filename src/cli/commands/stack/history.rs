@@ -146,7 +146,7 @@ mod tests {
         let revisions: Vec<Revision> = decode(json!(revisions)).unwrap();
         let table = REVISIONS.render(&rows(&revisions, true, now), &Output::default()).unwrap_or_default();
         let expected = "\
-REVISION WRITTEN BY COMMIT CHANGES
+REVISION OUTCOME WRITTEN BY COMMIT CHANGES
 3 * 2 minutes ago ann@ops back to 1; -service api; web: image web:2 -> web:1; config conf: content changed
 2 About an hour ago token ci (bob@ops) 0123456789abcdef0123-dirty +service api; web: image web:1 -> web:2
 1 2 hours ago not deployed as a whole";

@@ -8,7 +8,7 @@ mod verdict;
 use crate::control::{self, Deployment};
 use crate::controller::{Controller, Effects, Input, Now, OpId, WriteOutcome};
 use crate::health::progress::Stall;
-use crate::model::{Outcome, Release, ReleaseFailure, Stack, TaskStatus};
+use crate::model::{Outcome, Release, ReleaseFailure, Stack, StackRevision, TaskStatus};
 use crate::store::{Change, Object, ObjectRef, Precondition, Txn, View};
 use crate::{Mono, StackId, WallTime};
 use rand::{Rng as _, SeedableRng as _};
@@ -153,8 +153,9 @@ impl Watch {
                         deployment.time_out_after(release.timeout.max(swarm_model::progress::TIMEOUT_DEFAULT));
                         deployment.revert(&stack.revisions[0], good, failure.clone(), &mut || rng.random())
                     });
-                match planned.map(|deployed| deployed.and_then(|mut deployed| deployed.txns.pop())) {
-                    Ok(Some(txn)) => return txn,
+                match planned.map(|deployed| deployed.map(|deployed| <[Txn; 1]>::try_from(deployed.txns))) {
+                    Ok(Some(Ok([txn]))) => return txn,
+                    Ok(Some(Err(_))) => Some((number, "the change is too large".to_owned())),
                     Ok(None) => None,
                     Err(refused) => Some((number, refused.to_string())),
                 }
@@ -164,6 +165,8 @@ impl Watch {
             let mut sentence = format!("It stays deployed, because revision {number} cannot be restored: {why}.");
             TaskStatus::cut(&mut sentence);
             failure.consequences.push(sentence);
+        } else if stack.revisions.len() > 1 && !stack.revisions.iter().any(StackRevision::is_good) {
+            failure.consequences.push("It stays deployed, because no earlier revision was good.".to_owned());
         }
         record(stack, Outcome::Failed, Some(failure), now)
     }

@@ -3,6 +3,7 @@
 //! Many programs exit if their database does not accept connections yet, and rely on being restarted. That works under
 //! Compose, so it must not fail a release.
 
+use crate::Cause;
 use crate::database::is_database;
 use crate::model::{DependencyCondition, Health, Service, Task, stack_of};
 use crate::store::View;
@@ -16,7 +17,8 @@ const FIRST_START_TIME: Duration = Duration::from_secs(30);
 /// Whether this ended task of a project's service began before a dependency from the same deploy could serve it. The
 /// project's databases count as dependencies, declared or not. O(services).
 pub fn began_too_early(view: &View, service: &Service, task: &Task) -> bool {
-    let Some(began) = task.up_since.or(task.ended).filter(|_| service.spec.compose.is_some()) else { return false };
+    let has_run = service.spec.compose.is_some() && task.status.cause != Cause::CannotExec;
+    let Some(began) = task.up_since.or(task.ended).filter(|_| has_run) else { return false };
     let is_dependency = |other: &Service| {
         let mut declared = service.spec.depends_on.iter().filter(|it| it.condition != DependencyCondition::Completed);
         let is_own = other.id != service.id && stack_of(&other.spec.labels) == stack_of(&service.spec.labels);

@@ -56,10 +56,12 @@ pub fn rollback_service_to_good(
     now: WallTime,
 ) -> Result<Txn, Refusal> {
     let old = find(view, id, version)?;
-    let is_wanted = |record: &SpecRecord| {
-        !old.failed_versions.contains(&record.spec_version) && !record.spec.is_same_version(&old.spec)
-    };
-    let Some(at) = old.history.iter().position(is_wanted) else {
+    let is_good = |record: &SpecRecord| !old.failed_versions.contains(&record.spec_version);
+    let is_wanted = |record: &SpecRecord| is_good(record) && !record.spec.is_same_version(&old.spec);
+    // If the service has only ever been scaled, that is what the user means. A restart of a broken version never is.
+    let is_scale = |record: &SpecRecord| is_good(record) && record.spec.mode != old.spec.mode;
+    let wanted = old.history.iter().position(is_wanted);
+    let Some(at) = wanted.or_else(|| old.history.iter().position(is_scale)) else {
         // The history may be turned off, or too large to be kept.
         if old.history.is_empty() {
             return rollback_service(view, id, version, guards, now);
@@ -74,7 +76,7 @@ pub fn rollback_service_to_good(
     let mut earlier = (*record.spec).clone();
     // A count that was set apart from the update stays.
     let successor = at.checked_sub(1).map_or(&old.spec, |newer| &old.history[newer].spec);
-    if successor.mode == earlier.mode {
+    if wanted.is_some() && successor.mode == earlier.mode {
         earlier.mode = old.spec.mode.clone();
     }
     let message = "manually requested rollback".to_owned();

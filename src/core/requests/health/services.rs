@@ -310,7 +310,9 @@ pub(super) fn reasons(view: &View, service: &Service, now: WallTime) -> String {
         waiting_reason(view, task, now).or_else(down)
     });
     // In a crash loop the waiting task only says that it waits; the cause is on its predecessor.
-    let failed = tasks().filter(|task| has_failed(task)).max_by_key(|task| task.ended_index);
+    let is_news =
+        |task: &Task| task.spec_version == service.spec_version || task.ended_index > service.spec_written.index;
+    let failed = tasks().filter(|task| has_failed(task) && is_news(task)).max_by_key(|task| task.ended_index);
     let mut distinct: Vec<String> = Vec::new();
     for reason in service_reason(view, service).into_iter().chain(waiting) {
         if distinct.len() == REASONS_MAX {

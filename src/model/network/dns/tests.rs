@@ -40,6 +40,7 @@ fn service(name: &str, mode: EndpointMode, vips: &[(NetworkId, &str)], alias: &s
         policy: None,
         stack: String::new(),
         routing: Default::default(),
+        earlier_targets: Vec::new(),
         named: Vec::new(),
         acts_for: None,
     }

@@ -116,8 +116,24 @@ pub(super) fn visible_service(service: &Service, on: &impl Fn(NetworkId) -> bool
             stack: stack_of(&service.spec.labels).unwrap_or_default().to_owned(),
             acts_for: service.spec.task.one_off.as_ref().map(|one_off| one_off.service.clone()),
             routing: Routing::of(service),
+            earlier_targets: earlier_targets(service),
         }
     })
+}
+
+/// Only a port that is published exactly as before leads to its earlier target, so that nothing new is exposed.
+fn earlier_targets(service: &Service) -> Vec<super::EarlierTarget> {
+    let version = service.previous_spec_version;
+    let is_updated = service.spec.compose.is_some() && version != service.spec_version;
+    let Some(previous) = service.previous_spec.as_ref().filter(|_| is_updated) else { return Vec::new() };
+    let ports = &service.spec.endpoint.ports;
+    let moved = |port: &crate::model::PortConfig| {
+        let earlier = port.earlier_target(&previous.endpoint.ports)?;
+        let mut sharing = ports.iter().filter(|other| other.target_port == port.target_port);
+        let is_plain = sharing.all(|other| other.earlier_target(&previous.endpoint.ports) == Some(earlier));
+        is_plain.then_some(super::EarlierTarget { version, present: port.target_port, earlier })
+    };
+    ports.iter().filter_map(moved).collect()
 }
 
 /// Other nodes reach it on the network of published ports.
@@ -175,7 +191,7 @@ pub(super) fn visible_endpoint(
         hostname: hostname.flatten().unwrap_or_default(),
         stopping: !task.is_wanted(),
         passes: task.endpoints().to_vec(),
-        spec_version: view.service(task.service).filter(|service| is_routed(service)).map_or(0, |_| task.spec_version),
+        spec_version: view.service(task.service).filter(|service| publishes(service)).map_or(0, |_| task.spec_version),
     })
 }
 

@@ -136,6 +136,17 @@ pub struct FabricService {
     pub acts_for: Option<String>,
     #[serde(default, skip_serializing_if = "Routing::is_empty")]
     pub routing: Routing,
+    /// The TCP ports that the last update has moved.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub earlier_targets: Vec<EarlierTarget>,
+}
+
+/// Tasks of `version` listen on `earlier`, where those of the present version listen on `present`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EarlierTarget {
+    pub version: u64,
+    pub present: u16,
+    pub earlier: u16,
 }
 
 /// A task that can be reached.
@@ -157,7 +168,7 @@ pub struct FabricEndpoint {
     /// It was told to stop, so its replacement takes over its hostname and slot name.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stopping: bool,
-    /// The task's, if its service has routes; otherwise 0.
+    /// The task's, if its service has routes or published ports; otherwise 0.
     #[serde(default)]
     pub spec_version: u64,
     /// The named endpoints of its service that lead to it.

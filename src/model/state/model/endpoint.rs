@@ -98,6 +98,15 @@ pub struct PortConfig {
     pub proxy_protocol: bool,
 }
 
+impl PortConfig {
+    /// The target that this TCP port had among `earlier`, if nothing but that has changed.
+    pub fn earlier_target(&self, earlier: &[Self]) -> Option<u16> {
+        let is_same = |old: &&Self| **old == Self { target_port: old.target_port, ..self.clone() };
+        let is_moved = self.protocol == Protocol::Tcp && self.mode == PublishMode::Ingress && !earlier.contains(self);
+        earlier.iter().find(is_same).filter(|_| is_moved && self.published_port != 0).map(|old| old.target_port)
+    }
+}
+
 /// Whether two addresses to listen at have one in common: none or an unspecified one (`0.0.0.0`, `::`) is all of them.
 pub fn addresses_meet(one: Option<IpAddr>, other: Option<IpAddr>) -> bool {
     let all = |ip: Option<IpAddr>| ip.is_none_or(|ip| ip.is_unspecified());

@@ -319,3 +319,49 @@ fn a_crash_while_a_new_dependency_starts_fails_no_release() {
     assert_eq!(shop.wait().0.verdict, Verdict::Done);
     assert_eq!(shop.running(), ["cache:1", "web:2", "worker:2"]);
 }
+
+#[test]
+fn a_rollback_brings_back_the_secret_so_that_a_restart_does_not_get_the_failed_value() {
+    let mut shop = Shop::empty();
+    let key = crate::SecretId(7);
+    shop.world.fate("web:1 key 2", Fate::FailsAfter(SECOND));
+    for (value, verdict) in [("right", Verdict::Done), ("wrong", Verdict::Failed)] {
+        let mut web = server("web:1");
+        web.task.container.secrets.push(secret_reference(key, "key"));
+        let (labels, data) = (web.labels.clone(), crate::Sensitive::new(value.into()));
+        let mut deployment = Deployment::begin(&shop.world.view(), "shop", None, shop.world.now).unwrap();
+        deployment.secret(SecretSpec { name: "key".into(), labels, data, templated: false }, key).unwrap();
+        deployment.services(vec![web], &mut || 8).unwrap();
+        shop.write(&deployment.finish("", StackId(1)).unwrap());
+        assert_eq!(shop.wait().0.verdict, verdict);
+    }
+    shop.pass(10);
+    assert_eq!(shop.outcomes(), [Outcome::Good, Outcome::Failed, Outcome::Good]);
+    assert_eq!(shop.world.view().secret(key).unwrap().spec.data.expose(), b"right");
+    shop.world.update(crate::ServiceId(8), |spec| spec.task.force_update += 1);
+    shop.pass(10);
+    assert_eq!(shop.world.update_state(crate::ServiceId(8)).unwrap().0, UpdateState::Completed);
+}
+
+#[test]
+fn a_port_with_a_new_target_gets_a_new_task_and_leads_to_the_old_one_as_before() {
+    let mut shop = Shop::empty();
+    let publishing = |target_port| {
+        let mut web = server("web:1");
+        Arc::make_mut(web.compose.as_mut().unwrap()).awaits_port = true;
+        web.update = Some(UpdateConfig { order: UpdateOrder::StartFirst, ..UpdateConfig::default() });
+        web.endpoint.ports = vec![PortConfig { target_port, published_port: 8020, ..PortConfig::default() }];
+        vec![web]
+    };
+    shop.release(publishing(80));
+    let web = shop.world.view().service_by_name("web").unwrap().id;
+    let old = shop.world.only(web);
+    shop.deploy(publishing(8000));
+    shop.world.lead();
+    let state = crate::fabric::derive(&shop.world.view(), old.node.unwrap());
+    let moved =
+        crate::fabric::EarlierTarget { version: state.endpoints[&old.id].spec_version, present: 8000, earlier: 80 };
+    assert_eq!(state.services[&web].earlier_targets, [moved]);
+    assert_eq!(shop.wait().0.verdict, Verdict::Done);
+    assert_eq!(shop.world.only(web).awaited_ports, [8000]);
+}

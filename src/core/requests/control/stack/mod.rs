@@ -441,7 +441,11 @@ impl Deployment {
         }
         // The deploy could not succeed without another attempt.
         let must_run = self.awaited.contains(&name) || spec.compose.is_some() && !spec.mode.is_job();
+        // Only a new task can prove that the application listens on another port.
+        let moves_port = spec.compose.as_ref().is_some_and(|compose| compose.awaits_port)
+            && spec.endpoint.ports.iter().any(|port| port.earlier_target(&old.spec.endpoint.ports).is_some());
         if must_run && crate::dependency::release::has_failed(&view, old)
+            || moves_port
             || crate::plan::has_quit(&view, old)
             || self.recreated.contains(&name)
         {

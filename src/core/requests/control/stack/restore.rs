@@ -16,7 +16,7 @@ use std::sync::Arc;
 #[derive(Debug, Default)]
 pub(super) struct Renamed {
     networks: BTreeMap<NetworkId, NetworkId>,
-    contents: BTreeMap<(ContentId, u64), u64>,
+    pub contents: BTreeMap<(ContentId, u64), u64>,
 }
 
 impl Deployment {
@@ -98,10 +98,12 @@ impl Deployment {
             // What is left of a revision that has failed may be the last good one already, and that is the answer then.
             let has_failed = present.is_some_and(|present| present.outcome() == Some(Outcome::Failed));
             let is_other = |revision: &&StackRevision| has_failed || !revision.is_same_version(&self.before);
-            let Some(last) = earlier.iter().filter(|revision| revision.is_good()).find(is_other) else {
+            let good = earlier.iter().filter(|revision| revision.is_good()).find(is_other);
+            // Without a good one, one that nothing is known against will do, even if it differs only in a scale.
+            let usable = || earlier.iter().filter(|revision| revision.outcome() != Some(Outcome::Failed));
+            let Some(last) = good.or_else(|| usable().find(is_other)).or_else(|| usable().next()) else {
                 return Err(Refusal::NotNow(format!(
-                    "stack {name} has no earlier good revision that differs in more than a restart or a scale; choose one \
-                     with --to: {}",
+                    "each earlier revision of stack {name} has failed; choose one with --to: {}",
                     list(earlier)
                 )));
             };
@@ -140,7 +142,7 @@ impl Deployment {
     }
 
     /// The newest content becomes what it was. Its version.
-    fn content_again(&mut self, content: &StackContent) -> Result<u64, Refused> {
+    pub(super) fn content_again(&mut self, content: &StackContent) -> Result<u64, Refused> {
         let view = self.view();
         let (name, labels) = (content.name.clone(), content.labels.clone());
         let version = content.content.version;

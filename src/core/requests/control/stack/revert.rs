@@ -1,7 +1,7 @@
 //! The cluster's own rollback of a release that has failed.
 //!
-//! Nobody is there to confirm anything, so it does less than a user's rollback. It changes only services, keeps their
-//! guards, and leaves the newest contents of secrets and configs in place: the services hold the earlier ones.
+//! Nobody is there to confirm anything, so it does less than a user's rollback. It keeps networks and guards, and
+//! the newest content of each secret or config that something else than the returning services relies on.
 
 use super::outcome::Purpose;
 use super::restore::Renamed;
@@ -9,7 +9,7 @@ use super::{Deed, Deployed, Deployment, Refused, history};
 use crate::control::RollbackGuards;
 use crate::database::is_database;
 use crate::dependency::{has_started, release};
-use crate::model::{ReleaseFailure, Service, ServiceSpec, StackRevision, Task, TaskState, TaskStatus};
+use crate::model::*;
 use crate::plan::is_current;
 use crate::store::{ObjectRef, View};
 use crate::{ServiceId, StackId};
@@ -17,6 +17,8 @@ use std::sync::Arc;
 
 /// Services that one sentence names, and sentences about single services.
 const NAMED_MAX: usize = 10;
+/// The rollback must fit into one transaction. Beyond this, the services only hold the earlier contents.
+const CONTENT_BYTES_MAX: usize = 1 << 20;
 
 impl Deployment {
     /// Returns what the revision `failed` has changed to the revision `good`, and records the failure. `None` if it has
@@ -56,8 +58,10 @@ impl Deployment {
                 self.remove(&view, service)?;
             }
         }
+        let renamed = self.revert_contents(failed, good, &staying)?;
+        let view = self.view();
         let returning = good.services.iter().filter(|spec| is_changed(&spec.name) && !staying.contains(&spec.name));
-        let specs: Vec<Arc<ServiceSpec>> = returning.map(|spec| Renamed::default().apply(&view, spec)).collect();
+        let specs: Vec<Arc<ServiceSpec>> = returning.map(|spec| renamed.apply(&view, spec)).collect();
         let returned: Vec<String> = specs.iter().map(|spec| short_name(spec).to_owned()).collect();
         self.services_again(specs, good, RollbackGuards::Keep, &mut || ServiceId(id()))?;
 
@@ -87,6 +91,44 @@ impl Deployment {
         self.commit.clone_from(&good.commit);
         self.purpose = Purpose::Revert(failure);
         self.end("", Some(good.number), StackId(id())).map(Some)
+    }
+
+    /// Makes the good revision's contents the newest again, or the next restart of a service would get the failed ones.
+    fn revert_contents(
+        &mut self,
+        failed: &StackRevision,
+        good: &StackRevision,
+        staying: &[String],
+    ) -> Result<Renamed, Refused> {
+        let view = self.view();
+        let mut renamed = Renamed::default();
+        let mut room = CONTENT_BYTES_MAX;
+        for content in good.contents.iter().filter(|content| !failed.contents.contains(content)) {
+            let ContentVersion { content: id, version } = content.content;
+            let relies_on_it = |service: &Arc<Service>| {
+                let spec = &service.spec;
+                let stays = failed.service(&spec.name).is_none() || staying.contains(&spec.name);
+                let is_password =
+                    |route: &Route| route.options.basic_auth.as_ref().is_some_and(|it| it.name == content.name);
+                stays && spec.task.container.contents().any(|(used, _)| used == id)
+                    || spec.endpoint.routes.iter().any(is_password)
+            };
+            let bytes = match id {
+                ContentId::Secret(id) => {
+                    view.secret(id).and_then(|it| it.at(version)).map(|it| it.spec.data.expose().len())
+                }
+                ContentId::Config(id) => view.config(id).and_then(|it| it.at(version)).map(|it| it.spec.data.len()),
+            };
+            // A content that somebody has set since the deploy is theirs.
+            let is_deployed =
+                |it: &StackContent| it.content.content == id && view.newest_content(id) == Some(it.content.version);
+            let is_free = failed.contents.iter().any(is_deployed) && !view.services().any(relies_on_it);
+            if let Some(left) = bytes.and_then(|bytes| room.checked_sub(bytes)).filter(|_| is_free) {
+                room = left;
+                renamed.contents.insert((id, version), self.content_again(content)?);
+            }
+        }
+        Ok(renamed)
     }
 }
 

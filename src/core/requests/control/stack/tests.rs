@@ -192,6 +192,7 @@ fn what_was_made_or_changed_otherwise_is_kept_as_a_revision_of_its_own() {
     assert_eq!(found(&shop), [false, true]);
     let mut by_hand = (*shop.world.get(10).spec).clone();
     by_hand.mode = ServiceMode::Replicated { replicas: 9 };
+    by_hand.task.container.env.push("DEBUG=1".into());
     shop.world.update(10, by_hand);
     let refused = shop.restore(None).unwrap_err().to_string();
     assert!(refused.contains("was modified after revision 2 was deployed"), "{refused}");

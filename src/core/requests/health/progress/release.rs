@@ -60,6 +60,18 @@ pub fn of_release(
         }
         (Outcome::Good | Outcome::Superseded | Outcome::Failed, _) => {}
     }
+    let is_unchanged = |found: &Finding| !found.service.is_empty() && !release.services.contains(&found.service);
+    let failures = &judged.progress.failures;
+    if release.failure.is_none()
+        && !release.services.is_empty()
+        && !failures.is_empty()
+        && failures.iter().all(is_unchanged)
+    {
+        summary.push(format!(
+            "Revision {number} is not rolled back for this, because it has not changed {}.",
+            failures[0].service
+        ));
+    }
     judged.progress.release = Some(ReleaseProgress { revision: number, outcome: release.outcome, summary });
     judged
 }

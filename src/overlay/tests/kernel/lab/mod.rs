@@ -335,6 +335,7 @@ impl Lab {
             policy: None,
             stack: String::new(),
             routing: Default::default(),
+            earlier_targets: Vec::new(),
             named: Vec::new(),
             acts_for: None,
         };

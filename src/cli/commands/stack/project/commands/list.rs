@@ -3,7 +3,7 @@
 use super::super::location::Location;
 use super::super::summary;
 use super::services::{Services, key};
-use crate::client::Client;
+use crate::client::{Client, decode};
 use crate::commands::common::image_name;
 use crate::commands::service::{self, one_off::has_ended};
 use crate::commands::stack::deploy;
@@ -11,11 +11,13 @@ use crate::commands::{node, tasks};
 use crate::error::Result;
 use crate::json::{int, list, text};
 use crate::output::table::{Output, Table, write_out};
-use crate::output::warnings::show_all;
+use crate::output::warnings::{show_all, warn};
+use api_types::stacks::StackRecord;
 use clap::Args;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use swarm_model::model::LABEL_NAMESPACE;
+use swarm_model::warning::WarningCode;
 
 const CONTAINERS: Table = Table {
     headers: &[
@@ -113,8 +115,12 @@ fn state(service: &Value, task: &Value, alive: &BTreeSet<String>) -> (&'static s
 pub async fn ps(services: &Services, location: &Location, args: PsArgs) -> Result<()> {
     let (chosen, client, mut rows) =
         (services.select_declared(&args.services, location)?, &services.client, Vec::new());
-    let (all, names, alive) =
-        tokio::try_join!(services.tasks(&chosen), tasks::Names::fetch(client), node::alive(client))?;
+    let (all, names, alive, ()) = tokio::try_join!(
+        services.tasks(&chosen),
+        tasks::Names::fetch(client),
+        node::alive(client),
+        warn_of_rollback(client, &services.project)
+    )?;
     for service in chosen {
         let mut seen = BTreeSet::new();
         let own = all.iter().filter(|task| task["ServiceID"] == service["ID"]);
@@ -161,6 +167,25 @@ pub async fn ps(services: &Services, location: &Location, args: PsArgs) -> Resul
     }
     rows.retain(|row| !args.list.quiet || row["ID"] != "");
     CONTAINERS.print(&rows, &Output { quiet: args.list.quiet, format: args.list.format.as_deref() })
+}
+
+/// `up` returns before its release has been watched, so this may be the first that its user hears of a failure.
+async fn warn_of_rollback(client: &Client, project: &str) -> Result<()> {
+    let response = client.get_with(&crate::commands::stack::path(project, ""), &[("brief", Some("1"))]).await;
+    let stack: StackRecord = match response {
+        Err(error) if error.is_not_found() => return Ok(()),
+        response => decode(response?)?,
+    };
+    if let [newest, undone, ..] = &stack.revisions[..]
+        && let Some(failure) = undone.failure.as_ref().filter(|_| newest.is_automatic)
+    {
+        let text = format!(
+            "revision {} has failed and was rolled back: {}: {}",
+            undone.revision, failure.service, failure.reason
+        );
+        warn(WarningCode::LeftUnchanged, text);
+    }
+    Ok(())
 }
 
 pub async fn ls(client: &Client, args: LsArgs) -> Result<()> {
