@@ -164,6 +164,8 @@ fn a_project_keeps_its_files_and_data_through_releases_a_failed_migration_a_roll
     serves("two");
     assert_eq!(laptop.task("web").id, serving);
     laptop.exec("web", "test -w /app/index.html && ! grep /app/index.html /proc/mounts");
+    let outcome = || laptop.sh("swarm stack history --format '{{.Outcome}}' shop");
+    wait_until("the rollback is good", SOON, || outcome().starts_with("good"));
     laptop.sh("swarm stack rollback shop");
     serves("one");
     let history = laptop.sh("swarm stack history --format '{{.Outcome}} {{.Commit}}' shop");

@@ -18,7 +18,7 @@ services:
   web:
     <<: *common
     image: app:1
-    command: [sh, -c, 'cp /data/schema /tmp/seen; exec sleep 9999']
+    command: [sh, -c, 'cp /data/schema /tmp/seen; exec httpd -f -p 8080']
     environment: [V]
     ports: ['8080:8080']
     volumes: ['./data:/data:ro']

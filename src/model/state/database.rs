@@ -252,8 +252,10 @@ pub fn start_first_warning(spec: &ServiceSpec) -> Option<Warning> {
             "{place}.Order: ignored; {engine} is updated stop-first, because two servers corrupt its data"
         )));
     }
-    let (place, name) =
-        (spec::start_first(spec)?, spec::owned_sources(spec).find(|name| !spec.task.container.has_files_in(name))?);
+    let container = &spec.task.container;
+    let is_written =
+        |name: &&str| !container.has_files_in(name) && spec::written_sources(container).any(|it| it == *name);
+    let (place, name) = (spec::start_first(spec)?, spec::owned_sources(spec).find(is_written)?);
     Some(WarningCode::SharedDirectory.with(format!(
         "{place}.Order is start-first, so two tasks will use volume {name} at the same time; that can corrupt a \
          database: use stop-first"
