@@ -33,7 +33,7 @@ class Application:
     service: str
     image: str
     port: int
-    # Two of its tasks cannot run at once, so only a route can hold its requests. Others get them by their published port.
+    # It is updated stop-first, so only a route can hold its requests. Others get them by their published port.
     needs_route: bool = False
 
 
@@ -119,7 +119,7 @@ class Releases:
         name = fault.service or self.application.service
         self.write_release({name: fault.settings(self.command())})
         began = time.time()
-        command = [self.cluster.binary, "-H", f"unix://{self.cluster.socket}", "deploy", *fault.options]
+        command = [str(self.cluster.binary), "-H", f"unix://{self.cluster.socket}", "deploy", *fault.options]
         command += [f"--file={file}" for file in self.deployment.files]
         with self.requests(), subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as client:
             try:

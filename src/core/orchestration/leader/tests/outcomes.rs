@@ -338,6 +338,11 @@ fn a_rollback_brings_back_the_secret_so_that_a_restart_does_not_get_the_failed_v
     shop.pass(10);
     assert_eq!(shop.outcomes(), [Outcome::Good, Outcome::Failed, Outcome::Good]);
     assert_eq!(shop.world.view().secret(key).unwrap().spec.data.expose(), b"right");
+    let (view, secret) = (shop.world.view(), Arc::clone(shop.world.view().secret(key).unwrap()));
+    let (labels, data) = (secret.spec.labels.clone(), Some(crate::Sensitive::new("wrong".into())));
+    let wish = control::ContentWish { labels, data, ..control::ContentWish::default() };
+    let again = control::update_secret(&view, key, secret.meta.version, wish, shop.world.now).unwrap();
+    assert!(crate::hazard::added(&view, &[again], &Default::default()).is_empty(), "the release may be tried again");
     shop.world.update(crate::ServiceId(8), |spec| spec.task.force_update += 1);
     shop.pass(10);
     assert_eq!(shop.world.update_state(crate::ServiceId(8)).unwrap().0, UpdateState::Completed);

@@ -59,6 +59,9 @@ impl Deployment {
             }
         }
         let renamed = self.revert_contents(failed, good, &staying)?;
+        let reverted =
+            self.done.iter().filter(|done| done.deed == Deed::Update && matches!(done.object, ObjectRef::Secret(_)));
+        notes.extend(reverted.map(|done| format!("Secret {} has its earlier value again.", done.name)));
         let view = self.view();
         let returning = good.services.iter().filter(|spec| is_changed(&spec.name) && !staying.contains(&spec.name));
         let specs: Vec<Arc<ServiceSpec>> = returning.map(|spec| renamed.apply(&view, spec)).collect();
