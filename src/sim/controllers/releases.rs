@@ -174,7 +174,13 @@ impl Checks {
                     let has_failed_pull = new.status.pulled.as_ref().is_some_and(|pull| !pull.error.is_empty());
                     let has_failed =
                         old.status != new.status && (has_ended || has_failed_pull || new.status.is_overdue());
-                    let service = after.service(new.service).filter(|it| has_failed && !it.spec.has_succeeded(new));
+                    // A migration is not repeated after a drain or the loss of its node, so that is its failure.
+                    let is_interrupted =
+                        |service: &Service| service.spec.runs_with_release() && old.is_wanted() && !new.is_wanted();
+                    let is_troubled = |service: &&Arc<Service>| {
+                        (has_failed || is_interrupted(service)) && !service.spec.has_succeeded(new)
+                    };
+                    let service = after.service(new.service).filter(is_troubled);
                     self.releases.troubles.extend(service.map(|it| (it.spec.name.clone(), after.index())));
                 }
                 Event::Updated { old: Object::Stack(old), new: Object::Stack(new) } => {
