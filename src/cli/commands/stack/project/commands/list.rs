@@ -3,16 +3,15 @@
 use super::super::location::Location;
 use super::super::summary;
 use super::services::{Services, key};
-use crate::client::{Client, decode};
+use crate::client::Client;
 use crate::commands::common::image_name;
 use crate::commands::service::{self, one_off::has_ended};
-use crate::commands::stack::deploy;
+use crate::commands::stack::{deploy, record};
 use crate::commands::{node, tasks};
 use crate::error::Result;
 use crate::json::{int, list, text};
 use crate::output::table::{Output, Table, write_out};
 use crate::output::warnings::{show_all, warn};
-use api_types::stacks::StackRecord;
 use clap::Args;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -171,11 +170,7 @@ pub async fn ps(services: &Services, location: &Location, args: PsArgs) -> Resul
 
 /// `up` returns before its release has been watched, so this may be the first that its user hears of a failure.
 async fn warn_of_rollback(client: &Client, project: &str) -> Result<()> {
-    let response = client.get_with(&crate::commands::stack::path(project, ""), &[("brief", Some("1"))]).await;
-    let stack: StackRecord = match response {
-        Err(error) if error.is_not_found() => return Ok(()),
-        response => decode(response?)?,
-    };
+    let Some(stack) = record(client, project).await? else { return Ok(()) };
     if let [newest, undone, ..] = &stack.revisions[..]
         && let Some(failure) = undone.failure.as_ref().filter(|_| newest.is_automatic)
     {
