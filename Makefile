@@ -17,7 +17,7 @@ PREFIX ?= /usr/local
 ARCH := $(shell uname -m)
 # The clients that `make dist` also builds.
 CLIENTS := linux-x86_64 linux-aarch64 macos-aarch64 macos-x86_64 windows-x86_64
-# A prebuilt binary for `install`, `dist`, `test-docker`, `test-compose`, `test-proxy-comparison`, `test-windows`, `bench`, `bench-proxy`, `bench-metrics`, `bench-backup`, `bench-restore`, `bench-standby`, `bench-scale`, `test-vm-systemd`, `test-vm-cluster` and `test-vm-arm64` to use instead of building one.
+# A prebuilt binary for `install`, `dist`, `test-docker`, `test-compose`, `test-proxy-comparison`, `test-windows`, `bench`, `bench-proxy`, `bench-metrics`, `bench-backup`, `bench-restore`, `bench-standby`, `bench-undo`, `bench-scale`, `test-vm-systemd`, `test-vm-cluster` and `test-vm-arm64` to use instead of building one.
 BINARY :=
 # $(call with_binary,ARCH,PROFILE): sets the shell variable `binary`.
 with_binary = binary=$(or $(BINARY),$$(scripts/cross-build.sh $(1) $(2)));
@@ -39,7 +39,7 @@ SIDE :=
 ROUNDS :=
 # The numbers of nodes in `make bench-scale`.
 SIZES :=
-# The scale factor of pgbench in `make bench-standby`.
+# The scale factor of pgbench in `make bench-standby` and `make bench-undo`.
 SCALE :=
 # What reads text from outside, each with a fuzz target; and the seconds that each of them gets.
 FUZZ_TARGETS ?= $(shell sed -n '/^\[\[bin]]/,$$s/^name = "\(.*\)"/\1/p' fuzz/Cargo.toml)
@@ -454,6 +454,11 @@ bench-backup: $(if $(BINARY),,build) ## measure how long a backup freezes a busy
 bench-standby: $(if $(BINARY),,build) ## measure the traffic, freeze and slowdown of a standby of a 1 GB database, on XFS and ext4; SCALE=5 for a small one
 	scripts/setup.sh test
 	$(AS_ROOT) scripts/isolate.sh python3 -B tests/bench/standby.py $(or $(BINARY),$(SWARM)) $(SCALE:%=--scale=%)
+
+.PHONY: bench-undo
+bench-undo: $(if $(BINARY),,build) ## measure a checkpoint of a 1 GB database and its undo beside pg_restore, on XFS and ext4; SCALE=680 for 10 GB
+	scripts/setup.sh test
+	$(AS_ROOT) scripts/isolate.sh python3 -B tests/bench/undo.py $(or $(BINARY),$(SWARM)) $(SCALE:%=--scale=%)
 
 .PHONY: bench-restore
 bench-restore: $(if $(BINARY),,build) ## measure how long the restore of a stack with 1 GB takes, beside plain restic

@@ -1117,6 +1117,16 @@ paths:
       responses:
         "200": {description: What was requested, schema: {type: array, items: {$ref: "#/definitions/BackupRequest"}}}
         default: {$ref: "#/responses/error"}
+  /stacks/{id}/checkpoint:
+    post:
+      operationId: StackCheckpoint
+      summary: Takes a [checkpoint](undo.md#checkpoints) of the stack.
+      x-access: full
+      parameters:
+        - {$ref: "#/parameters/id"}
+      responses:
+        "200": {description: The checkpoint, schema: {$ref: "#/definitions/TakenCheckpoint"}}
+        default: {$ref: "#/responses/error"}
   /stacks/{id}/snapshots:
     get:
       operationId: StackSnapshots
@@ -1124,6 +1134,7 @@ paths:
       x-access: cluster read
       parameters:
         - {$ref: "#/parameters/id"}
+        - {name: checkpoints, in: query, type: boolean, description: Lists its checkpoints too}
       responses:
         "200": {description: The backups, schema: {type: array, items: {$ref: "#/definitions/StackSnapshot"}}}
         default: {$ref: "#/responses/error"}
@@ -1598,6 +1609,35 @@ paths:
       responses:
         "200": {description: What is being restored, schema: {type: array, items: {$ref: "#/definitions/VolumeRestore"}}}
         default: {$ref: "#/responses/error"}
+  /trash:
+    get:
+      operationId: TrashList
+      summary: Lists the entries of all nodes' [trash](undo.md#the-trash), oldest first.
+      x-access: cluster read
+      responses:
+        "200": {description: The entries, schema: {$ref: "#/definitions/Trash"}}
+        default: {$ref: "#/responses/error"}
+  /trash/undelete:
+    post:
+      operationId: TrashUndelete
+      summary: Starts to restore volumes from the trash. Each then has a `Move` until it is done.
+      x-access: full
+      parameters:
+        - {name: name, in: query, type: array, items: {type: string}, collectionFormat: multi, required: true, description: "A removed volume's name, or an entry's ID"}
+        - {name: as, in: query, type: string, description: The name to restore one volume under}
+      responses:
+        "200": {description: What is being restored, schema: {type: array, items: {$ref: "#/definitions/VolumeRestore"}}}
+        default: {$ref: "#/responses/error"}
+  /trash/{id}:
+    delete:
+      operationId: TrashDelete
+      summary: Deletes the entry with this ID, or the only removed volume of this name.
+      x-access: full
+      parameters:
+        - {$ref: "#/parameters/id"}
+      responses:
+        "204": {description: Deleted}
+        default: {$ref: "#/responses/error"}
   /backups:
     get:
       operationId: BackupList
@@ -1787,6 +1827,7 @@ paths:
         - {name: node, in: query, type: string, required: true, description: The node's name or ID}
         - {name: import, in: query, type: string, description: Fails unless the copy has this `UnusedImport`}
         - {name: force, in: query, type: boolean, description: "Needed for the current copy of a volume that a service uses, or that holds a project's path"}
+        - {name: now, in: query, type: boolean, description: Skips the trash}
       responses:
         "204": {description: Deleted}
         default: {$ref: "#/responses/error"}
@@ -2340,6 +2381,7 @@ definitions:
       Time: {type: string, format: date-time, description: The manager's clock after the commit}
       Since: {type: integer, description: "For the `since` of the stack's progress"}
       IsPartial: {type: boolean, description: The stack has services that are not among the objects}
+      Checkpoint: {$ref: "#/definitions/TakenCheckpoint"}
       ExpiresAt: {type: string, format: date-time}
       Objects:
         type: array
@@ -2673,6 +2715,7 @@ definitions:
             Action: {type: string, enum: [start, stop, replace, move, wait]}
             Order: {type: string, enum: [start-first, stop-first]}
             Reason: {type: string, description: Why the task waits}
+            AwaitsDependency: {type: boolean, description: It waits for a service that it depends on.}
             From: {type: string}
             FromHostname: {type: string}
             To: {type: string}
@@ -2687,8 +2730,10 @@ definitions:
             Up: {type: integer}
             Wanted: {type: integer}
             Job: {type: boolean}
+            IsRemoved: {type: boolean}
             Message: {type: string}
       Whole: {type: boolean, description: The simulation ran to its end.}
+      TakesCheckpoint: {type: boolean, description: "The deploy would first take a [checkpoint](undo.md#checkpoints)."}
   Route:
     type: object
     required: [Host]
@@ -2920,6 +2965,32 @@ definitions:
       Cluster: {type: string, description: The cluster that wrote it}
       IsOwn: {type: boolean, description: Whether a restore takes it without `FromCluster`}
       Volumes: {type: array, items: {type: string}}
+      Missing: {type: array, items: {type: string}, description: The volumes whose snapshot or copy has been deleted}
+      Unreachable: {type: array, items: {type: string}, description: The volumes of a checkpoint whose node does not respond}
+      Checkpoint: {type: string, enum: [release, restore, request], description: "Why it was taken, if it is a checkpoint. `ID` is then its number."}
+  TakenCheckpoint:
+    type: object
+    properties:
+      Number: {type: integer}
+      Volumes: {type: array, items: {type: string}}
+      Frozen: {type: integer, format: int64, description: "The longest time for which a node has frozen containers, in nanoseconds"}
+  Trash:
+    type: object
+    properties:
+      Entries:
+        type: array
+        items:
+          type: object
+          properties:
+            ID: {type: string}
+            Volume: {type: string}
+            Node: {type: string}
+            Reason: {type: string, enum: [removed, replaced, checkpoint]}
+            Time: {type: string, format: date-time}
+            Expires: {type: string, format: date-time}
+            Size: {type: integer, format: int64}
+      Warnings: {type: array, items: {type: string}}
+      WarningCodes: {$ref: "#/definitions/WarningCodes"}
   RestoreRequest:
     type: object
     properties:
@@ -2930,6 +3001,8 @@ definitions:
       Target: {type: string, description: "The default is each volume's own."}
       At: {type: string, description: The last backup up to this Unix or RFC 3339 time}
       FromCluster: {type: string}
+      Checkpoint: {type: integer, description: The number of a checkpoint to take in place of a backup. The stack then gets its revision too.}
+      LastCheckpoint: {type: boolean, description: "Only for a plan: takes the checkpoint of `swarm undo`, whose number the response has"}
   Restore:
     type: object
     properties:
@@ -2949,9 +3022,12 @@ definitions:
       Step: {type: string, enum: [queued, downloading, stopping, installing, starting, done, failed]}
       Volumes: {type: array, items: {$ref: "#/definitions/RestoredVolume"}}
       Restarts: {type: array, items: {type: string}, description: The services that are stopped and started again}
+      Stopped: {type: array, items: {type: string}, description: "The services that a user has stopped, and that stay so"}
       Reruns: {type: array, items: {type: string}, description: The completed services that run again}
       Waiting: {type: array, items: {type: string}, description: "Each service that does not run yet, with the reason"}
       IsLeftStopped: {type: boolean}
+      Revision: {type: integer, description: The revision that a checkpoint brings back}
+      KeptAs: {type: integer, description: The number of the checkpoint that has the replaced data}
   RestoredVolume:
     type: object
     properties:
@@ -2962,7 +3038,8 @@ definitions:
       Size: {type: integer, format: int64}
       Downloaded: {type: integer, format: int64}
       IsInstalled: {type: boolean}
-      KeptAs: {type: string, description: The new name of the copy that is replaced}
+      IsFromTrash: {type: boolean}
+      KeptAs: {type: string, description: The ID that the replaced copy gets in the trash}
       KeptOn: {type: string, description: The node that keeps the previous copy}
   Unprotected:
     type: object
@@ -2978,7 +3055,8 @@ definitions:
       NodeID: {type: string}
       Node: {type: string}
       Snapshot: {$ref: "#/definitions/Snapshot"}
-      KeptAs: {type: string, x-nullable: true, description: The new name of the copy that is replaced}
+      IsFromTrash: {type: boolean}
+      KeptAs: {type: string, x-nullable: true, description: The ID that the replaced copy gets in the trash}
       KeptOn: {type: string, x-nullable: true, description: The node that keeps the previous copy}
       Restore: {type: integer, x-nullable: true, description: The restore that also runs newer migrations again}
       Warnings: {type: array, items: {type: string}, description: "Of the whole request, in its first entry"}

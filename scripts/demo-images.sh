@@ -94,7 +94,7 @@ SCRIPT
 shop_postgres_image() {
     local root
     root=$(mktemp -d)
-    postgres_root "$root" "$here/../target/tools/postgres" pg_isready pg_dump pg_ctl psql pgbench
+    postgres_root "$root" "$here/../target/tools/postgres" pg_isready pg_dump pg_restore pg_ctl psql pgbench
     cat > "$root/start" <<'SCRIPT'
 set -e
 data=/var/lib/postgresql/data

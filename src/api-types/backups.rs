@@ -2,7 +2,7 @@
 
 use crate::warnings::Warnings;
 use serde::{Deserialize, Serialize};
-use swarm_model::model::{RestoreScope, RestoreStep};
+use swarm_model::model::{CheckpointReason, RestoreScope, RestoreStep, Retention};
 
 /// An entry of `GET /backups`: one repository, and how it is doing.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -90,8 +90,8 @@ pub struct StackBackup {
     pub has_default_target: bool,
 }
 
-/// An entry of `GET /stacks/{name}/snapshots`: a complete backup of the stack.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+/// An entry of `GET /stacks/{name}/snapshots`: a complete backup of the stack, or a checkpoint.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct StackSnapshot {
     #[serde(rename = "ID")]
@@ -113,6 +113,109 @@ pub struct StackSnapshot {
     pub volumes: Vec<String>,
     /// Those of them whose snapshot has been deleted. A restore passes over such a backup.
     pub missing: Vec<String>,
+    /// Set for a checkpoint, whose number is the ID.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub checkpoint: Option<CheckpointReason>,
+    /// The volumes of a checkpoint whose node does not respond.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unreachable: Vec<String>,
+}
+
+/// The response to `POST /stacks/{name}/checkpoint`, and a part of that to a deploy.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct TakenCheckpoint {
+    pub number: u64,
+    pub volumes: Vec<String>,
+    /// The longest time for which a node has frozen containers, in nanoseconds.
+    pub frozen: u64,
+}
+
+/// An entry of `GET /backup-targets`. It has neither the passphrase nor the keys.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Target {
+    pub name: String,
+    pub address: String,
+    pub region: String,
+    pub image: String,
+    pub schedule: String,
+    pub keep: Keep,
+    pub paused: bool,
+    #[serde(default)]
+    pub default: bool,
+}
+
+/// How many backups of each period are kept.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct Keep {
+    #[serde(skip_serializing_if = "is_zero")]
+    last: u32,
+    #[serde(skip_serializing_if = "is_zero")]
+    hourly: u32,
+    #[serde(skip_serializing_if = "is_zero")]
+    daily: u32,
+    #[serde(skip_serializing_if = "is_zero")]
+    weekly: u32,
+    #[serde(skip_serializing_if = "is_zero")]
+    monthly: u32,
+    #[serde(skip_serializing_if = "is_zero")]
+    yearly: u32,
+}
+
+fn is_zero(count: &u32) -> bool {
+    *count == 0
+}
+
+impl From<Retention> for Keep {
+    fn from(Retention { last, hourly, daily, weekly, monthly, yearly }: Retention) -> Self {
+        Self { last, hourly, daily, weekly, monthly, yearly }
+    }
+}
+
+impl From<Keep> for Retention {
+    fn from(Keep { last, hourly, daily, weekly, monthly, yearly }: Keep) -> Self {
+        Self { last, hourly, daily, weekly, monthly, yearly }
+    }
+}
+
+/// The body of the requests that create, update or read a target. What is `None` stays as it is.
+#[derive(Clone, Default, Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct TargetSettings {
+    pub address: Option<String>,
+    pub passphrase: Option<String>,
+    pub access_key: Option<String>,
+    pub secret_key: Option<String>,
+    pub session_token: Option<String>,
+    pub region: Option<String>,
+    #[serde(rename = "CA")]
+    pub ca: Option<String>,
+    pub image: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub schedule: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub keep: Option<Keep>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub paused: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub default: Option<bool>,
+}
+
+/// The response to `POST /swarm/restore`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct RestoredCluster {
+    #[serde(rename = "NodeID")]
+    pub node_id: String,
+    /// The names of the nodes that are rejoining, that do not respond, and that the backup does not have.
+    pub survivors: Vec<String>,
+    pub unreachable: Vec<String>,
+    pub unknown: Vec<String>,
+    /// The containers that are newer than the backup.
+    pub adopted_tasks: usize,
+    pub discarded_tasks: usize,
 }
 
 /// The body of `POST /backup-targets/{name}/passphrase`.
@@ -136,6 +239,13 @@ pub struct RestoreRequest {
     pub target: String,
     pub at: String,
     pub from_cluster: String,
+    /// The number of a checkpoint to take in place of a backup. The stack then gets its revision too.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub checkpoint: Option<u64>,
+    /// Only for a plan: take the checkpoint of `swarm undo`, whose number the response has. A start that is sent twice would
+    /// otherwise undo itself.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub last_checkpoint: bool,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -179,12 +289,21 @@ pub struct RestoredStack {
     pub volumes: Vec<RestoredVolume>,
     /// The services that are stopped and started again.
     pub restarts: Vec<String>,
+    /// The services that a user has stopped, and that stay so.
+    #[serde(default)]
+    pub stopped: Vec<String>,
     /// The completed services that run again.
     pub reruns: Vec<String>,
     /// While it is starting: each service that does not run yet, with the reason.
     pub waiting: Vec<String>,
     /// Its services stay stopped until the restore is cancelled or repeated.
     pub is_left_stopped: bool,
+    /// The revision that a checkpoint brings back.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub revision: Option<u64>,
+    /// The number of the checkpoint that has the replaced data.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kept_as: Option<u64>,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -198,7 +317,10 @@ pub struct RestoredVolume {
     /// Known only from `GET /restores/{id}`.
     pub downloaded: u64,
     pub is_installed: bool,
-    /// The new name of the copy that is replaced, or empty.
+    /// `snapshot` is the ID of an entry of the trash.
+    #[serde(default)]
+    pub is_from_trash: bool,
+    /// The ID that the replaced copy gets in the trash, or empty.
     pub kept_as: String,
     /// The node that keeps the previous copy, or empty.
     pub kept_on: String,

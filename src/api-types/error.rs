@@ -13,41 +13,46 @@ use swarm_model::trust::AccessRefusal;
 /// The response header with an [`ErrorCode`]. The body stays as Docker's clients know it.
 const CODE_HEADER: &str = "swarm-error-code";
 
-/// The errors that a client treats in a way of their own, and cannot tell by their status.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ErrorCode {
-    /// The object has changed since the client read it.
-    OutOfSequence,
-    UnknownRoute,
-    NotInSwarm,
-    AlreadyInSwarm,
-    Worker,
-    Locked,
-    NoLeader,
-    /// This node cannot reach any manager.
-    NoManager,
+swarm_model::codes! {
+    /// The errors that a client treats in a way of their own, and cannot tell by their status.
+    enum ErrorCode {
+        /// The object has changed since the client read it.
+        OutOfSequence = "out-of-sequence",
+        UnknownRoute = "unknown-route",
+        NotInSwarm = "not-in-swarm",
+        AlreadyInSwarm = "already-in-swarm",
+        Worker = "worker",
+        Locked = "locked",
+        NoLeader = "no-leader",
+        /// This node cannot reach any manager.
+        NoManager = "no-manager",
+        /// The host has several addresses, and the request chooses none.
+        SeveralAddresses = "several-addresses",
+        /// A container's program does not exist.
+        ProgramMissing = "program-missing",
+        ProgramNotExecutable = "program-not-executable",
+    }
 }
 
 impl ErrorCode {
-    const NAMES: [(Self, &str); 8] = [
-        (Self::OutOfSequence, "out-of-sequence"),
-        (Self::UnknownRoute, "unknown-route"),
-        (Self::NotInSwarm, "not-in-swarm"),
-        (Self::AlreadyInSwarm, "already-in-swarm"),
-        (Self::Worker, "worker"),
-        (Self::Locked, "locked"),
-        (Self::NoLeader, "no-leader"),
-        (Self::NoManager, "no-manager"),
-    ];
-
-    pub fn name(self) -> &'static str {
-        Self::NAMES.iter().find(|(code, _)| *code == self).map_or("", |(_, name)| name)
-    }
-
     /// `None` without the header, or for the code of a later release.
     pub fn of(headers: &http::HeaderMap) -> Option<Self> {
-        let given = headers.get(CODE_HEADER)?;
-        Self::NAMES.iter().find(|(_, name)| given == name).map(|(code, _)| *code)
+        Self::named(headers.get(CODE_HEADER)?.to_str().ok()?)
+    }
+
+    /// The status that Docker gives the same error.
+    pub fn status(self) -> StatusCode {
+        match self {
+            Self::SeveralAddresses | Self::ProgramMissing | Self::ProgramNotExecutable => StatusCode::BAD_REQUEST,
+            Self::UnknownRoute => StatusCode::NOT_FOUND,
+            Self::OutOfSequence => StatusCode::INTERNAL_SERVER_ERROR,
+            Self::NotInSwarm
+            | Self::AlreadyInSwarm
+            | Self::Worker
+            | Self::Locked
+            | Self::NoLeader
+            | Self::NoManager => StatusCode::SERVICE_UNAVAILABLE,
+        }
     }
 }
 

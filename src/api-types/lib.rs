@@ -4,6 +4,7 @@
 pub mod backups;
 pub mod browser;
 pub mod detach;
+pub mod dry_run;
 pub mod encoding;
 mod error;
 pub mod hazards;
@@ -12,7 +13,9 @@ pub mod json;
 pub mod lookup;
 pub mod notifications;
 pub mod progress;
+pub mod quotas;
 pub mod records;
+pub mod services;
 pub mod stacks;
 pub mod standbys;
 pub mod volumes;

@@ -23,6 +23,9 @@ pub struct Deployed {
     pub since: u64,
     /// The stack has services that are not among the objects.
     pub is_partial: bool,
+    /// Taken before the deploy changed anything.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub checkpoint: Option<crate::backups::TakenCheckpoint>,
     #[serde(flatten)]
     pub warnings: Warnings,
 }
@@ -91,7 +94,7 @@ pub struct StackRecord {
     pub revisions: Vec<Revision>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct ObjectVersion {
     pub index: u64,

@@ -1,4 +1,4 @@
-//! The responses of the routes under `/cluster-volumes`.
+//! The responses of the routes under `/cluster-volumes` and `/trash`.
 
 use crate::backups::{Snapshot, Transfer};
 use crate::warnings::Warnings;
@@ -104,7 +104,7 @@ pub struct MovedVolume {
     pub size: u64,
 }
 
-/// An entry of the response to `POST /cluster-volumes/restore`.
+/// An entry of the response to `POST /cluster-volumes/restore` and `POST /trash/undelete`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct StartedRestore {
@@ -115,11 +115,38 @@ pub struct StartedRestore {
     pub node_id: String,
     pub node: String,
     pub snapshot: Snapshot,
-    /// The new name of the copy that is replaced.
+    /// `snapshot` stands for an entry of the trash.
+    #[serde(default)]
+    pub is_from_trash: bool,
+    /// The ID that the replaced copy gets in the trash.
     pub kept_as: Option<String>,
     /// The node that keeps the previous copy.
     pub kept_on: Option<String>,
     /// The first entry has those of the whole request.
     #[serde(flatten)]
     pub warnings: Warnings,
+}
+
+/// The response to `GET /trash`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Trash {
+    /// Oldest first.
+    pub entries: Vec<TrashEntry>,
+    #[serde(flatten)]
+    pub warnings: Warnings,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct TrashEntry {
+    #[serde(rename = "ID")]
+    pub id: String,
+    pub volume: String,
+    pub node: String,
+    pub reason: swarm_model::trash::Reason,
+    /// Both in RFC 3339.
+    pub time: String,
+    pub expires: String,
+    pub size: u64,
 }

@@ -39,6 +39,10 @@ impl From<Lists> for Warnings {
 }
 
 impl Warnings {
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     pub fn all(code: WarningCode, messages: impl IntoIterator<Item = String>) -> Self {
         Self(messages.into_iter().map(|message| code.with(message)).collect())
     }

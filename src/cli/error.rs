@@ -9,6 +9,9 @@ pub const EXIT_USAGE: u8 = 125;
 /// Exit code of a format of events, info and version that is no template (docker's).
 pub const EXIT_TEMPLATE: u8 = 64;
 
+/// Exit code of `init` on a host with several addresses. It tells `machine add` to choose one.
+pub const EXIT_SEVERAL_ADDRESSES: u8 = 3;
+
 /// Why a command failed.
 #[derive(Debug, thiserror::Error)]
 pub enum CliError {
@@ -75,6 +78,7 @@ impl CliError {
     pub fn code(&self) -> u8 {
         match self {
             Self::Exit(code) | Self::Coded { code, .. } => *code,
+            Self::Daemon { code: Some(ErrorCode::SeveralAddresses), .. } => EXIT_SEVERAL_ADDRESSES,
             Self::Daemon { .. }
             | Self::Hazards(_)
             | Self::Connect { .. }
@@ -142,5 +146,6 @@ fn daemon_hint(code: ErrorCode) -> Option<&'static str> {
         ErrorCode::OutOfSequence => "the object was modified concurrently: run the command again",
         // The remedy depends on the command.
         ErrorCode::NoManager => return None,
+        ErrorCode::SeveralAddresses | ErrorCode::ProgramMissing | ErrorCode::ProgramNotExecutable => return None,
     })
 }

@@ -55,6 +55,7 @@ mod tests {
             stopping: false,
             spec_version: 0,
             passes: Vec::new(),
+            is_awaited: false,
         };
         let mut state = FabricState::default();
         state.peers.insert(NodeId(1), peer);

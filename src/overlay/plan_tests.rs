@@ -47,6 +47,7 @@ fn endpoint(node: NodeId, host: u8, networks: &[u8], receives: bool) -> FabricEn
         stopping: false,
         spec_version: 0,
         passes: Vec::new(),
+        is_awaited: false,
     }
 }
 

@@ -41,6 +41,8 @@ pub(crate) struct Backends {
     /// The tasks of an earlier version that listen on another port.
     pub earlier_ports: BTreeMap<IpAddr, u16>,
     pub pick: Pick,
+    /// No task listens, and one is about to. New connections wait for it instead of being refused.
+    pub is_held: bool,
 }
 
 impl Backends {
@@ -112,6 +114,9 @@ impl Share {
         let mut members = catalog.members(id);
         // Of a task with an address of its own two may be known for a moment, where a lost node comes back: the last counts.
         members.sort_by_key(|member| member.endpoint.receives);
+        let has_successor = members.iter().any(|member| member.endpoint.is_awaited && member.avoided.is_none());
+        // A project's only task receives before its published port is open.
+        let has_server = members.iter().any(|member| member.receives() && !member.endpoint.is_awaited);
         for member in members {
             // A service that has left the network is not in the state, but its tasks are called after it.
             let by_task = || member.endpoint.name.rsplitn(3, '.').last().filter(|_| id != ServiceId(0));
@@ -150,7 +155,9 @@ impl Share {
             let earlier =
                 |&(addr, version): &(IpAddr, u64)| Some((addr, moved.filter(|it| it.version == version)?.earlier));
             let earlier_ports = versions.iter().filter_map(earlier).collect();
-            share.fronts.insert(front, Backends { receiving, keeping: keeping.clone(), port, earlier_ports, pick });
+            let is_held = is_tcp && has_successor && !has_server;
+            let backends = Backends { receiving, keeping: keeping.clone(), port, earlier_ports, pick, is_held };
+            share.fronts.insert(front, backends);
         }
         // A task that fails the probe also loses its open connections, so that clients find the one that passes.
         for named in service.named.iter().filter(|_| has_vips) {

@@ -5,12 +5,14 @@ use std::collections::BTreeMap;
 
 /// Each exemption, with the runs of 1,000 that need it. To renew a figure, halve that of `sim --seeds 0..2000`.
 const EXPECTED: &[(&str, u32)] = &[
+    ("a disk was lost before its new volume was reported", 0),
     ("a new volume's node must suit several services", 0),
     ("a pod's data is on several nodes", 1),
     ("a record has left a copy that is not sealed", 1),
     ("a recovery has forgotten a volume", 110),
     ("a recovery has left no quorum", 1),
     ("a recovery has rewound the task", 35),
+    ("a release has fallen back on a copy that was pruned", 0),
     ("a replaceable volume was given up", 114),
     ("a restore that has lost a node or failed holds a service", 2),
     ("a task waits for a copy that is in doubt", 0),

@@ -84,6 +84,7 @@ pub struct Checks {
     pub volumes: Volumes,
     pub disks: crate::controllers::volumes::Disks,
     pub target: crate::controllers::backups::Target,
+    pub trash: crate::controllers::checkpoints::Trash,
     pub standbys: crate::controllers::standbys::Standbys,
     pub releases: crate::controllers::releases::Seen,
     pub recovery: crate::recovery::Recovery,
@@ -117,6 +118,7 @@ impl Checks {
         self.on_nodes.forget_contents(view);
         self.restored(view.index(), hash, view);
         let has_forgotten = self.volumes.recovered(view);
+        self.trash.recovered();
         self.exemptions.excuse([("a recovery has forgotten a volume", has_forgotten)]);
     }
 
@@ -205,6 +207,8 @@ impl Checks {
             if entry.source != Source::User {
                 self.released_by_leader(before, events);
                 self.records_followed(events);
+            } else {
+                self.void_promises(events);
             }
             self.volumes.reported(after);
             self.restores_changed(before, events);
@@ -256,6 +260,8 @@ impl Checks {
         let done = before.tasks_of_service(new.service).find(|task| {
             task.job_iteration == Some(iteration)
                 && task.status.state == TaskState::Complete
+                // A stop discards the run, and a start repeats it.
+                && task.desired < TaskState::Remove
                 && (task.slot, task.node.filter(|_| task.slot == 0)) == (new.slot, new.node.filter(|_| new.slot == 0))
         });
         if let Some(done) = done {

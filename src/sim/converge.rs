@@ -412,12 +412,20 @@ fn at_its_volume(view: &View, task: &Task) -> Task {
 
 /// Room on one node does not help: its volume is being moved, or what it needs is on several nodes, or the node has
 /// to suit other services too.
-fn waits_for_other_volume(view: &View, task: &Task) -> [(&'static str, bool); 4] {
+fn waits_for_other_volume(view: &View, task: &Task) -> [(&'static str, bool); 5] {
     let claims = volume::claims(view, task);
     let homes: BTreeSet<NodeId> = claims.iter().filter_map(|claim| volume::home(view, task, claim)).collect();
     let is_shared = |claim: &volume::Claim| view.users(ObjectRef::Volume(claim.id)).count() > 1;
     let is_ambiguous = |one| matches!(copies::discover(view, task, &one), Some(Discovery::Ambiguous(_)));
+    // The record has followed the old report of a node that was down. Only a user may give up that copy too.
+    let has_lost_again = |record: &Arc<Volume>| {
+        let is_missing = |fault: &copies::Fault| fault.mismatch == Some(CopyMismatch::Missing);
+        !record.given_up.is_empty()
+            && matches!(copies::judge(view, record), copies::Verdict::Lost(fault) if is_missing(&fault))
+    };
+    let mut records = claims.iter().filter_map(|claim| view.volume(claim.id));
     [
+        ("a release has fallen back on a copy that was pruned", records.any(has_lost_again)),
         ("a task waits for a cutover", volume::in_cutover(view, task).is_some()),
         ("a task waits for a user to choose a copy", volume::placed_volumes(task).any(is_ambiguous)),
         ("a task's volumes are on several nodes", homes.iter().chain(&task.node).collect::<BTreeSet<_>>().len() > 1),

@@ -94,7 +94,13 @@ impl Checks {
     pub fn release_decided(&mut self, view: &View, change: &Change) {
         let Change::Replace(Object::Volume(new)) = change else { return };
         let old = view.volume(new.id).filter(|_| new.is_released() && new.name.starts_with("ring"));
-        let Some(ring) = old.and_then(|old| view.service_by_name(&old.owner)) else { return };
+        let Some(old) = old else { return };
+        let Some(ring) = view.service_by_name(&old.owner) else {
+            if !old.is_released() {
+                self.fail(GIVEN_UP_RIGHTLY, format!("{} has no service", new.name));
+            }
+            return;
+        };
         let mut up = view.tasks_of_service(ring.id).filter(|task| task.is_wanted() && task.is_up());
         if !up.any(|task| task.node.is_some_and(|node| !view.is_node_lost(node))) {
             self.fail(GIVEN_UP_RIGHTLY, format!("{} has no replica to copy from", new.name));
@@ -109,12 +115,12 @@ impl Checks {
                 continue;
             }
             let name = &old.name;
-            let is_right = match before.service_by_name(&old.owner).filter(|_| name.starts_with("ring")) {
-                Some(_) => before.is_node_lost(old.node),
-                None => {
-                    name.starts_with("site")
-                        && !old.current.as_ref().is_some_and(|it| self.volumes.was_reported(name, it.lineage))
-                }
+            // A user may remove the service while the decision is on its way.
+            let is_right = if name.starts_with("ring") {
+                before.is_node_lost(old.node)
+            } else {
+                name.starts_with("site")
+                    && !old.current.as_ref().is_some_and(|it| self.volumes.was_reported(name, it.lineage))
             };
             if !is_right {
                 self.fail(GIVEN_UP_RIGHTLY, format!("{name} on node {:.8}", old.node));

@@ -70,6 +70,8 @@ pub enum Mutation {
     ExpirePieces,
     /// A restore does not see the tasks that it has to wait for.
     InstallEarly,
+    /// An undo restores the data, and leaves the services as they are.
+    KeepNewCode,
     /// A node reports a volume that it cannot read as absent.
     UnreadableIsAbsent,
     /// A message that the receiver has refused counts as delivered.
@@ -85,7 +87,7 @@ pub enum Mutation {
 }
 
 impl Mutation {
-    pub const ALL: [Self; 36] = [
+    pub const ALL: [Self; 37] = [
         Self::VoteTwice,
         Self::SkipFsync,
         Self::IgnoreParallelism,
@@ -116,6 +118,7 @@ impl Mutation {
         Self::TakeNewestPieces,
         Self::ExpirePieces,
         Self::InstallEarly,
+        Self::KeepNewCode,
         Self::UnreadableIsAbsent,
         Self::IgnoreRefusal,
         Self::HideFailedWrite,
@@ -156,6 +159,7 @@ impl Mutation {
             Self::TakeNewestPieces => "take-newest-pieces",
             Self::ExpirePieces => "expire-pieces",
             Self::InstallEarly => "install-early",
+            Self::KeepNewCode => "keep-new-code",
             Self::UnreadableIsAbsent => "unreadable-is-absent",
             Self::IgnoreRefusal => "ignore-refusal",
             Self::HideFailedWrite => "hide-failed-write",
@@ -191,6 +195,7 @@ impl Mutation {
             Self::TakeNewestPieces => &[backups::TOGETHER],
             Self::ExpirePieces => &[backups::LAST_WHOLE],
             Self::InstallEarly => &[backups::STOPPED_FIRST],
+            Self::KeepNewCode => &[crate::controllers::checkpoints::UNDONE_WHOLE],
             Self::UnreadableIsAbsent => &[backups::LOST_ONLY, volumes::LIVE_KEPT],
             Self::PromoteEarly => &[standbys::ALONE],
             Self::SkipWatch => &[releases::GOOD_RIGHTLY],

@@ -299,7 +299,9 @@ impl Settings {
         };
         match mutation {
             Some(Mutation::SkipReservation | Mutation::DropListVersion | Mutation::ForgetWrites) => data(false, false),
-            Some(Mutation::TakeNewestPieces | Mutation::ExpirePieces | Mutation::InstallEarly) => data(false, true),
+            Some(
+                Mutation::TakeNewestPieces | Mutation::ExpirePieces | Mutation::InstallEarly | Mutation::KeepNewCode,
+            ) => data(false, true),
             Some(Mutation::UnreadableIsAbsent) => data(true, true),
             Some(
                 Mutation::SkipSeal | Mutation::SkipCopyCheck | Mutation::HideCopies | Mutation::ReserveRecordedOnly,

@@ -253,6 +253,7 @@ impl World {
             // Most moves would keep backups from running.
             Action::Volume if asks.backups && rng.random_bool(0.8) => None,
             Action::Volume if asks.shuttle => crate::data::shuttle(rng, view, now),
+            Action::Restore if rng.random_bool(0.5) => self.word_checkpoint(host, view),
             Action::Restore => self.word_restore(host, view),
             Action::Create => {
                 let most = 3 + self.hosts.len() / 3;

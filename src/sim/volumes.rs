@@ -238,9 +238,14 @@ impl Checks {
     pub fn starts_with_volume(&mut self, host: HostId, task: &Task) {
         let is_watched = |name: &String| !self.volumes.given_up.contains(&task.id) && !self.volumes.is_forgotten(name);
         let Some(name) = volume_of(task).filter(is_watched) else { return };
+        self.check_promise(host, task, &name);
         let mut data = self.volumes.data.remove(&name).unwrap_or_default();
         let found = data.on_disk.get(&host).copied().unwrap_or(0);
-        if data.newest != 0 && found != data.newest {
+        // The host has lost power and its disk just after the first start, and nobody knows that there was a write.
+        let is_unreported = self.newest().volume_by_name(&name).is_none_or(|record| record.current.is_none());
+        let is_repeated = data.started.len() == 1 && data.started.contains_key(&task.id);
+        let cases = [("a disk was lost before its new volume was reported", is_unreported && is_repeated)];
+        if data.newest != 0 && found != data.newest && !self.exemptions.excuse(cases) {
             let detail = format!("task {} on h{host} finds write {found} of {} in {name}", task.id, data.newest);
             self.fail(DATA_FOLLOWS, detail);
         }
@@ -272,8 +277,7 @@ impl Checks {
 /// Starts a restore, and creates the backup target if need be.
 pub fn restore(view: &View, name: &str, to: NodeId, now: WallTime) -> Result<Txn, Refusal> {
     let target = BackupTarget::new("target", TargetAccess::default());
-    let source =
-        RestoreSource { target: target.name.clone(), volume: name.to_owned(), snapshot: String::new(), standby: None };
+    let source = RestoreSource { target: target.name.clone(), volume: name.to_owned(), ..RestoreSource::default() };
     let mut txn = control::backup::start_restore(view, &[(name.to_owned(), source)], to, now)?;
     txn.changes.extend(view.backup_target(target.id).is_none().then(|| Change::Create(target.into())));
     Ok(txn)

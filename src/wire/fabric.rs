@@ -166,6 +166,7 @@ fn endpoint_to_wire((id, endpoint): (&TaskId, &FabricEndpoint)) -> pb::FabricEnd
         host_ports: endpoint.host_ports.to_wire(),
         hostname: endpoint.hostname.clone(),
         stopping: endpoint.stopping,
+        is_awaited: endpoint.is_awaited,
         passes: endpoint.passes.clone(),
         spec_version: endpoint.spec_version,
     }
@@ -181,6 +182,7 @@ fn endpoint_from_wire(pb: pb::FabricEndpoint) -> Result<(TaskId, FabricEndpoint)
         host_ports: Wire::from_wire(pb.host_ports)?,
         hostname: pb.hostname,
         stopping: pb.stopping,
+        is_awaited: pb.is_awaited,
         passes: pb.passes,
         spec_version: pb.spec_version,
     };

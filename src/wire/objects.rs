@@ -301,7 +301,12 @@ message!(StackRevision => pb::StackRevision {
 enumeration!(Outcome => pb::Outcome { InProgress, Good, Failed, Superseded });
 message!(Release => pb::Release { outcome, since, ended, services, fallback, timeout, is_automatic, failure });
 message!(ReleaseFailure => pb::ReleaseFailure { service, task, rollback, consequences; reason });
-message!(Stack => pb::Stack { id, name, revisions, expires, pasted, source, kept_guards, outcome_only_since; meta });
+message!(Stack => pb::Stack {
+    id, name, revisions, expires, pasted, source, kept_guards, outcome_only_since, checkpoints; meta
+});
+enumeration!(CheckpointReason => pb::CheckpointReason { Release, Restore, Request });
+message!(Checkpoint => pb::Checkpoint { number, reason, time, index, revision, release, completed, volumes });
+message!(CheckpointVolume => pb::CheckpointVolume { name, node, copy, size_bytes });
 message!(ProjectSource => pb::ProjectSource { origin, files, variables, env_files, shared_paths, internal_networks,
     variable_files });
 message!(RemovedProject => pb::RemovedProject { stack, source, services });
@@ -379,13 +384,15 @@ message!(Repository => pb::Repository {
 });
 message!(RepositoryContent => pb::RepositoryContent { id, recreated, lineage, size_bytes, shrink });
 message!(Shrink => pb::Shrink { noticed, snapshot, size_bytes });
-message!(RestoreSource => pb::RestoreSource { target, volume, snapshot, standby });
+message!(RestoreSource => pb::RestoreSource { target, volume, snapshot, standby, is_in_trash });
 enumeration!(RestoreScope => pb::RestoreScope { Stack, Lost, Cluster, Volumes });
 enumeration!(RestoreStep => pb::RestoreStep { Queued, Downloading, Stopping, Installing, Starting, Done, Failed });
-message!(RestoreOrder => pb::RestoreOrder { scope, stack, copy, target, at, from });
+message!(RestoreOrder => pb::RestoreOrder { scope, stack, copy, target, at, from, checkpoint });
 message!(RestoreRun => pb::RestoreRun { id, started, ended, is_planned, images, stacks, warnings, errors; order });
 message!(ImageRestore => pb::ImageRestore { name, id, target, snapshot, has_ended });
-message!(StackRestore => pb::StackRestore { name, step, volumes, images, held, reruns, is_holding, is_incomplete, errors });
+message!(StackRestore => pb::StackRestore {
+    name, step, volumes, images, held, reruns, is_holding, is_incomplete, errors, checkpoint, kept
+});
 message!(VolumeRestore => pb::VolumeRestore { name, node, time, size_bytes, lineage, kept_as, kept_on, is_downloaded; source });
 
 /// A mode must be there; as `required`, for callers that hold the generated message.

@@ -45,7 +45,7 @@ def start(binary: Path, work: Path, cleanup: ExitStack) -> Node:
 def measure(node: Node, work: Path) -> tuple[float, float, float]:
     """One round: the restore, plain restic, and a restart of the stack."""
     ours = seconds(lambda: node.swarm("stack", "restore", "s"))
-    node.swarm("volume", "rm", *node.swarm("volume", "ls", "--quiet", "--filter=name=replaced").split())
+    node.swarm("volume", "rm", "--now", *node.swarm("volume", "ls", "--trash", "--quiet").split())
     repository, copy = work / "target/volumes/s_data", work / "copy"
     restore = ("restore", "--no-cache", "--no-lock", "--sparse", "latest")
     plain = seconds(lambda: run(TOOLS / "restic", "--repo", repository, *restore, "--target", copy))

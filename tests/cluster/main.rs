@@ -72,6 +72,7 @@ mod stalled;
 mod stateful;
 mod traefik;
 mod underlay;
+mod undo;
 mod upgrade;
 mod userns;
 mod volume_backup;

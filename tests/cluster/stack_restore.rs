@@ -80,7 +80,11 @@ fn a_project_goes_back_to_its_backup_in_place_and_as_a_copy_although_its_leader_
     assert!(!cluster.try_swarm(1, &["stack", "restore", "shop"]).status.success());
     assert!(laptop.sh("swarm backup ls | grep shop_dir-data").contains("fail"));
     std::fs::remove_dir_all(target.join("volumes/shop_dir-data")).expect("the repository exists");
-    assert!(laptop.sh("swarm stack snapshots shop").ends_with("shop_db.1-var-store, shop_dir-data (deleted)"));
+    assert!(
+        laptop
+            .sh("swarm stack snapshots shop | grep offsite")
+            .ends_with("shop_db.1-var-store, shop_dir-data (deleted)")
+    );
 }
 
 #[test]

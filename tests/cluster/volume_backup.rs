@@ -94,8 +94,9 @@ fn a_volume_is_restored_from_s3_in_place_under_another_name_and_after_its_host_i
 
     std::fs::write(&row, "three").expect("the volume exists");
     let said = cluster.swarm(1, &["volume", "restore", "--at", first.lines().next().expect("a snapshot"), "s_data"]);
-    let kept = said.split_whitespace().last().expect("the name of the replaced copy");
-    assert_eq!([read(&row), read(&file(&cluster, 2, kept, "row"))], ["one", "three"]);
+    let kept = said.split_whitespace().last().expect("the ID of the replaced copy");
+    cluster.swarm(1, &["volume", "undelete", "--as", "replaced", kept]);
+    assert_eq!([read(&row), read(&file(&cluster, 2, "replaced", "row"))], ["one", "three"]);
     wait_until("a new task has started on the restored copy", SOON, || {
         read(&file(&cluster, 2, "s_data", "starts")).lines().count() == 2
     });

@@ -4,23 +4,15 @@ usage: scripts/isolate.sh python3 -B tests/projects/main.py SWARM_BINARY [NAME..
 Run it as root, after tests/projects/setup.sh.
 """
 
-import os
-import shutil
-import signal
-import socket
 import sys
-import tempfile
 import time
-import traceback
-from contextlib import ExitStack, suppress
+from contextlib import suppress
 from pathlib import Path
 
 from clients import PROJECTS
-from harness.cluster import Cluster
 from harness.deployment import Deployment
-from harness.images import ARCHIVES
 from harness.process import Failure
-from harness.project import Project
+from harness.runner import passes, prepare
 
 STEPS = {
     "deploy": Deployment.install,
@@ -53,32 +45,12 @@ def test(deployment: Deployment) -> str:
     return ", ".join(times)
 
 
-def passes(binary: Path, project: Project) -> bool:
-    work = Path(tempfile.mkdtemp(prefix=f"projects-{project.name}-", dir="/var/tmp")).resolve()
-    work.chmod(0o755)
-    try:
-        with ExitStack() as cleanup:
-            summary = test(Deployment(Cluster(binary, work, cleanup), project))
-    except Exception:
-        print(f"FAIL {project.name}; logs are in {work}\n{traceback.format_exc()}", flush=True)
-        return False
-    shutil.rmtree(work)
-    print(f"ok   {project.name}: {summary}", flush=True)
-    return True
-
-
 def main() -> None:
     names = sys.argv[2:] or list(PROJECTS)
     if len(sys.argv) < 2 or not set(names) <= PROJECTS.keys():
         sys.exit(f"{__doc__}Names: {' '.join(PROJECTS)}")
-    if len(socket.if_nameindex()) > 1 or not Path("/run/hosts").exists():
-        sys.exit("run this as root under scripts/isolate.sh, which hides the machine's network and its Docker socket")
-    if not all((ARCHIVES / f"{image}.pins").exists() for name in names for image in PROJECTS[name].images):
-        sys.exit("the images are missing; run tests/projects/setup.sh")
-    os.environ["PATH"] += ":/usr/sbin:/sbin"
-    os.environ["SWARM_BACKUP_PASSPHRASE"] = "a passphrase for the tests"
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
-    results = [passes(Path(sys.argv[1]).resolve(), PROJECTS[name]) for name in names]
+    prepare(PROJECTS[name] for name in names)
+    results = [passes(Path(sys.argv[1]).resolve(), PROJECTS[name], test) for name in names]
     sys.exit(0 if all(results) else 1)
 
 

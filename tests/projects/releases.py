@@ -5,28 +5,24 @@ Run it as root, after tests/projects/setup.sh. The name `kills` repeats Django's
 the leader at each step.
 """
 
-import os
-import shutil
 import sys
-import tempfile
-import traceback
-from collections.abc import Callable
-from contextlib import ExitStack
 from pathlib import Path
 
 from clients import PROJECTS
-from harness.cluster import Cluster
 from harness.deployment import Deployment
 from harness.release import APPLICATIONS, FAULTS, STEPS, Releases
+from harness.runner import passes, prepare
 
 
-def release_each_way(releases: Releases) -> str:
+def release_each_way(deployment: Deployment) -> str:
+    releases = Releases(deployment)
     results = [f"good: {releases.succeed()} requests"]
     results += [f"{name}: {releases.fail(fault):.1f} s" for name, fault in FAULTS.items()]
     return ", ".join(results)
 
 
-def kill_at_each_step(releases: Releases) -> str:
+def kill_at_each_step(deployment: Deployment) -> str:
+    releases = Releases(deployment)
     results = []
     for victim in ("client", "leader"):
         for step in STEPS:
@@ -35,29 +31,15 @@ def kill_at_each_step(releases: Releases) -> str:
     return ", ".join(results)
 
 
-def passes(binary: Path, name: str, test: Callable[[Releases], str]) -> bool:
-    work = Path(tempfile.mkdtemp(prefix=f"releases-{name}-", dir="/var/tmp")).resolve()
-    work.chmod(0o755)
-    try:
-        with ExitStack() as cleanup:
-            summary = test(Releases(Deployment(Cluster(binary, work, cleanup), PROJECTS[name])))
-    except Exception:
-        print(f"FAIL {name}; logs are in {work}\n{traceback.format_exc()}", flush=True)
-        return False
-    shutil.rmtree(work)
-    print(f"ok   {name}: {summary}", flush=True)
-    return True
-
-
 def main() -> None:
-    tests = {name: (name, release_each_way) for name in APPLICATIONS} | {"kills": ("django", kill_at_each_step)}
+    tests = {name: (PROJECTS[name], release_each_way) for name in APPLICATIONS}
+    tests["kills"] = (PROJECTS["django"], kill_at_each_step)
     names = sys.argv[2:] or list(tests)
     if len(sys.argv) < 2 or not set(names) <= tests.keys():
         sys.exit(f"{__doc__}Names: {' '.join(tests)}")
-    if not Path("/run/hosts").exists():
-        sys.exit("run this as root under scripts/isolate.sh, which hides the machine's network and its Docker socket")
-    os.environ["PATH"] += ":/usr/sbin:/sbin"
-    results = [passes(Path(sys.argv[1]).resolve(), *tests[name]) for name in names]
+    chosen = [tests[name] for name in names]
+    prepare(project for project, _ in chosen)
+    results = [passes(Path(sys.argv[1]).resolve(), project, test) for project, test in chosen]
     sys.exit(0 if all(results) else 1)
 
 

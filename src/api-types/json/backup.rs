@@ -3,8 +3,9 @@
 use super::container::nanos;
 use super::fields::Fields;
 use super::object::Object;
+use crate::backups::{Keep, Target};
 use crate::error::ApiError;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use swarm_model::Sensitive;
 use swarm_model::model::{BackupMode, BackupPolicy, BackupTarget, Retention, TargetAccess};
@@ -20,10 +21,6 @@ fn read_keep(object: &mut Object) -> Read<Option<Retention>> {
         *count = keep.number(name, "a count")?;
     }
     keep.finish().map(|()| Some(Retention::of(counts)))
-}
-
-pub fn write_keep(keep: Retention) -> Fields {
-    KEEP.into_iter().zip(keep.counts()).fold(Fields::new(), |fields, (name, (_, count))| fields.filled(name, count))
 }
 
 pub(super) fn read_policy(mut object: Object) -> Read<BackupPolicy> {
@@ -55,7 +52,7 @@ pub(super) fn write_policy(policy: &BackupPolicy) -> Value {
         .set("Target", policy.target.as_str())
         .set("Schedule", policy.schedule.as_str())
         .filled("Timezone", policy.timezone.as_str())
-        .set("Keep", write_keep(policy.keep))
+        .set("Keep", json!(Keep::from(policy.keep)))
         .set("Mode", backup_mode_name(policy))
         .filled("Command", policy.command.clone())
         .filled("Before", policy.before.clone())
@@ -104,16 +101,45 @@ pub fn merge_backup_target(mut object: Object, old: BackupTarget) -> Read<Backup
     object.finish().map(|()| target)
 }
 
-/// Without the passphrase and the keys.
 pub fn write_backup_target(target: &BackupTarget) -> Value {
-    Fields::new()
-        .set("Name", target.name.as_str())
-        .set("Address", target.access.address.as_str())
-        .set("Region", target.access.region.as_str())
-        .set("Image", target.access.image())
-        .set("Schedule", target.schedule.as_str())
-        .set("Keep", write_keep(target.keep))
-        .set("Paused", target.paused)
-        .set("Default", target.default_policy.is_some())
-        .into()
+    json!(Target {
+        name: target.name.clone(),
+        address: target.access.address.clone(),
+        region: target.access.region.clone(),
+        image: target.access.image().to_owned(),
+        schedule: target.schedule.clone(),
+        keep: target.keep.into(),
+        paused: target.paused,
+        default: target.default_policy.is_some(),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::backups::TargetSettings;
+
+    #[test]
+    fn a_target_takes_each_setting_that_a_client_gives_and_keeps_the_others() {
+        let merge = |settings: TargetSettings, old| merge_backup_target(Object::root(json!(settings)).unwrap(), old);
+        let text = |text: &str| Some(text.to_owned());
+        let keep = Retention::of([1, 2, 3, 4, 5, 6]);
+        let settings = TargetSettings {
+            address: text("/backups"),
+            passphrase: text("passphrase"),
+            access_key: text("access"),
+            secret_key: text("secret"),
+            session_token: text("token"),
+            region: text("region"),
+            ca: text("ca"),
+            image: text("image"),
+            schedule: text("@daily"),
+            keep: Some(keep.into()),
+            paused: Some(true),
+            default: Some(true),
+        };
+        let target = merge(settings, BackupTarget::new("main", TargetAccess::default())).unwrap();
+        assert_eq!((target.keep, target.access.ca.as_str(), target.paused), (keep, "ca", true));
+        assert_eq!(merge(TargetSettings::default(), target.clone()).unwrap(), target);
+    }
 }

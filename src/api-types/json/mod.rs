@@ -23,7 +23,7 @@ mod stack;
 mod standalone;
 mod time;
 
-pub use backup::{backup_mode_name, merge_backup_target, merge_target_access, write_backup_target, write_keep};
+pub use backup::{backup_mode_name, merge_backup_target, merge_target_access, write_backup_target};
 pub use cluster::{cluster_info, merge_cluster_spec, pem, write_cluster, write_cluster_spec, write_node_tls};
 pub use container::{nanos, write_health, write_ulimit};
 pub use content::{read_content, write_config, write_secret};

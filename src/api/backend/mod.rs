@@ -65,7 +65,7 @@ pub enum Failure {
     /// 503: not now, or not on this node (no swarm, no leader, locked, not a manager).
     #[error("{0}")]
     Unavailable(String),
-    /// 503, for a reason that clients tell apart.
+    /// For a reason that clients tell apart. The code decides the status.
     #[error("{1}")]
     Coded(ErrorCode, String),
 }

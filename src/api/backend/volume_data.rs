@@ -2,6 +2,7 @@
 
 use super::{Answer, Archive, Failure, Upload};
 use swarm_core::standby::{Operation, Reply, Transfer};
+use swarm_core::trash::{self, Disposal, Entry};
 use swarm_core::volume_move::{Arrival, Expected, Inventory, NeededImage, Pass, Seal};
 
 /// The volumes of one node. Only after `Unavailable` can the same request succeed without an operator's help.
@@ -37,10 +38,9 @@ pub trait VolumeData: Send + Sync + 'static {
     /// container is given the volume that would be replaced.
     fn install<'a>(&'a self, name: &'a str, arrival: &'a Arrival, ticket: &'a str) -> Answer<'a, ()>;
 
-    /// Deletes the volume, and the containers of ended tasks that used it. `Conflict` if another container uses it.
-    fn remove<'a>(&'a self, name: &'a str) -> Answer<'a, ()> {
-        Box::pin(std::future::ready(Err(Failure::Invalid(format!("this node cannot remove volume {name}")))))
-    }
+    /// Removes the volume, and the containers of ended tasks that used it. `Conflict` if another container uses it. Returns
+    /// the entry of the trash that has its data.
+    fn remove<'a>(&'a self, name: &'a str, disposal: Disposal) -> Answer<'a, Option<Entry>>;
 
     /// On the source: marks its copy as an old one. `Conflict` if a task has used it since the last pass.
     fn seal<'a>(&'a self, name: &'a str, seal: Seal) -> Answer<'a, ()> {
@@ -61,4 +61,9 @@ pub trait Standbys: Send + Sync + 'static {
 
     /// On the target: patches the spare generation.
     fn apply(&self, name: String, round: u64, changes: Upload) -> Answer<'_, ()>;
+}
+
+/// One node's trash. Failures are as for [`VolumeData`].
+pub trait Trash: Send + Sync + 'static {
+    fn operate(&self, operation: trash::Operation) -> Answer<'_, trash::Reply>;
 }

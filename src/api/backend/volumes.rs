@@ -3,6 +3,7 @@
 use super::{Answer, Failure, VolumeData};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use swarm_core::trash::{Disposal, Entry};
 
 /// A named volume of this host.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -31,8 +32,8 @@ pub trait Volumes: Send + Sync + 'static {
     /// Makes a volume, or gives back the one of this name when it is alike.
     fn create_volume(&self, volume: VolumeRecord) -> Answer<'_, VolumeRecord>;
 
-    /// `Conflict` while a container uses it.
-    fn remove_volume<'a>(&'a self, name: &'a str, force: bool) -> Answer<'a, ()>;
+    /// `Conflict` while a container uses it. Returns the entry of the trash that has its data.
+    fn remove_volume<'a>(&'a self, name: &'a str, disposal: Disposal) -> Answer<'a, Option<Entry>>;
 
     /// The content of the volumes.
     fn volume_data(&self) -> Result<Arc<dyn VolumeData>, Failure>;
@@ -47,6 +48,10 @@ pub trait Volumes: Send + Sync + 'static {
         Err(Failure::NotImplemented("standby volumes"))
     }
 
+    /// The copies of volumes that this host has set aside.
+    fn trash(&self) -> Result<Arc<dyn super::Trash>, Failure> {
+        Err(Failure::NotImplemented("a trash"))
+    }
     /// The volume plugins that answer now. One that hangs delays the answer.
     fn volume_drivers(&self) -> Answer<'_, Vec<String>> {
         Box::pin(async { Ok(Vec::new()) })

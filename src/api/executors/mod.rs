@@ -28,7 +28,10 @@ pub async fn discard_binary(ports: Ports, Discard { node, sha256 }: Discard) -> 
 async fn on<T>(node: NodeId, request: impl Future<Output = Result<T, Failure>>) -> Result<T, CallError> {
     request.await.map_err(|failure| {
         let kind = match failure {
-            Failure::Unavailable(_) | Failure::Coded(..) => CallErrorKind::Unavailable,
+            Failure::Unavailable(_) => CallErrorKind::Unavailable,
+            Failure::Coded(code, _) if code.status() == axum::http::StatusCode::SERVICE_UNAVAILABLE => {
+                CallErrorKind::Unavailable
+            }
             Failure::NotFound(_) => CallErrorKind::NotFound,
             Failure::Conflict(_) => CallErrorKind::Conflict,
             _ => CallErrorKind::Failed,

@@ -3,14 +3,14 @@
 use super::on;
 use crate::Ports;
 use crate::peer::fan_out::within;
-use crate::peer::volumes::{run_backup, standbys_of, volumes_of};
+use crate::peer::volumes::{on_trash, run_backup, standbys_of, volumes_of};
 use std::time::{Duration, Instant};
 use swarm_core::backup::{Operation, Reply};
 use swarm_core::controller::CallError;
 use swarm_core::volume_move::mover::{Request, Response};
 use swarm_core::volume_move::reserver::SendList;
 use swarm_core::volume_move::{Inventory, Pass};
-use swarm_core::{NodeId, standby};
+use swarm_core::{NodeId, standby, trash};
 
 const LIST_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -37,6 +37,12 @@ pub async fn transfer(ports: Ports, request: Request) -> Result<Response, CallEr
             let stage = standby::Operation::Stage { name: name.clone(), move_id, promotion };
             let staged = on(node, async { standbys_of(&ports, node)?.operate(stage).await }).await?;
             if let standby::Reply::Staged { ticket } = staged {
+                return Ok(Response::Copied { name, pass: Pass { ticket, ..Pass::default() } });
+            }
+        }
+        Request::Undelete { node, name, move_id, id } => {
+            let stage = trash::Operation::Stage { id, name: name.clone(), move_id };
+            if let trash::Reply::Staged { ticket } = on(node, on_trash(&ports, node, stage)).await? {
                 return Ok(Response::Copied { name, pass: Pass { ticket, ..Pass::default() } });
             }
         }

@@ -5,12 +5,14 @@
 
 use crate::backend::SubmitError;
 use crate::json::{
-    Fields, Object, keep_extension, read_content, read_network_spec, read_service_spec, strings, write_network,
+    Object, keep_extension, read_content, read_network_spec, read_service_spec, strings, write_network,
     write_service_spec,
 };
 use crate::server::error::ApiError;
 use crate::server::lookup;
 use crate::server::request::{Call, Outcome, ok};
+use api_types::dry_run::{self, ChangedObject, Order, Report, Step, TaskAction};
+use api_types::stacks;
 use api_types::warnings::Warnings;
 use futures_util::future::OptionFuture;
 use serde_json::{Value, json};
@@ -44,20 +46,26 @@ pub async fn answer(call: &Call, view: &View, txn: &Txn) -> Outcome {
 
 /// As above, of several that are written one after the other, and with the image policy's warnings.
 pub async fn answer_with(call: &Call, view: &View, txns: &[Txn], warnings: Vec<Warning>) -> Outcome {
+    with_warnings(requested_report(call, view, txns).await?, warnings)
+}
+
+/// The dry run of `txns`, in as much detail as the request asks for.
+pub async fn requested_report(call: &Call, view: &View, txns: &[Txn]) -> Result<Report, ApiError> {
     let mut change = Change::new(call, view).await?;
     txns.iter().try_for_each(|txn| change.apply(txn))?;
-    let report = match call.query.text("dryRun") {
-        OBJECTS => json!({ "Objects": change.rehearsal.objects().iter().map(write_object).collect::<Vec<_>>() }),
+    Ok(match call.query.text("dryRun") {
+        OBJECTS => {
+            Report { objects: change.rehearsal.objects().iter().map(write_object).collect(), ..Report::default() }
+        }
         _ => change.play().await?,
-    };
-    with_warnings(report, warnings)
+    })
 }
 
 /// The body of a full dry run of `txns`.
 pub async fn report(call: &Call, view: &View, txns: &[Txn]) -> Result<Value, ApiError> {
     let mut change = Change::new(call, view).await?;
     txns.iter().try_for_each(|txn| change.apply(txn))?;
-    change.play().await
+    Ok(json!(change.play().await?))
 }
 
 /// A change made of several: services that go, then networks, secrets, configs and services, each made or, where there is
@@ -93,8 +101,8 @@ pub fn data_warnings(call: &Call, view: &View, txns: &[Txn]) -> Vec<Warning> {
     control::data_warnings(whole.as_ref().unwrap_or(view), txns)
 }
 
-fn with_warnings(report: Value, warnings: Vec<Warning>) -> Outcome {
-    ok(if warnings.is_empty() { report } else { Warnings(warnings).put_into(report) })
+pub fn with_warnings(report: Report, warnings: Vec<Warning>) -> Outcome {
+    ok(json!(Report { warnings: Warnings(warnings), ..report }))
 }
 
 struct Change {
@@ -184,7 +192,7 @@ impl Change {
     }
 
     /// Plays it on a thread of its own, until the end, the deadline, or until the client has gone.
-    async fn play(self) -> Result<Value, ApiError> {
+    async fn play(self) -> Result<Report, ApiError> {
         in_turn(&self.scope.clone(), move |may_go_on| {
             // What other stacks use decides whether a task fits, so a token's change is played on the whole state.
             let objects = self.rehearsal.objects();
@@ -196,10 +204,10 @@ impl Change {
 }
 
 /// Runs `play` on a thread, and tells it to stop at the deadline or when the client is gone.
-async fn in_turn(
+async fn in_turn<T: Send + 'static>(
     scope: &Scope,
-    play: impl FnOnce(&dyn Fn() -> bool) -> Value + Send + 'static,
-) -> Result<Value, ApiError> {
+    play: impl FnOnce(&dyn Fn() -> bool) -> T + Send + 'static,
+) -> Result<T, ApiError> {
     let busy = |_| ApiError::unavailable("this manager is busy with other dry runs: try again");
     let turn = tokio::time::timeout(2 * DEADLINE, turn(scope)).await.map_err(busy)?;
     let (end, gone) = (Instant::now() + DEADLINE, CancellationToken::new());
@@ -221,7 +229,7 @@ pub async fn loss(call: Call) -> Outcome {
     nodes.sort_by_cached_key(|node| node.display_name());
     let forecast = swarm_core::rehearsal::loss::forecast;
     ok(in_turn(&call.scope, move |may_go_on| {
-        nodes.iter().map(|node| json!(forecast(&view, node, now, may_go_on))).collect()
+        nodes.iter().map(|node| json!(forecast(&view, node, now, may_go_on))).collect::<Value>()
     })
     .await?)
 }
@@ -240,32 +248,33 @@ async fn turn(scope: &Scope) -> impl Send + 'static + use<> {
     (own, PLAYING.acquire().await)
 }
 
-/// `Whole`: it was played to the end.
-fn write(told: &Rehearsed) -> Value {
-    json!({
-        "Objects": told.objects.iter().map(write_object).collect::<Vec<_>>(),
-        "Tasks": told.actions.iter().map(|action| write_action(action, &told.view)).collect::<Vec<_>>(),
-        "Services": told.services.iter().map(write_outlook).collect::<Vec<_>>(),
-        "Whole": told.is_whole,
-    })
+fn write(told: &Rehearsed) -> Report {
+    Report {
+        objects: told.objects.iter().map(write_object).collect(),
+        tasks: told.actions.iter().map(|action| write_action(action, &told.view)).collect(),
+        services: told.services.iter().map(write_outlook).collect(),
+        is_whole: told.is_whole,
+        takes_checkpoint: false,
+        warnings: Warnings::default(),
+    }
 }
 
-fn write_object(event: &Event) -> Value {
+fn write_object(event: &Event) -> ChangedObject {
     let (action, before, after) = match event {
-        Event::Created(new) => ("create", None, Some(new)),
-        Event::Updated { old, new } => ("update", Some(old), Some(new)),
-        Event::Removed(old) => ("remove", Some(old), None),
+        Event::Created(new) => (stacks::Action::Create, None, Some(new)),
+        Event::Updated { old, new } => (stacks::Action::Update, Some(old), Some(new)),
+        Event::Removed(old) => (stacks::Action::Remove, Some(old), None),
     };
     let (kind, id, name) = words(event.object());
-    Fields::new()
-        .set("Action", action)
-        .set("Kind", kind)
-        .set("ID", id)
-        .set("Name", name)
-        .opt("Before", before.map(spec))
-        .opt("After", after.map(spec))
-        .filled("ContentChanged", before.zip(after).is_some_and(|(old, new)| data(old) != data(new)))
-        .into()
+    ChangedObject {
+        action,
+        kind: kind.to_owned(),
+        id,
+        name,
+        before: before.map(spec).unwrap_or_default(),
+        after: after.map(spec).unwrap_or_default(),
+        content_changed: before.zip(after).is_some_and(|(old, new)| data(old) != data(new)),
+    }
 }
 
 fn words(object: &store::Object) -> (&'static str, String, String) {
@@ -339,45 +348,46 @@ fn data(object: &store::Object) -> &[u8] {
     }
 }
 
-fn write_action(action: &Action, view: &View) -> Value {
-    let hostname = |id: NodeId| view.node_name(id);
-    let mut fields = Fields::new()
-        .set("Step", action.step)
-        .set("After", u64::try_from(action.after.as_nanos()).unwrap_or(u64::MAX))
-        .set("Service", action.name.as_str());
-    fields = match action.place {
-        Place::Slot(slot) => fields.set("Slot", slot),
-        Place::Node(node) => fields.set("PlaceNode", node.to_string()).set("PlaceHostname", hostname(node)),
+fn write_action(action: &Action, view: &View) -> Step {
+    let named = |id: NodeId| (id.to_string(), view.node_name(id));
+    let mut step = Step {
+        number: action.step.into(),
+        after: u64::try_from(action.after.as_nanos()).unwrap_or(u64::MAX),
+        service: action.name.clone(),
+        ..Step::default()
     };
-    let (word, from, to) = match &action.deed {
-        Deed::Start { node } => ("start", None, Some(*node)),
-        Deed::Stop { node } => ("stop", Some(*node), None),
+    match action.place {
+        Place::Slot(slot) => step.slot = Some(slot),
+        Place::Node(node) => (step.place_node, step.place_hostname) = named(node),
+    }
+    let (kind, from, to) = match &action.deed {
+        Deed::Start { node } => (TaskAction::Start, None, Some(*node)),
+        Deed::Stop { node } => (TaskAction::Stop, Some(*node), None),
         Deed::Replace { from, to, start_first } => {
-            fields = fields.set("Order", if *start_first { "start-first" } else { "stop-first" });
-            ("replace", Some(*from), Some(*to))
+            step.order = Some(if *start_first { Order::StartFirst } else { Order::StopFirst });
+            (TaskAction::Replace, Some(*from), Some(*to))
         }
-        Deed::Move { from, to } => ("move", Some(*from), Some(*to)),
-        Deed::Wait { reason } => {
-            fields = fields.set("Reason", reason.as_str());
-            ("wait", None, None)
+        Deed::Move { from, to } => (TaskAction::Move, Some(*from), Some(*to)),
+        Deed::Wait { reason, is_for_dependency } => {
+            step.reason.clone_from(reason);
+            step.awaits_dependency = *is_for_dependency;
+            (TaskAction::Wait, None, None)
         }
     };
-    fields
-        .set("Action", word)
-        .opt("From", from.map(|id| id.to_string()))
-        .opt("FromHostname", from.map(hostname))
-        .opt("To", to.map(|id| id.to_string()))
-        .opt("ToHostname", to.map(hostname))
-        .into()
+    step.action = kind;
+    (step.from, step.from_hostname) = from.map(named).unwrap_or_default();
+    (step.to, step.to_hostname) = to.map(named).unwrap_or_default();
+    step
 }
 
-fn write_outlook(outlook: &Outlook) -> Value {
-    json!({
-        "ID": outlook.service.id.to_string(),
-        "Name": outlook.service.spec.name,
-        "Up": outlook.up,
-        "Wanted": outlook.wanted,
-        "Job": outlook.service.job.is_some(),
-        "Message": outlook.message,
-    })
+fn write_outlook(outlook: &Outlook) -> dry_run::Outlook {
+    dry_run::Outlook {
+        id: outlook.service.id.to_string(),
+        name: outlook.service.spec.name.clone(),
+        up: outlook.up,
+        wanted: outlook.wanted,
+        is_job: outlook.service.job.is_some(),
+        is_removed: outlook.is_removed,
+        message: outlook.message.clone(),
+    }
 }

@@ -21,6 +21,7 @@ pub async fn pass(call: &Call, view: &View, txns: &[Txn], mut evidence: Evidence
         None => None,
     };
     let view = whole.as_ref().unwrap_or(view);
+    swarm_core::backup::restore::undo::check_untouched(view, txns)?;
     evidence.absent_volumes = absent_volumes(call, view, hazard::unknown_volumes(view, txns)).await;
     let hazards = hazard::added(view, txns, &evidence);
     if whole.is_some() && !hazards.is_empty() {
@@ -42,6 +43,15 @@ pub async fn check_checkout(mut call: Call, stack: &str) -> Outcome {
     let view = call.unscoped.cluster.read().await?;
     refuse_unless_accepted(&call, &accepted(&call)?, Vec::from_iter(hazard::other_project(&view, stack, &checkout)))?;
     no_content([])
+}
+
+/// For hazards that no transaction shows.
+pub fn pass_hazards(call: &Call, hazards: Vec<Hazard>) -> Result<(), ApiError> {
+    refuse_unless_accepted(call, &accepted(call)?, hazards)
+}
+
+pub fn accepts(call: &Call, code: Code) -> Result<bool, ApiError> {
+    Ok(accepted(call)?.contains(&code))
 }
 
 fn refuse_unless_accepted(call: &Call, accepted: &BTreeSet<Code>, hazards: Vec<Hazard>) -> Result<(), ApiError> {

@@ -3,6 +3,7 @@
 use super::services::decide_and_submit;
 use crate::server::error::ApiError;
 use crate::server::request::{Call, Outcome, empty, ok};
+use api_types::quotas::{Amounts, Quota};
 use api_types::warnings::Warnings;
 use axum::http::StatusCode;
 use serde_json::{Value, json};
@@ -20,9 +21,10 @@ pub async fn list(call: Call) -> Outcome {
     let view = call.view().await?;
     let write = |quota: &StackQuota| {
         let used = Usage::of_stack(&view, &quota.stack);
-        json!({
-            "Stack": quota.stack, "Tasks": quota.tasks, "NanoCPUs": quota.nano_cpus, "MemoryBytes": quota.memory_bytes,
-            "Used": { "Tasks": used.tasks, "NanoCPUs": used.nano_cpus, "MemoryBytes": used.memory_bytes },
+        json!(Quota {
+            stack: quota.stack.clone(),
+            limits: Amounts { tasks: quota.tasks, nano_cpus: quota.nano_cpus, memory_bytes: quota.memory_bytes },
+            used: Amounts { tasks: used.tasks, nano_cpus: used.nano_cpus, memory_bytes: used.memory_bytes },
         })
     };
     ok(quotas(&view).filter(|quota| call.scope.has(Some(&quota.stack))).map(write).collect::<Value>())

@@ -12,6 +12,7 @@ pub mod private_images;
 pub mod removal;
 
 use crate::backend::SubmitError;
+use crate::handlers::backup::checkpoints::Taken;
 use crate::handlers::image_policy::{self, Admitted};
 use crate::handlers::services::{WRITE_TRIES, decide_and_submit};
 use crate::handlers::{dry_run, gate};
@@ -23,6 +24,7 @@ use api_types::warnings::Warnings;
 use axum::http::StatusCode;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
+use swarm_core::backup::checkpoint;
 use swarm_core::control::{self, Deed, Deployed, Deployment, Done, Refusal};
 use swarm_core::hazard::{Evidence, ProjectDeploy, SourceReport};
 use swarm_core::model::{
@@ -257,7 +259,8 @@ async fn decide_and_admit(
     let notices = std::mem::take(&mut deployed.notices);
     let of_data = dry_run::data_warnings(call, view, &deployed.txns);
     let of_space = super::volumes::standby::space_warnings(call, view, &deployed.txns).await;
-    Ok((deployed, warnings, [admitted.warnings, notices, of_data, of_space].concat()))
+    let of_trash = super::volumes::trash::reminders(call, view, &deployed.txns).await?;
+    Ok((deployed, warnings, [admitted.warnings, notices, of_data, of_space, of_trash].concat()))
 }
 
 /// Decides on a fresh snapshot and writes; when others wrote some of it in between, decides again. Whoever deployed the
@@ -289,6 +292,7 @@ struct Begun {
     is_written: bool,
     /// The store refused an earlier attempt.
     was_refused: bool,
+    checkpoint: Option<Taken>,
 }
 
 impl Begun {
@@ -310,18 +314,32 @@ async fn attempt(
     begun: &mut Begun,
 ) -> Result<Option<axum::response::Response>, ApiError> {
     let view = call.view().await?;
+    swarm_core::backup::restore::undo::check_idle(&view, name)?;
     if !begun.is_written {
         begun.before = Deployment::begin(&view, name, expected, call.ports.cluster.now())?.before().clone();
     }
     let begin = || {
         let mut deployment = Deployment::begin(&view, name, expected, call.ports.cluster.now())?;
         deployment.again_after(begun.before.clone());
+        deployment.checkpoint = begun.checkpoint.as_ref().and_then(Taken::checkpoint);
         deployment.attribute(&call.audit.caller(), call.query.text("commit"))?;
         Ok(deployment)
     };
     let (deployed, mut warnings, of_policy) = decide_and_admit(call, &view, begin, project, decide).await?;
+    let calls_for_checkpoint = deployed.restores.is_none() && checkpoint::is_called_for(&view, &deployed.txns);
     if dry_run::is_wanted(call) {
-        return dry_run::answer_with(call, &view, &deployed.txns, of_policy).await.map(Some);
+        let mut report = dry_run::requested_report(call, &view, &deployed.txns).await?;
+        report.takes_checkpoint = calls_for_checkpoint && Taken::is_planned(call, name, &deployed.txns).await?;
+        return dry_run::with_warnings(report, of_policy).map(Some);
+    }
+    if let Some(taken) = &begun.checkpoint {
+        taken.check_current(&call.unscoped.cluster.read().await?, name)?;
+    } else if calls_for_checkpoint {
+        begun.checkpoint = Taken::for_deploy(call, name, &deployed.txns).await?;
+        // The deploy is decided again, on a fresh state and with the checkpoint.
+        if begun.checkpoint.is_some() {
+            return Ok(None);
+        }
     }
     warnings.extend(of_policy);
     let last = deployed.txns.len().saturating_sub(1);
@@ -342,7 +360,15 @@ async fn attempt(
             Err(error) => return Err(error.into()),
         }
     }
-    ok(json!(write_deployed(&deployed, &view, call.ports.cluster.now(), warnings))).map(Some)
+    let mut response = write_deployed(&deployed, &view, call.ports.cluster.now(), warnings);
+    if let Some(taken) = &begun.checkpoint {
+        let kept = taken.keep(call, checkpoint::next_number(&view, name)).await;
+        match taken.checkpoint() {
+            Some(_) => response.checkpoint = Some(kept),
+            None => response.warnings.0.extend(taken.notices()),
+        }
+    }
+    ok(json!(response)).map(Some)
 }
 
 /// `view` is the state that it was decided on.
@@ -371,6 +397,7 @@ fn write_deployed(deployed: &Deployed, view: &View, now: WallTime, warnings: Vec
         time: rfc3339_ms(now),
         since: view.index(),
         is_partial: deployed.is_partial,
+        checkpoint: None,
         warnings: Warnings(warnings),
     }
 }

@@ -4,16 +4,19 @@ pub mod archive;
 pub mod cluster;
 pub mod peer;
 pub mod standby;
+pub mod trash;
 
 use crate::backend::{Failure, SwarmState, VolumeRecord};
 use crate::json::{Fields, rfc3339_ns, strings};
 use crate::server::compat::Answer;
 use crate::server::error::ApiError;
 use crate::server::filters::Filters;
-use crate::server::request::{Call, Outcome, created, empty, ok};
+use crate::server::request::{Call, Outcome, created, empty, no_content, ok};
 use axum::http::StatusCode;
+use swarm_core::control::trash::notice;
 use swarm_core::model::{LABEL_PROJECT_PATH, is_plugin_driver};
 use swarm_core::store::{ObjectRef, View};
+use swarm_core::trash::Disposal;
 
 const FILTERS: [&str; 4] = ["dangling", "driver", "label", "name"];
 const PRUNE_FILTERS: [&str; 3] = ["all", "label", "label!"];
@@ -98,9 +101,14 @@ pub async fn prune(call: Call) -> Outcome {
     });
     let usage = local.disk_usage().await?;
     let (mut deleted, mut reclaimed) = (Vec::new(), 0i64);
+    let mut notices = Vec::new();
     for volume in unused {
-        match local.remove_volume(&volume.name, false).await {
-            Ok(()) => {
+        match local.remove_volume(&volume.name, Disposal::Trash).await {
+            Ok(Some(entry)) => {
+                deleted.push(volume.name.as_str());
+                notices.push(notice(&entry));
+            }
+            Ok(None) => {
                 deleted.push(volume.name.as_str());
                 reclaimed += usage.volumes_bytes.get(&volume.name).copied().unwrap_or(0);
             }
@@ -110,7 +118,9 @@ pub async fn prune(call: Call) -> Outcome {
         }
     }
     local.tell_pruned("volume", reclaimed);
-    ok(Fields::new().set("VolumesDeleted", deleted).set("SpaceReclaimed", reclaimed))
+    let mut response = ok(Fields::new().set("VolumesDeleted", deleted).set("SpaceReclaimed", reclaimed))?;
+    crate::server::request::add_warnings(response.headers_mut(), notices);
+    Ok(response)
 }
 
 pub async fn inspect(call: Call, name: &str) -> Outcome {
@@ -126,10 +136,19 @@ pub async fn remove(call: Call, name: &str) -> Outcome {
         check_plugin_volume(&call, name).await?;
         check_unprotected(&call, name).await?;
     }
-    match call.ports.local.remove_volume(name, force).await {
-        Ok(()) => empty(StatusCode::NO_CONTENT),
+    match call.ports.local.remove_volume(name, disposal(&call, false)).await {
+        Ok(trashed) => no_content(trashed.as_ref().map(notice)),
         Err(Failure::NotFound(_)) if force => empty(StatusCode::NO_CONTENT),
         Err(failure) => Err(failure.into()),
+    }
+}
+
+/// With `now=1`, a removal skips the trash.
+fn disposal(call: &Call, is_other_copy: bool) -> Disposal {
+    match (call.query.flag("now"), is_other_copy) {
+        (true, _) => Disposal::Delete,
+        (false, true) => Disposal::TrashOtherCopy,
+        (false, false) => Disposal::Trash,
     }
 }
 

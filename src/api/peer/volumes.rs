@@ -10,8 +10,9 @@ use std::sync::Arc;
 use swarm_core::backup::choice::Catalog;
 use swarm_core::backup::snapshot::Snapshot;
 use swarm_core::backup::{Location, Operation, Reply};
+use swarm_core::trash::{Disposal, Entry};
 use swarm_core::volume_move::{Arrival, Expected, Inventory, NeededImage, Pass, Seal};
-use swarm_core::{NodeId, standby};
+use swarm_core::{NodeId, standby, trash};
 
 /// At a time. Each runs restic.
 const LISTINGS_MAX: usize = 4;
@@ -30,6 +31,15 @@ pub fn standbys_of(ports: &Ports, node: NodeId) -> Result<Arc<dyn Standbys>, Fai
         return ports.local.standbys();
     }
     Ok(Arc::new(Peer::new(ports, node, Elsewhere::volume_data)))
+}
+
+/// Has a node work on its trash.
+pub async fn on_trash(ports: &Ports, node: NodeId, operation: trash::Operation) -> Result<trash::Reply, Failure> {
+    if ports.cluster.status().node == Some(node) {
+        return ports.local.trash()?.operate(operation).await;
+    }
+    let peer = Peer::new(ports, node, Elsewhere::volume_data);
+    peer.json(peer.request(Method::POST, "/trash".to_owned(), to_json(&operation)?.to_string().into()).await?).await
 }
 
 /// Has a node run restic; this one if `node` is `None`.
@@ -123,9 +133,14 @@ impl VolumeData for Peer {
         Box::pin(async move { self.json(self.request(Method::POST, path, Body::from_stream(stream)).await?).await })
     }
 
-    fn remove<'a>(&'a self, name: &'a str) -> Answer<'a, ()> {
-        let path = format!("/{}", escape(name));
-        Box::pin(async move { self.request(Method::DELETE, path, Body::empty()).await.map(drop) })
+    fn remove<'a>(&'a self, name: &'a str, disposal: Disposal) -> Answer<'a, Option<Entry>> {
+        let is_deleted = disposal == Disposal::Delete;
+        let is_other_copy = disposal == Disposal::TrashOtherCopy;
+        let path = format!("/{}?now={is_deleted}&otherCopy={is_other_copy}", escape(name));
+        Box::pin(async move {
+            let response = self.request(Method::DELETE, path, Body::empty()).await?;
+            if response.status() == StatusCode::NO_CONTENT { Ok(None) } else { self.json(response).await.map(Some) }
+        })
     }
 
     fn seal<'a>(&'a self, name: &'a str, seal: Seal) -> Answer<'a, ()> {

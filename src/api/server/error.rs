@@ -17,7 +17,7 @@ impl From<Failure> for ApiError {
             Failure::Internal(_) => StatusCode::INTERNAL_SERVER_ERROR,
             Failure::NotImplemented(_) => StatusCode::NOT_IMPLEMENTED,
             Failure::Unavailable(_) => StatusCode::SERVICE_UNAVAILABLE,
-            Failure::Coded(code, message) => return Self::unavailable(message).coded(*code),
+            Failure::Coded(code, message) => return Self::new(code.status(), message).coded(*code),
         };
         Self::new(status, failure.to_string())
     }

@@ -186,6 +186,7 @@ pub static ROUTES: &[Route] = routes! { |call, server, name|
     POST   "stacks/*/remove"           Write(Stacks),  Never     => stacks::removal::remove(call, name);
     GET    "stacks/*/backup"           Read(Stacks),   Never     => backup::targets::of_stack(call, name);
     POST   "stacks/*/backup"           Full,           Never     => backup::targets::run_stack(call, name);
+    POST   "stacks/*/checkpoint"       Full,           Never     => backup::checkpoints::take(call, name);
     GET    "stacks/*/snapshots"        Read(Cluster),  Never     => backup::restore::list_of_stack(call, name);
     DELETE "stacks/*"                  Write(Stacks),  Never     => stacks::forget(call, name);
 
@@ -319,6 +320,9 @@ pub static ROUTES: &[Route] = routes! { |call, server, name|
     POST   "cluster-volumes/*/verify"  Full,           Never     => backup::targets::run_volume(call, name, Duty::Verification);
     GET    "cluster-volumes/*/snapshots" Read(Cluster), Never    => backup::restore::list_of_volume(call, name);
     POST   "cluster-volumes/restore"   Full,           Never     => backup::restore::volumes(call);
+    GET    "trash"                     Read(Cluster),  Never     => volumes::trash::list(call);
+    POST   "trash/undelete"            Full,           Never     => volumes::trash::undelete(call);
+    DELETE "trash/*"                   Full,           Never     => volumes::trash::delete(call, name);
 
     GET    "backups"                   Read(Cluster),  Never     => backup::targets::status(call);
     GET    "backups/missing"           Read(Cluster),  Never     => backup::targets::missing(call);
@@ -358,6 +362,7 @@ pub static ROUTES: &[Route] = routes! { |call, server, name|
     POST   "volume-data/*/receive"     Full,           Internal  => volumes::peer::receive(call, name);
     POST   "volume-data/*/install"     Full,           Internal  => volumes::peer::install(call, name);
     POST   "volume-data/*/seal"        Full,           Internal  => volumes::peer::seal(call, name);
+    POST   "volume-data/trash"         Full,           Internal  => volumes::peer::trash(call);
     POST   "volume-data/standby"       Full,           Internal  => volumes::peer::standby(call);
     POST   "volume-data/standby-index" Full,           Internal  => volumes::peer::standby_index(call);
     POST   "volume-data/*/changes"     Full,           Internal  => volumes::peer::changes(call, name);

@@ -604,13 +604,17 @@ impl Volumes for FakeLocal {
         Box::pin(async { Ok(volume) })
     }
 
-    fn remove_volume<'a>(&'a self, name: &'a str, _: bool) -> Answer<'a, ()> {
+    fn remove_volume<'a>(
+        &'a self,
+        name: &'a str,
+        _: swarm_core::trash::Disposal,
+    ) -> Answer<'a, Option<swarm_core::trash::Entry>> {
         let mut volumes = self.volumes.lock().unwrap();
         let before = volumes.len();
         volumes.retain(|volume| volume.name != name);
         let found = volumes.len() < before;
         let absent = move || Failure::NotFound(format!("get {name}: no such volume"));
-        Box::pin(async move { found.then_some(()).ok_or_else(absent) })
+        Box::pin(async move { found.then_some(None).ok_or_else(absent) })
     }
 
     fn volume_data(&self) -> Result<Arc<dyn VolumeData>, Failure> {

@@ -493,6 +493,22 @@ proptest! {
     }
 
     #[test]
+    fn the_commands_for_projects_read_what_the_server_writes(spec in extended(spec())) {
+        let service = swarm_core::model::Service::new(swarm_core::ServiceId(1), spec.clone());
+        let written = crate::json::write_service(&service, &view(), swarm_core::WallTime(0), crate::json::Fields::new());
+        let read: api_types::services::Service = serde_json::from_value(written.into()).unwrap();
+        prop_assert_eq!((&read.id, &read.spec.name, read.role()), (&service.id.to_string(), &spec.name, spec.role()));
+        prop_assert_eq!(read.is_scheduled(), spec.schedule.is_some());
+        prop_assert_eq!(&read.container().image, &spec.task.container.image);
+        let targets: Vec<_> = read.container().mounts.iter().map(|it| (&it.target, it.read_only)).collect();
+        prop_assert_eq!(targets, Vec::from_iter(spec.task.container.mounts.iter().map(|it| (&it.target, it.read_only))));
+        let ports: Vec<_> = read.spec.endpoint_spec.ports.iter().map(|it| (it.published_port, it.host_ip)).collect();
+        prop_assert_eq!(ports, Vec::from_iter(spec.endpoint.ports.iter().map(|it| (it.published_port, it.host_ip))));
+        prop_assert_eq!(read.spec.swarm.depends_on.len(), spec.depends_on.len());
+        prop_assert_eq!(read.spec.swarm.routes.len(), spec.endpoint.routes.len());
+    }
+
+    #[test]
     fn a_client_that_knows_only_the_api_loses_nothing_beyond_it(spec in extended(spec())) {
         let spec = with_words_of_the_type(spec);
         let json = write_service_spec(&spec);

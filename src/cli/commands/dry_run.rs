@@ -1,11 +1,13 @@
 //! What a dry run tells: objects that would be made, changed and removed, and what would become of tasks.
 
+use crate::client::decode;
 use crate::error::{CliError, Result};
-use crate::json::{flag, int, list, text};
 use crate::output::diff::{all_differences, differences};
 use crate::output::table::{Output, Table, write_out};
-use crate::output::warnings::relay;
+use crate::output::warnings::show;
 use crate::units::go_duration;
+use api_types::dry_run::{ChangedObject, Order, Outlook, Report, Step, TaskAction};
+use api_types::stacks::Action;
 use clap::Args;
 use serde_json::{Value, json};
 
@@ -43,104 +45,107 @@ pub struct DryRunOptions {
 }
 
 impl DryRunOptions {
-    /// Prints the answer of a dry run.
-    pub fn print(self, told: &Value) -> Result<()> {
-        self.end.print(told)
+    /// Prints the response to a dry run.
+    pub fn print(self, response: Value) -> Result<()> {
+        self.end.print(response)
     }
 
-    /// As `print`, but a long report has only what does not go as usual.
-    pub fn print_abridged(self, told: &Value) -> Result<()> {
-        let whole = page(told)?;
-        self.end.write(told, &if whole.lines().count() > SCREEN_LINES { abridged(told) } else { whole })
+    /// Unless `is_verbose`, a long report has only what does not go as usual.
+    pub fn print_report(self, report: &Report, is_verbose: bool) -> Result<()> {
+        let whole = page(report)?;
+        let is_abridged = !is_verbose && whole.lines().count() > SCREEN_LINES;
+        self.end.write(report, &if is_abridged { abridged(report) } else { whole })
     }
 }
 
 impl EndOptions {
-    pub fn print(self, told: &Value) -> Result<()> {
-        self.write(told, &page(told)?)
+    pub fn print(self, response: Value) -> Result<()> {
+        let report = decode(response)?;
+        self.write(&report, &page(&report)?)
     }
 
-    fn write(self, told: &Value, page: &str) -> Result<()> {
-        relay(told);
+    fn write(self, report: &Report, page: &str) -> Result<()> {
+        show(&report.warnings.0);
         write_out(page);
-        if self.detailed_exitcode && has_changes(told) { Err(CliError::Exit(EXIT_CHANGES)) } else { Ok(()) }
+        if self.detailed_exitcode && has_changes(report) { Err(CliError::Exit(EXIT_CHANGES)) } else { Ok(()) }
     }
 }
 
 /// Waiting tasks alone change nothing.
-fn has_changes(told: &Value) -> bool {
-    let acts = |action: &&Value| text(action, "/Action") != "wait";
-    list(told, "/Objects").iter().any(differs) || list(told, "/Tasks").iter().any(|action| acts(&action))
-}
-
-/// An object that is written as it is, is not changed.
-pub fn differs(object: &Value) -> bool {
-    text(object, "/Action") != "update" || flag(object, "/ContentChanged") || object["Before"] != object["After"]
+fn has_changes(report: &Report) -> bool {
+    report.objects.iter().any(ChangedObject::differs) || report.tasks.iter().any(|step| step.action != TaskAction::Wait)
 }
 
 /// The objects that would be created, changed and removed.
-pub fn objects(told: &Value) -> String {
-    list(told, "/Objects").iter().filter(|object| differs(object)).map(|object| line(object, differences)).collect()
+pub fn objects(report: &Report) -> String {
+    let changes = report.objects.iter().filter(|object| object.differs()).map(|object| line(object, differences));
+    changes.chain(checkpoint_line(report)).collect()
+}
+
+/// It also explains the pause that follows in a real deploy.
+fn checkpoint_line(report: &Report) -> Option<String> {
+    report.takes_checkpoint.then(|| "The volumes are copied first, so that the data can be taken back\n".to_owned())
 }
 
 /// Counts what is created, names what changes, and gives the reason of each task that would wait.
-fn abridged(report: &Value) -> String {
-    let objects = list(report, "/Objects").iter().filter(|object| differs(object));
-    let (created, changed): (Vec<_>, Vec<_>) = objects.partition(|object| text(object, "/Action") == "create");
+fn abridged(report: &Report) -> String {
+    let objects = report.objects.iter().filter(|object| object.differs());
+    let (created, changed): (Vec<_>, Vec<_>) = objects.partition(|object| object.action == Action::Create);
     let mut out = String::new();
-    for kind in created.iter().map(|object| text(object, "/Kind")).collect::<std::collections::BTreeSet<_>>() {
-        let count = created.iter().filter(|object| text(object, "/Kind") == kind).count();
+    for kind in created.iter().map(|object| &object.kind).collect::<std::collections::BTreeSet<_>>() {
+        let count = created.iter().filter(|object| object.kind == *kind).count();
         out += &format!("+ {count} {kind}{}\n", if count == 1 { "" } else { "s" });
     }
     out.extend(changed.into_iter().map(|object| line(object, differences)));
-    for step in list(report, "/Tasks").iter().filter(|step| text(step, "/Action") == "wait") {
-        out += &format!("{} would wait: {}\n", text(step, "/Service"), text(step, "/Reason"));
+    out.extend(checkpoint_line(report));
+    for step in report.tasks.iter().filter(|step| step.action == TaskAction::Wait) {
+        out += &format!("{} would wait: {}\n", step.service, step.reason);
     }
-    let [up, wanted] =
-        ["/Up", "/Wanted"].map(|count| list(report, "/Services").iter().map(|it| int(it, count)).sum::<i64>());
-    let when = if flag(report, "/Whole") { "in the end" } else { "when the dry run reached its limit" };
+    let up: u64 = report.services.iter().map(|service| service.up).sum();
+    let wanted: u64 = report.services.iter().map(|service| service.wanted).sum();
+    let when = if report.is_whole { "in the end" } else { "when the dry run reached its limit" };
     format!("{out}{up} of {wanted} tasks up or completed {when}; --verbose shows each step\n")
 }
 
-fn page(told: &Value) -> Result<String> {
-    let mut out = objects(told);
-    let rows: Vec<Value> = list(told, "/Tasks").iter().map(row).collect();
+fn page(report: &Report) -> Result<String> {
+    let mut out = objects(report);
+    let rows: Vec<Value> = report.tasks.iter().map(row).collect();
     if !rows.is_empty() {
         out += &ACTIONS.render(&rows, &Output::default())?;
     }
-    if !flag(told, "/Whole") {
+    if !report.is_whole {
         out += "more steps of the same kind follow; the dry run stopped at its limit, so the counts are not final\n";
     }
     if out.is_empty() {
         return Ok("nothing would change\n".to_owned());
     }
-    for service in list(told, "/Services") {
-        let (name, message) = (text(service, "/Name"), text(service, "/Message"));
-        let state = if flag(service, "/Job") { "completed" } else { "up" };
-        let (up, wanted) = (int(service, "/Up"), int(service, "/Wanted"));
+    for Outlook { name, up, wanted, is_job, is_removed, message, .. } in &report.services {
+        let state = if *is_job { "completed" } else { "up" };
         let counts = format!("{name}: {up} of {wanted} tasks {state} in the end");
-        out += &match message {
-            "removed" => format!("{name}: removed in the end\n"),
-            "" => format!("{counts}\n"),
-            message => format!("{counts}; {message}\n"),
+        out += &if *is_removed {
+            format!("{name}: removed in the end\n")
+        } else if message.is_empty() {
+            format!("{counts}\n")
+        } else {
+            format!("{counts}; {message}\n")
         };
     }
     Ok(out)
 }
 
 /// One object with all that differs, each on a line.
-pub fn whole(object: &Value) -> String {
+pub fn whole(object: &ChangedObject) -> String {
     line(object, all_differences)
 }
 
-fn line(object: &Value, differences: fn(&Value, &Value) -> Vec<String>) -> String {
-    let (kind, name) = (text(object, "/Kind"), text(object, "/Name"));
-    match text(object, "/Action") {
-        "create" => format!("+ {kind} {name}\n"),
-        "remove" => format!("- {kind} {name}\n"),
-        _ => {
-            let mut words = differences(&object["Before"], &object["After"]);
-            if flag(object, "/ContentChanged") {
+fn line(object: &ChangedObject, differences: fn(&Value, &Value) -> Vec<String>) -> String {
+    let ChangedObject { kind, name, .. } = object;
+    match object.action {
+        Action::Create => format!("+ {kind} {name}\n"),
+        Action::Remove => format!("- {kind} {name}\n"),
+        Action::Update | Action::Keep => {
+            let mut words = differences(&object.before, &object.after);
+            if object.content_changed {
                 words.push("content".to_owned());
             }
             let words: String = words.iter().map(|word| format!("    {word}\n")).collect();
@@ -149,23 +154,22 @@ fn line(object: &Value, differences: fn(&Value, &Value) -> Vec<String>) -> Strin
     }
 }
 
-fn row(action: &Value) -> Value {
-    let slot = int(action, "/Slot");
-    let place = if slot > 0 { slot.to_string() } else { text(action, "/PlaceHostname").to_owned() };
-    let (from, to) = (text(action, "/FromHostname"), text(action, "/ToHostname"));
-    let (words, node) = match text(action, "/Action") {
-        "start" => ("start", to.to_owned()),
-        "stop" => ("stop", from.to_owned()),
-        "move" => ("move", format!("{from} -> {to}")),
-        "wait" => ("wait", text(action, "/Reason").to_owned()),
-        _ if text(action, "/Order") == "start-first" => ("replace, start first", between(from, to)),
-        _ => ("replace", between(from, to)),
+fn row(step: &Step) -> Value {
+    let place = step.slot.map_or_else(|| step.place_hostname.clone(), |slot| slot.to_string());
+    let (from, to) = (&step.from_hostname, &step.to_hostname);
+    let (words, node) = match step.action {
+        TaskAction::Start => ("start", to.clone()),
+        TaskAction::Stop => ("stop", from.clone()),
+        TaskAction::Move => ("move", format!("{from} -> {to}")),
+        TaskAction::Wait => ("wait", step.reason.clone()),
+        TaskAction::Replace if step.order == Some(Order::StartFirst) => ("replace, start first", between(from, to)),
+        TaskAction::Replace => ("replace", between(from, to)),
     };
-    let waits = words == "wait";
+    let waits = step.action == TaskAction::Wait;
     json!({
-        "Step": if waits { "-".to_owned() } else { int(action, "/Step").to_string() },
-        "After": if waits { "-".to_owned() } else { go_duration(int(action, "/After")) },
-        "Task": format!("{}.{place}", text(action, "/Service")),
+        "Step": if waits { "-".to_owned() } else { step.number.to_string() },
+        "After": if waits { "-".to_owned() } else { go_duration(i64::try_from(step.after).unwrap_or(i64::MAX)) },
+        "Task": format!("{}.{place}", step.service),
         "Action": words,
         "Node": node,
     })
@@ -199,6 +203,7 @@ mod tests {
                 {"Name": "web", "Up": 2, "Wanted": 3, "Message": "update completed"},
             ],
         });
+        let told = decode(told).unwrap();
         let expected = "\
 + network shop_back
 ~ service web
@@ -224,6 +229,7 @@ web: 2 of 3 tasks up in the end; update completed
         let object =
             json!({"Action": "update", "Kind": "service", "Name": "web", "Before": {"a": 1}, "After": {"a": 1}});
         let told = json!({"Whole": true, "Objects": [object], "Tasks": [], "Services": [{"Name": "web"}]});
+        let told = decode(told).unwrap();
         assert_eq!(page(&told).ok().as_deref(), Some("nothing would change\n"));
         assert!(!has_changes(&told));
     }

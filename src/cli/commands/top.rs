@@ -145,9 +145,9 @@ async fn run(client: &Client, rows: Rows, filter: &str, names: &[String], option
                 (usage, notes)
             }
             // An election or a daemon restart passes.
-            Err(
-                error @ (CliError::Daemon { status: 503, .. } | CliError::Connect { .. } | CliError::Broken { .. }),
-            ) => (Value::Null, vec![format!("retrying: {}", escape::line(&error.to_string()))]),
+            Err(error) if error.is_transient() => {
+                (Value::Null, vec![format!("retrying: {}", escape::line(&error.to_string()))])
+            }
             Err(error) => return Err(error),
         };
     }

@@ -5,6 +5,7 @@ mod backups;
 pub mod cluster;
 pub mod moving;
 mod standby;
+mod trash;
 
 use crate::Context;
 use crate::client::filter;
@@ -51,9 +52,11 @@ pub enum VolumeCommand {
     Create(CreateArgs),
     /// Show details of volumes
     Inspect(InspectArgs),
-    /// Remove volumes
+    /// Remove volumes; the trash keeps a service's data for seven days
     #[command(visible_alias = "remove")]
     Rm(RemoveArgs),
+    /// Bring volumes back from the trash
+    Undelete(trash::UndeleteArgs),
     /// Remove volumes that no container uses
     Prune(PruneArgs),
     /// Move a volume and its tasks to another node
@@ -88,6 +91,9 @@ pub struct LsArgs {
     /// List the named volumes of all nodes, with their size and users
     #[arg(long)]
     cluster: bool,
+    /// List the removed volumes, replaced copies and checkpoints that the nodes keep
+    #[arg(long, conflicts_with = "cluster")]
+    trash: bool,
 }
 
 #[derive(Debug, Args)]
@@ -110,6 +116,9 @@ pub struct RemoveArgs {
     /// Ignore volumes that do not exist, and delete a service's or a project's data without asking
     #[arg(short, long)]
     force: bool,
+    /// Free the space at once: skip the trash, or delete the entry of the trash with this name or ID
+    #[arg(long)]
+    now: bool,
     /// Remove the copy on this node, with the containers of ended tasks that used it
     #[arg(long, value_name = "NODE")]
     node: Option<String>,
@@ -134,8 +143,10 @@ pub async fn run(context: &Context, command: VolumeCommand) -> Result<()> {
     match command {
         VolumeCommand::Update(args) => args.answer(context),
         VolumeCommand::Prune(args) => prune(context, args).await,
-        VolumeCommand::Ls(LsArgs { list, cluster: false }) => ls(&context.client().await?, list).await,
-        VolumeCommand::Ls(LsArgs { list, cluster: true }) => cluster::ls(&context.client().await?, list).await,
+        VolumeCommand::Ls(LsArgs { list, trash: true, .. }) => trash::ls(&context.client().await?, list).await,
+        VolumeCommand::Undelete(args) => trash::undelete(&context.client().await?, args).await,
+        VolumeCommand::Ls(LsArgs { list, cluster: false, .. }) => ls(&context.client().await?, list).await,
+        VolumeCommand::Ls(LsArgs { list, cluster: true, .. }) => cluster::ls(&context.client().await?, list).await,
         VolumeCommand::Move(args) => moving::run(&context.client().await?, args).await,
         VolumeCommand::Release(args) => cluster::release(&context.client().await?, args).await,
         VolumeCommand::Standbys(args) => standby::ls(&context.client().await?, args).await,
@@ -158,6 +169,12 @@ pub async fn run(context: &Context, command: VolumeCommand) -> Result<()> {
 
 async fn remove(client: &Client, name: &str, args: &RemoveArgs) -> Result<()> {
     let path = format!("/volumes/{}", segment(name));
+    if args.now && args.node.is_none() && is_only_in_trash(client, name).await? {
+        return match client.delete(&format!("/trash/{}", segment(name)), &[]).await {
+            Err(error) if !(args.force && error.is_not_found()) => Err(error),
+            _ => Ok(()),
+        };
+    }
     let mut is_confirmed = args.force;
     if !args.force && std::io::stdin().is_terminal() {
         let question = match &args.node {
@@ -172,14 +189,24 @@ async fn remove(client: &Client, name: &str, args: &RemoveArgs) -> Result<()> {
         }
     }
     let force = ("force", is_confirmed.then_some("1"));
+    let now = ("now", args.now.then_some("1"));
     let Some(node) = args.node.as_deref() else {
-        return client.delete(&path, &[force]).await.map(drop);
+        return client.delete(&path, &[force, now]).await.map(drop);
     };
     // So that --force does not hide a mistyped node.
     client.get(&format!("/nodes/{}", segment(node))).await?;
-    match client.delete(&format!("/cluster-volumes/{}/copy", segment(name)), &[("node", Some(node)), force]).await {
+    match client.delete(&format!("/cluster-volumes/{}/copy", segment(name)), &[("node", Some(node)), force, now]).await
+    {
         Err(error) if !(args.force && error.is_not_found()) => Err(error),
         _ => Ok(()),
+    }
+}
+
+/// Whether the host has no volume of this name, so that only an entry of the trash can be meant.
+async fn is_only_in_trash(client: &Client, name: &str) -> Result<bool> {
+    match client.get(&format!("/volumes/{}", segment(name))).await {
+        Err(error) if error.is_not_found() => Ok(true),
+        found => found.map(|_| false),
     }
 }
 

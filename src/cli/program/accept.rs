@@ -7,14 +7,16 @@ use swarm_model::hazard::Code;
 
 const FLAG: &str = "accept";
 
-const COMMANDS: [&[&str]; 13] = [
+const COMMANDS: [&[&str]; 15] = [
     &["deploy"],
+    &["undo"],
     &["compose", "down"],
     &["compose", "stop"],
     &["compose", "run"],
     &["compose", "up"],
     &["stack", "deploy"],
     &["stack", "plan"],
+    &["stack", "restore"],
     &["stack", "rollback"],
     &["service", "create"],
     &["service", "rollback"],

@@ -33,6 +33,8 @@ pub enum Command {
     Service(service::ServiceCommand),
     /// Build and deploy the Compose project in this directory
     Deploy(stack::project::ProjectArgs),
+    /// Return the project to its last checkpoint, with its code and its data
+    Undo(crate::commands::backup::undo::UndoArgs),
     /// Use the commands of Docker Compose on the project in this directory
     Compose(Box<stack::project::commands::ComposeArgs>),
     /// Set up deploys by "git push"
@@ -150,6 +152,7 @@ pub async fn dispatch(command: Command, context: &Context) -> Result<()> {
         Command::Machine(command) => crate::commands::machine::run(context, command).await,
         Command::Service(command) => service::run(context, command).await,
         Command::Deploy(args) => stack::project::run(context, args).await,
+        Command::Undo(args) => crate::commands::backup::undo::run(&context.client().await?, args).await,
         Command::Compose(args) => Box::pin(stack::project::commands::run(context, *args)).await,
         Command::GitRemote(command) => stack::project::git::run(context, command),
         Command::PortForward(args) => service::forward::run(&context.client().await?, args).await,

@@ -12,6 +12,7 @@ use std::path::Path;
 use std::sync::Arc;
 use swarm_core::distribution::Need;
 use swarm_core::model::PullPolicy;
+use swarm_core::trash::{Disposal, Entry};
 use swarm_core::volume_move::{Arrival, Expected, Inventory, NeededImage, Pass, Seal, VolumeCopy};
 use tokio::runtime::Handle;
 
@@ -82,9 +83,10 @@ pub(super) async fn live_users(containers: &Containers, path: &Path) -> Result<V
 pub(super) fn failure(error: TransferError) -> Failure {
     let message = node::error::chain(&error);
     match error {
-        TransferError::Volume(VolumeError::NotFound(_)) | TransferError::NoStandby { .. } => Failure::NotFound(message),
+        TransferError::Volume(VolumeError::NotFound(_) | VolumeError::NotInTrash(_))
+        | TransferError::NoStandby { .. } => Failure::NotFound(message),
         TransferError::Volume(VolumeError::Name(_)) | TransferError::Archive { .. } => Failure::Invalid(message),
-        TransferError::Volume(VolumeError::UsedMeanwhile(_))
+        TransferError::Volume(VolumeError::UsedMeanwhile(_) | VolumeError::BeingRestored(_))
         | TransferError::Mounted { .. }
         | TransferError::InUse { .. }
         | TransferError::Exists { .. }
@@ -92,6 +94,7 @@ pub(super) fn failure(error: TransferError) -> Failure {
         TransferError::Superseded | TransferError::Interrupted(_) => Failure::Unavailable(message),
         TransferError::Volume(_)
         | TransferError::Malformed { .. }
+        | TransferError::NoRoom { .. }
         | TransferError::Source { .. }
         | TransferError::File { .. } => Failure::Internal(message),
     }
@@ -175,7 +178,7 @@ impl VolumeData for BoundVolumeData {
         })
     }
 
-    fn remove<'a>(&'a self, name: &'a str) -> Answer<'a, ()> {
+    fn remove<'a>(&'a self, name: &'a str, disposal: Disposal) -> Answer<'a, Option<Entry>> {
         Box::pin(async move {
             let containers = &self.engine.containers;
             let volume = self.engine.volumes.inspect(name).await.map_err(|error| failure(error.into()))?;
@@ -190,7 +193,7 @@ impl VolumeData for BoundVolumeData {
                     self.engine.remove_container(id).await.map_err(Failure::Internal)?;
                 }
             }
-            super::volumes::remove_unused(&self.engine, name).await
+            super::volumes::remove_unused(&self.engine, name, disposal).await
         })
     }
 

@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use swarm_core::model::is_plugin_driver;
 use swarm_core::spec::volume_options;
+use swarm_core::trash::{Disposal, Entry};
 
 impl Volumes for BoundLocal {
     fn volumes(&self) -> Answer<'_, Vec<VolumeRecord>> {
@@ -73,8 +74,8 @@ impl Volumes for BoundLocal {
         })
     }
 
-    fn remove_volume<'a>(&'a self, name: &'a str, _force: bool) -> Answer<'a, ()> {
-        Box::pin(remove_unused(&self.engine, name))
+    fn remove_volume<'a>(&'a self, name: &'a str, disposal: Disposal) -> Answer<'a, Option<Entry>> {
+        Box::pin(remove_unused(&self.engine, name, disposal))
     }
 
     fn volume_data(&self) -> Result<Arc<dyn VolumeData>, Failure> {
@@ -86,6 +87,10 @@ impl Volumes for BoundLocal {
     }
 
     fn standbys(&self) -> Result<Arc<dyn api::backend::Standbys>, Failure> {
+        Ok(Arc::new(self.backups.clone()))
+    }
+
+    fn trash(&self) -> Result<Arc<dyn api::backend::Trash>, Failure> {
         Ok(Arc::new(self.backups.clone()))
     }
 
@@ -102,7 +107,11 @@ impl Volumes for BoundLocal {
     }
 }
 
-pub(super) async fn remove_unused(engine: &LocalEngine, name: &str) -> Result<(), Failure> {
+pub(super) async fn remove_unused(
+    engine: &LocalEngine,
+    name: &str,
+    disposal: Disposal,
+) -> Result<Option<Entry>, Failure> {
     let volume = engine.volumes.inspect(name).await;
     let volume = volume.map_err(|error| match error {
         VolumeError::NotFound(_) | VolumeError::Name(_) => Failure::NotFound(chain(&error)),
@@ -114,9 +123,9 @@ pub(super) async fn remove_unused(engine: &LocalEngine, name: &str) -> Result<()
     if held.contains_key(name) || !users.is_empty() {
         return Err(Failure::Conflict(format!("volume {name} is in use by a container")));
     }
-    engine.volumes.remove(name).await.map_err(|error| internal(&error))?;
+    let trashed = engine.volumes.dispose(name, disposal).await.map_err(|error| internal(&error))?;
     engine.events.tell("volume", "destroy", name, driver());
-    Ok(())
+    Ok(trashed)
 }
 
 /// Paths of the host that readable containers have mounted. It is for listings, and must not decide a removal.

@@ -42,9 +42,12 @@ const ASKS_MAX: usize = 1024;
 pub enum Refused {
     #[error("{0}")]
     NotFound(String),
-    /// The request is wrong, or its program cannot be run.
+    /// The request is wrong.
     #[error("{0}")]
     Invalid(String),
+    /// Its program cannot be run, for which a shell would have this exit code.
+    #[error("{reason}")]
+    CannotRun { code: i32, reason: String },
     /// It contradicts what is there.
     #[error("{0}")]
     Conflict(String),

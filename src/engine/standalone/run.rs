@@ -141,8 +141,7 @@ impl Maker {
             self.attach(id, client).await;
         }
         self.engine.start(record.task).await.map(drop).map_err(|error| match error.exit_code {
-            // What is wrong is in the request, as Docker sees it.
-            Some(code) => NotStarted { refused: Refused::Invalid(error.reason), code },
+            Some(code) => NotStarted { refused: Refused::CannotRun { code, reason: error.reason }, code },
             None => Refused::Failed(error.reason).into(),
         })
     }

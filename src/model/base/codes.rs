@@ -1,5 +1,6 @@
 //! Declares an enum whose variants have stable names, which the API sends and users type.
 
+#[macro_export]
 macro_rules! codes {
     ($(#[$doc:meta])* enum $type:ident { $($(#[$variant_doc:meta])* $code:ident = $name:literal,)+ }) => {
         $(#[$doc])*
@@ -23,5 +24,3 @@ macro_rules! codes {
         }
     };
 }
-
-pub(crate) use codes;

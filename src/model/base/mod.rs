@@ -1,7 +1,7 @@
 //! Basic types that know nothing of a cluster.
 
 pub mod backoff;
-pub(crate) mod codes;
+mod codes;
 pub mod database_files;
 pub mod error;
 pub mod ids;

@@ -2,11 +2,10 @@
 //!
 //! Decisions match on the cause and never read the text, so a message can be reworded without changing behaviour.
 
-use super::codes::codes;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-codes! {
+crate::codes! {
     /// The kind of a reason. The names are stored and sent.
     #[derive(Default, Hash, Serialize, Deserialize)]
     #[serde(from = "String", into = "&'static str")]

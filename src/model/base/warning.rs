@@ -4,10 +4,9 @@
 //! for what Docker does too in a command that has Docker's meaning. Anything else needs another default, or is a
 //! [hazard](crate::hazard). What lasts is also a problem in the status.
 
-use super::codes::codes;
 use std::fmt;
 
-codes! {
+crate::codes! {
     /// The kind of a warning. `docs/hazards.md` lists them.
     enum WarningCode {
         /// The client, its context or its builder is not set up as the command expects.
@@ -53,6 +52,8 @@ codes! {
         /// Several tasks use one directory at once.
         SharedDirectory = "shared-directory",
         SettingIgnored = "setting-ignored",
+        /// A volume's data is in the trash.
+        Trash = "trash",
         /// Some data gets no backup or no standby.
         Unprotected = "unprotected",
         VariableUnset = "variable-unset",

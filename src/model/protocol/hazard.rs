@@ -1,10 +1,9 @@
 //! What a client tells the managers so that they find hazards, and the codes that it can accept.
 
-use crate::base::codes::codes;
 use crate::model::{GitOrigin, ProjectSource};
 use serde::{Deserialize, Serialize};
 
-codes! {
+crate::codes! {
     /// What a user passes to `--accept`. No code stands for all hazards, so a script cannot accept a loss that its author
     /// has never seen.
     enum Code {
@@ -15,6 +14,7 @@ codes! {
         HostPathUnclear = "host-path-unclear",
         LocalOverride = "local-override",
         NetworkOpen = "network-open",
+        NoCheckpoint = "no-checkpoint",
         OtherProject = "other-project",
         PortExposed = "port-exposed",
         RouteOpen = "route-open",

@@ -12,4 +12,5 @@ pub mod progress;
 pub mod restore;
 pub mod runbook;
 pub mod standby;
+pub mod trash;
 pub mod volume_move;

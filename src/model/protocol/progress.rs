@@ -125,6 +125,12 @@ pub struct Suspect {
     pub tty: bool,
 }
 
+impl Suspect {
+    pub fn of(task: &crate::model::Task) -> Self {
+        Self { id: task.id.to_string(), slot: task.slot, tty: task.spec.container.tty }
+    }
+}
+
 /// What a timeout needs to know. It has no times, because the clocks of clients and managers differ.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]

@@ -33,6 +33,7 @@ pub const CODES: &[(Kind, &[&str])] = &[
             "daemon",
             "audit-log",
             "route-certificates",
+            "trash",
             "api-certificate",
             "configuration",
         ],

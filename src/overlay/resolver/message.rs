@@ -246,6 +246,7 @@ mod tests {
                 stopping: false,
                 spec_version: 0,
                 passes: Vec::new(),
+                is_awaited: false,
             };
             state.endpoints.insert(TaskId(n.into()), endpoint);
         }

@@ -74,6 +74,7 @@ pub(super) enum Statement {
     Dnat(SocketAddr),
     Dup(IpAddr),
     Accept,
+    Drop,
     Return,
     /// Must be last, and shorter than 128 bytes.
     Comment(String),
@@ -214,6 +215,7 @@ impl Statement {
             Self::Dnat(to) => format!("dnat to {to}"),
             Self::Dup(addr) => format!("dup to {addr}"),
             Self::Accept => "accept".to_owned(),
+            Self::Drop => "drop".to_owned(),
             Self::Return => "return".to_owned(),
             Self::Comment(text) => format!("comment \"{text}\""),
         }

@@ -282,6 +282,7 @@ impl Encoder<'_> {
                 vec![immediate(REG_1, &octets(*addr)), expression("dup", attributes().int(DUP_SREG_ADDR, REG_1))]
             }
             Statement::Accept => vec![verdict(libc::NF_ACCEPT)],
+            Statement::Drop => vec![verdict(libc::NF_DROP)],
             Statement::Return => vec![verdict(libc::NFT_RETURN)],
             Statement::Comment(_) => Vec::new(),
         }

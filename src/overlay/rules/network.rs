@@ -3,6 +3,7 @@
 //! A new connection to a virtual address (`vips`) or to a port of the uplink (`ports`) jumps to a chain that draws a
 //! number into the packet's mark, and is sent to the task that has this number (`vip_tasks`, `port_tasks`). The client's
 //! address stays. Without any task it goes to the gateway, where nothing listens: the client is refused at once.
+//! While a port's last task is being replaced, the SYN is dropped instead, and the client's TCP repeats it.
 //! A task that is drawn for its own connection (`hairpin`) sees the gateway as the client.
 //! An external client whose address lies in another network of the task (`lookalikes`) gets the uplink's address, so that
 //! it does not pass for a neighbour.
@@ -228,7 +229,11 @@ pub(crate) fn elements(net: &Net, uplink: Option<End>, share: &Share, table: &Ta
             }
         };
         let list = if backends.receiving.is_empty() { vec![gateway] } else { backends.pick.list(&backends.receiving) };
-        all.put(family, fronts, &key, Value::Chain(draw(&backends.pick, list.len() as u32, &join(&key, " . "))));
+        let rules = match backends.is_held {
+            true => vec![vec![Statement::Drop]],
+            false => draw(&backends.pick, list.len() as u32, &join(&key, " . ")),
+        };
+        all.put(family, fronts, &key, Value::Chain(rules));
         for (number, task) in (FIRST..).zip(list) {
             let to = std::iter::once(Field::Addr(task)).chain(backends.port_of(task).map(Field::Port)).collect();
             all.put(family, tasks, &[&key[..], &[Field::Mark(number)]].concat(), Value::Data(to));

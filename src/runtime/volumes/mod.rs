@@ -18,6 +18,7 @@ mod scan;
 mod shipped;
 mod stamps;
 pub mod transfer;
+pub mod trash;
 mod watch;
 
 pub(crate) use hold::is_mounted;
@@ -63,6 +64,11 @@ pub enum VolumeError {
     /// Nothing was changed.
     #[error("a task has used volume {0} since it was copied")]
     UsedMeanwhile(String),
+    #[error("the trash has no entry {0}: it has expired, or its node needed the space")]
+    NotInTrash(String),
+    /// Nothing was changed.
+    #[error("entry {0} of the trash is being restored")]
+    BeingRestored(String),
     /// Nothing was changed.
     #[error(
         "the host path {0} had this service's data and no longer exists: mount its disk, or create the directory to \
@@ -135,6 +141,7 @@ pub struct Volumes {
     plugins: Plugins,
     scan_fault: Arc<std::sync::Mutex<Option<String>>>,
     last_scan: Arc<std::sync::Mutex<Option<VolumeScan>>>,
+    trash_pins: Arc<trash::Pins>,
 }
 
 impl Volumes {
@@ -154,6 +161,7 @@ impl Volumes {
             plugins: Plugins::new(Vec::new()),
             scan_fault: Arc::default(),
             last_scan: Arc::default(),
+            trash_pins: Arc::default(),
         })
     }
 
@@ -328,7 +336,7 @@ impl Volumes {
             Err(error) => return Err(failed("read", &path)(error)),
         };
         let mut volume: Volume = serde_json::from_slice(&text).map_err(|error| failed(DAMAGED, &path)(error.into()))?;
-        // A restore renames the directory of the copy that it replaces.
+        // A promotion renames the directory of the copy that it replaces.
         (volume.name, volume.mountpoint) = (name.to_owned(), self.dir.join(name).join(DATA));
         Ok(volume)
     }

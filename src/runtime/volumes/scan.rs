@@ -78,7 +78,10 @@ impl Volumes {
         let (mut copies, mut failures) = (Vec::new(), Vec::new());
         let this = self.clone();
         let names = blocking(&self.dir, move |_| Ok(this.present_and_removed()));
-        for name in names.await.map_err(failed("read", &self.dir))?? {
+        let mut names = names.await.map_err(failed("read", &self.dir))??;
+        // In the middle of its removal a volume is in no directory, and must not be reported as lost.
+        names.extend(last.into_iter().flat_map(|last| last.copies.keys().cloned()));
+        for name in names {
             let read = match last {
                 Some(last) => {
                     timeout(VOLUME_TIMEOUT, self.copy(&name)).await.unwrap_or_else(|_| self.recall(last, &name))
@@ -141,6 +144,17 @@ mod tests {
         assert_eq!(Vec::from_iter(scan.copies.keys()), ["db", "removed", "slow"]);
         assert_eq!(scan.copies["slow"], before.copies["slow"]);
         assert_eq!(volumes.scan_fault(), None);
+    }
+
+    #[tokio::test]
+    async fn a_volume_is_not_missing_between_the_steps_of_its_removal() {
+        let dir = tempfile::tempdir().unwrap();
+        let volumes = Volumes::open(dir.path()).await.unwrap();
+        volumes.create("db", BTreeMap::new(), BTreeMap::new()).await.unwrap();
+        let before = volumes.scan().await.unwrap();
+        let _removing = volumes.changing.of("db").lock_owned().await;
+        fs::rename(dir.path().join("db"), dir.path().join(".aside")).unwrap();
+        assert_eq!(volumes.scan().await.unwrap(), before);
     }
 
     #[tokio::test]

@@ -8,6 +8,7 @@ use crate::world::World;
 use rand::Rng;
 use rand::seq::IteratorRandom;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use swarm_core::backup::choice::Catalog;
 use swarm_core::backup::manifest::Manifest;
 use swarm_core::backup::plan::Request;
@@ -159,8 +160,19 @@ impl Executor for Restores {
     }
 
     fn distort(&mut self, mutation: Mutation, view: View) -> View {
-        let is_shown = |object: &Object| mutation != Mutation::InstallEarly || !matches!(object, Object::Task(_));
-        if mutation == Mutation::InstallEarly { super::rewritten(&view, |it| Some(it).filter(is_shown)) } else { view }
+        match mutation {
+            Mutation::InstallEarly => {
+                super::rewritten(&view, |it| Some(it).filter(|it| !matches!(it, Object::Task(_))))
+            }
+            Mutation::KeepNewCode => super::rewritten(&view, |mut object| {
+                if let Object::Cluster(cluster) = &mut object {
+                    let runs = Arc::make_mut(cluster).restores.iter_mut();
+                    runs.flat_map(|run| &mut Arc::make_mut(run).stacks).for_each(|stack| stack.checkpoint = None);
+                }
+                Some(object)
+            }),
+            _ => view,
+        }
     }
 }
 
@@ -297,7 +309,9 @@ impl Checks {
     }
 
     fn begins_to_install(&mut self, view: &View, run: &RestoreRun, stack: &StackRestore) {
-        let of_db = || stack.volumes.iter().filter(|it| it.name.starts_with("db-")).map(|it| &it.source.snapshot);
+        self.promise_undo(view, stack);
+        let from_target = || stack.volumes.iter().filter(|it| !it.source.is_in_trash);
+        let of_db = || from_target().filter(|it| it.name.starts_with("db-")).map(|it| &it.source.snapshot);
         let freezes: BTreeSet<u64> = of_db().map(|id| self.target.contents[id].1).collect();
         let were_apart = of_db().any(|id| self.target.apart.contains(id));
         if freezes.len() > 1

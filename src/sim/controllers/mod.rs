@@ -7,6 +7,7 @@ pub mod alerts;
 pub mod backups;
 pub mod canaries;
 pub mod certificates;
+pub mod checkpoints;
 pub mod images;
 pub mod releases;
 pub mod standbys;
@@ -233,8 +234,12 @@ impl<E: Executor> Instance<E> {
             after += world.draw(OVERTAKEN_US.0, OVERTAKEN_US.1);
             world.hand_over();
         }
+        let life = |world: &World, host: HostId| world.hosts[host].daemon.as_ref().map(|daemon| daemon.life);
+        let lives = [leader, to].map(|host| (host, life(world, host)));
         let arrival = deferred(to, move |world| {
-            if world.hosts[to].daemon.is_none() || world.hosts[to].node != node {
+            // A late message is in the sender's memory or in the receiver's, so it cannot outlive both.
+            let is_forgotten = lives.iter().all(|(host, then)| life(world, *host) != *then);
+            if is_forgotten || world.hosts[to].daemon.is_none() || world.hosts[to].node != node {
                 return self.time_out(world, op, to);
             }
             world.note(&format!("h{to} gets {kind} from {} of term {}", E::Controller::NAME, self.leader.term));
@@ -277,7 +282,8 @@ impl World {
             self.start_controller::<alerts::Polls>(leader);
             self.start_controller::<alerts::Deliveries>(leader);
         }
-        if asks.releases {
+        // An undo writes a revision too.
+        if asks.releases || asks.backups {
             self.start_controller::<releases::Verdicts>(leader);
         }
         if asks.images {

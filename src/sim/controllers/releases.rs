@@ -20,7 +20,7 @@ use swarm_core::controller::CallError;
 use swarm_core::model::*;
 use swarm_core::releases::Releases;
 use swarm_core::store::{Event, Object, Txn, View};
-use swarm_core::{Cause, StackId, WallTime};
+use swarm_core::{Cause, StackId, TaskId, WallTime};
 
 pub const GOOD_RIGHTLY: &str = "a revision is good only after each of its services has run for the whole watch";
 pub const FAILED_RIGHTLY: &str = "a revision fails only if one of its services has failed or is late";
@@ -132,10 +132,10 @@ pub fn wish(rng: &mut StdRng, view: &View, now: WallTime) -> Option<Result<Txn, 
     Some(deploy(rng, view, now, specs))
 }
 
-/// The releases that have no outcome yet. Only a user can end one whose canaries wait.
+/// The releases that have no outcome yet. Only a user can end one whose canaries wait, and only a project's times out.
 pub fn unsettled(view: &View) -> impl Iterator<Item = String> {
     let newest = view.stacks().filter_map(|stack| stack.revisions.first());
-    let open = newest.filter(|revision| revision.outcome() == Some(Outcome::InProgress));
+    let open = newest.filter(|revision| revision.is_project() && revision.outcome() == Some(Outcome::InProgress));
     let awaited = open.filter(|revision| {
         revision.services.iter().all(|spec| spec.update.as_ref().is_none_or(|update| update.canary == 0))
     });
@@ -151,6 +151,8 @@ pub struct Seen {
     began: BTreeMap<u64, u64>,
     /// By service, the last log index at which one of its tasks or pulls failed.
     troubles: BTreeMap<String, u64>,
+    /// When each task came up, in the simulator's own time.
+    came_up: BTreeMap<TaskId, u64>,
 }
 
 /// Less than [`TIMEOUT`], because a host's clock may run fast.
@@ -170,6 +172,9 @@ impl Checks {
         for event in events {
             match event {
                 Event::Updated { old: Object::Task(old), new: Object::Task(new) } => {
+                    if old.up_since.is_none() && new.up_since.is_some() {
+                        self.releases.came_up.insert(new.id, now);
+                    }
                     let has_ended = new.status.state.is_terminal() && new.status.state != TaskState::Shutdown;
                     let has_failed_pull = new.status.pulled.as_ref().is_some_and(|pull| !pull.error.is_empty());
                     let has_failed =
@@ -202,8 +207,16 @@ impl Checks {
             (Outcome::Good, _) => {
                 // The clock of a user's manager may be off, so only the controller's verdict is held to the watch.
                 let watched_until = release.ended.filter(|_| stack.revisions[0].number == number);
+                // A new leader's time resumes at the last entry that it has, so it may lack a watch that has passed.
+                let has_lasted = |task: &Task| {
+                    self.releases.came_up.get(&task.id).is_some_and(|up| Duration::from_micros(self.now - up) >= WATCH)
+                };
+                let is_watched = |task: &Task| {
+                    watched_until
+                        .is_none_or(|end| task.up_since.is_some_and(|up| up + WATCH <= end) || has_lasted(task))
+                };
                 let doubt = |view: &View| {
-                    release.services.iter().find_map(|name| doubt(view, revision.service(name)?, watched_until))
+                    release.services.iter().find_map(|name| doubt(view, revision.service(name)?, &is_watched))
                 };
                 if self.releases.recent.iter().rev().all(|(_, view)| doubt(view).is_some()) {
                     let last = self.releases.recent.back().and_then(|(_, view)| doubt(view));
@@ -271,8 +284,8 @@ impl Checks {
     }
 }
 
-/// Why the service does not run as `spec` says, or has not done so for a whole watch by the given time.
-fn doubt(view: &View, spec: &ServiceSpec, watched_until: Option<WallTime>) -> Option<String> {
+/// Why the service does not run as `spec` says, or has not done so for a whole watch.
+fn doubt(view: &View, spec: &ServiceSpec, is_watched: &impl Fn(&Task) -> bool) -> Option<String> {
     let name = &spec.name;
     let Some(service) = view.service_by_name(name) else { return Some(format!("{name} does not exist")) };
     let image = &spec.task.container.image;
@@ -282,7 +295,6 @@ fn doubt(view: &View, spec: &ServiceSpec, watched_until: Option<WallTime>) -> Op
         let has_completed = Fate::of(image) == Fate::Completes || service.one_shot.skipped.is_some() || wanted == 0;
         return (!has_completed).then(|| format!("{name} cannot have completed with {image}"));
     }
-    let is_watched = |task: &Task| watched_until.is_none_or(|end| task.up_since.is_some_and(|up| up + WATCH <= end));
     let up = tasks.filter(|task| task.status.state == TaskState::Running && is_watched(task)).count();
     (up < wanted).then(|| format!("{name} has {up} of {wanted} tasks of {image} that have run for the whole watch"))
 }

@@ -175,6 +175,10 @@ impl Executor for Moves {
                 let write = world.stage_standby(host, &name, &move_id, &promotion);
                 world.stage(host, name, &move_id, write)
             }),
+            Request::Undelete { node, name, move_id, id } => send("an undelete", node, move |world, host| {
+                let write = world.check.trash.stage(host, &name, &id);
+                world.stage(host, name, &move_id, write)
+            }),
             Request::Seal { .. } if mutation == Some(Mutation::SkipSeal) => Progress::Done(Ok(Response::Done)),
             Request::Seal { node, name, seal } => send("a seal", node, move |world, host| {
                 if !world.check.disks.copies(host).get(&name).is_some_and(|copy| seal.applies_to(&copy.stamp)) {
@@ -430,6 +434,7 @@ impl World {
         self.check.disks.directory(host, name).is_unwritten = is_unwritten;
         self.check.disks.directory(host, name).was_gone = true;
         let replaced = self.check.volumes.replace(name, host, write);
+        self.check.trash.install(host, name, arrival.keep_as.as_ref(), replaced);
         // On another host than the recorded one, the restore counts only once it has finished.
         let record = self.check.newest().volume_by_name(name);
         let is_in_place = record.is_none_or(|record| self.check.hosts[&record.node] == host);

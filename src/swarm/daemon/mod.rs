@@ -233,6 +233,7 @@ async fn serve(
     };
     let local = BoundLocal::new(engine.clone(), standalone, info);
     background.spawn("host-checks", local.clone(), BoundLocal::run_checks);
+    background.spawn("trash", local.clone(), BoundLocal::sweep_trash);
     let ports = api::Ports {
         cluster: Arc::new(
             BoundCluster::new(node.clone(), clock)

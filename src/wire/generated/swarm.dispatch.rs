@@ -577,6 +577,8 @@ pub struct FabricEndpoint {
     /// Feature level 2.
     #[prost(uint64, tag = "10")]
     pub spec_version: u64,
+    #[prost(bool, tag = "11")]
+    pub is_awaited: bool,
     /// Feature level 3.
     #[prost(string, repeated, tag = "140")]
     pub passes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,

@@ -1645,6 +1645,39 @@ pub struct Stack {
     /// Feature level 5.
     #[prost(uint64, optional, tag = "152")]
     pub outcome_only_since: ::core::option::Option<u64>,
+    /// Feature level 5.
+    #[prost(message, repeated, tag = "153")]
+    pub checkpoints: ::prost::alloc::vec::Vec<Checkpoint>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Checkpoint {
+    #[prost(uint64, tag = "1")]
+    pub number: u64,
+    #[prost(enumeration = "CheckpointReason", tag = "2")]
+    pub reason: i32,
+    #[prost(int64, tag = "3")]
+    pub time: i64,
+    #[prost(uint64, tag = "4")]
+    pub index: u64,
+    #[prost(uint64, tag = "5")]
+    pub revision: u64,
+    #[prost(string, repeated, tag = "6")]
+    pub completed: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(message, repeated, tag = "7")]
+    pub volumes: ::prost::alloc::vec::Vec<CheckpointVolume>,
+    #[prost(uint64, optional, tag = "8")]
+    pub release: ::core::option::Option<u64>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CheckpointVolume {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(bytes = "vec", tag = "2")]
+    pub node: ::prost::alloc::vec::Vec<u8>,
+    #[prost(string, tag = "3")]
+    pub copy: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "4")]
+    pub size_bytes: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ProjectSource {
@@ -2697,6 +2730,9 @@ pub struct RestoreSource {
     /// Feature level 4.
     #[prost(message, optional, tag = "4")]
     pub standby: ::core::option::Option<Promotion>,
+    /// Feature level 5.
+    #[prost(bool, tag = "5")]
+    pub is_in_trash: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RestoreOrder {
@@ -2712,6 +2748,9 @@ pub struct RestoreOrder {
     pub at: ::core::option::Option<i64>,
     #[prost(string, tag = "6")]
     pub from: ::prost::alloc::string::String,
+    /// Feature level 5.
+    #[prost(uint64, optional, tag = "7")]
+    pub checkpoint: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RestoreRun {
@@ -2767,6 +2806,12 @@ pub struct StackRestore {
     pub is_incomplete: bool,
     #[prost(string, repeated, tag = "9")]
     pub errors: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Feature level 5.
+    #[prost(message, optional, tag = "10")]
+    pub checkpoint: ::core::option::Option<Checkpoint>,
+    /// Feature level 5.
+    #[prost(message, optional, tag = "11")]
+    pub kept: ::core::option::Option<Checkpoint>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct VolumeRestore {
@@ -3875,6 +3920,38 @@ impl Outcome {
             "OUTCOME_GOOD" => Some(Self::Good),
             "OUTCOME_FAILED" => Some(Self::Failed),
             "OUTCOME_SUPERSEDED" => Some(Self::Superseded),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum CheckpointReason {
+    Unspecified = 0,
+    Release = 1,
+    Restore = 2,
+    Request = 3,
+}
+impl CheckpointReason {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "CHECKPOINT_REASON_UNSPECIFIED",
+            Self::Release => "CHECKPOINT_REASON_RELEASE",
+            Self::Restore => "CHECKPOINT_REASON_RESTORE",
+            Self::Request => "CHECKPOINT_REASON_REQUEST",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "CHECKPOINT_REASON_UNSPECIFIED" => Some(Self::Unspecified),
+            "CHECKPOINT_REASON_RELEASE" => Some(Self::Release),
+            "CHECKPOINT_REASON_RESTORE" => Some(Self::Restore),
+            "CHECKPOINT_REASON_REQUEST" => Some(Self::Request),
             _ => None,
         }
     }

@@ -408,6 +408,21 @@ fn stack(text: &str, service: &Service) -> Stack {
         source,
         kept_guards,
         outcome_only_since: Some(4),
+        checkpoints: vec![checkpoint(text, CheckpointReason::Request)],
+    }
+}
+
+fn checkpoint(text: &str, reason: CheckpointReason) -> Checkpoint {
+    let volumes = vec![CheckpointVolume { name: text.into(), node: NodeId(1), copy: text.into(), size_bytes: 2 }];
+    Checkpoint {
+        number: 3,
+        reason,
+        time: WallTime(4),
+        index: 5,
+        revision: 6,
+        release: Some(7),
+        completed: vec![text.into()],
+        volumes,
     }
 }
 
@@ -893,7 +908,7 @@ fn maintenance_run(action: MaintenanceAction, text: &str) -> MaintenanceRun {
 
 fn restore_run(text: &str, number: u64) -> RestoreRun {
     let (word, words) = (|| text.to_owned(), || vec![text.to_owned()]);
-    let source = RestoreSource { target: word(), volume: word(), snapshot: word(), standby: None };
+    let source = RestoreSource { target: word(), volume: word(), snapshot: word(), standby: None, is_in_trash: true };
     let (node, time, kept_on) = (NodeId(1), WallTime(2), Some(NodeId(3)));
     let volume = VolumeRestore {
         name: word(),
@@ -916,6 +931,8 @@ fn restore_run(text: &str, number: u64) -> RestoreRun {
         reruns: words(),
         is_holding: true,
         is_incomplete: true,
+        checkpoint: Some(checkpoint(text, CheckpointReason::Release)),
+        kept: Some(checkpoint(text, CheckpointReason::Restore)),
         errors: words(),
     };
     let order = RestoreOrder {
@@ -925,6 +942,7 @@ fn restore_run(text: &str, number: u64) -> RestoreRun {
         target: word(),
         at: Some(time),
         from: word(),
+        checkpoint: Some(number),
     };
     let images = vec![ImageRestore { name: word(), id: word(), target: word(), snapshot: word(), has_ended: true }];
     RestoreRun {

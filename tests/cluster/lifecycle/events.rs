@@ -44,6 +44,8 @@ pub const EVENTS: &[(&str, Act)] = &[
     ("restore", Act::Project(restore_volumes)),
     ("restore-stack", Act::Project(restore_stack)),
     ("restore-copy", Act::Project(restore_a_copy)),
+    ("undo", Act::Project(undo_and_redo)),
+    ("undelete", Act::Project(remove_and_undelete)),
     // Before the failing release, which gives every route a password.
     ("password-by-hand", Act::Project(mistakes::deploy_over_a_password)),
     ("failing-release", Act::Project(deploy_a_failing_release)),
@@ -246,6 +248,39 @@ fn restore(site: &Site, project: &mut Project, line: &str) {
     serves_after(site, project, line);
 }
 
+/// A release with a migration takes its own checkpoint. For any other, the undo returns to the one that was taken by hand.
+fn undo_and_redo(site: &Site, project: &mut Project, _: u64) {
+    let caller = project.administrator();
+    let has_volume = project.checkout.stores.iter().any(|store| store.volume.is_some());
+    let before = (project.release, lock(&project.client).rows.clone());
+    if !has_volume || succeeds(site, &caller, &format!("stack checkpoint {}", project.name)).is_none() {
+        return;
+    }
+    edit(site, project, Project::edit_code);
+    let after = (project.release, lock(&project.client).rows.clone());
+
+    let line = format!("undo --yes {}", project.name);
+    for (release, rows) in [before, after] {
+        project.release = release;
+        project.commit(site);
+        if succeeds(site, &caller, &line).is_none() {
+            return;
+        }
+        lock(&project.client).rows.extend(rows);
+        serves_after(site, project, &line);
+    }
+}
+
+/// No row may be missing afterwards.
+fn remove_and_undelete(site: &Site, project: &mut Project, _: u64) {
+    let Some(volume) = project.checkout.stores.iter().find_map(|store| project.volume(store)) else { return };
+    let caller = project.administrator();
+    succeeds(site, &caller, &format!("compose -p {} stop", project.name));
+    succeeds(site, &caller, &format!("volume rm --force --node {} {volume}", site.hostname(project.data_host)));
+    succeeds(site, &caller, &format!("volume undelete {volume}"));
+    waits(site, project, &caller, &format!("compose -p {} start", project.name));
+}
+
 /// A stack token's images may not be used in another stack.
 fn restore_a_copy(site: &Site, project: &mut Project, _: u64) {
     let (copy, caller, before) = (format!("copy{}", &project.name[3..]), project.administrator(), project.tasks(site));
@@ -315,7 +350,8 @@ fn hang_a_shim(site: &mut Site, projects: &mut [Project], host: u8) {
 
 /// Another service mounts a directory whose file system hangs. The projects must keep their tasks, and start new ones.
 fn hang_a_mount(site: &mut Site, projects: &mut [Project], host: u8) {
-    let Some(image) = projects.first().map(|project| format!("{}-db:0", project.name)) else { return };
+    let Some(first) = projects.first() else { return };
+    let image = first.checkout.compose["services"]["db"]["image"].as_str().expect("an image").to_owned();
     let before = each(projects, |project| site.tasks(&format!("{}_db", project.name)));
     let share = site.path("hung");
     std::fs::create_dir_all(&share).expect("a directory");

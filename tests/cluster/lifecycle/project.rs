@@ -15,6 +15,10 @@ use crate::harness::background::Background;
 /// The last release's command line deploys these traits wrongly, so projects with them always use the one under test.
 const NEED_THIS_CLIENT: [&str; 3] = ["tracked-ignored-file", "sidecar", "init-container"];
 
+pub fn needs_this_client(traits: &[&str]) -> bool {
+    traits.iter().any(|name| NEED_THIS_CLIENT.contains(name))
+}
+
 pub struct Project {
     pub name: String,
     pub traits: Vec<&'static str>,
@@ -42,7 +46,7 @@ impl Project {
     pub fn new(site: &Site, number: u16, traits: &[&'static str]) -> Self {
         let name = format!("app{number:02}");
         let (client, _writer) = Client::start(site.cluster.hosts.iter().map(|host| host.address).collect());
-        let binary = traits.iter().any(|name| NEED_THIS_CLIENT.contains(name)).then(|| site.binary.clone());
+        let binary = needs_this_client(traits).then(|| site.binary.clone());
         let mut project = Self {
             developer: Caller {
                 project: name.clone(),

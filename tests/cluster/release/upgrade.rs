@@ -87,21 +87,21 @@ fn what_the_last_release_allowed_blocks_no_deploy_and_shows_in_the_status() {
         LATEST.cli(&cluster, 1, &format!("deploy -f {stack}.yml -p {stack}"));
     }
     let processes = container_processes(&cluster);
-    let deploy_unchanged = || {
-        for stack in ["shop", "staging"] {
-            cluster.swarm(1, &["deploy", "-f", &file_of(stack), "-p", stack]);
-        }
-        assert_eq!(container_processes(&cluster), processes);
-    };
     // Laptops are often upgraded before the hosts.
-    deploy_unchanged();
+    let too_early = cluster.try_swarm(1, &["deploy", "-f", &file_of("shop"), "-p", "shop"]);
+    let refusal = String::from_utf8_lossy(&too_early.stderr);
+    assert!(!too_early.status.success() && refusal.contains("is older than this client"), "{refusal}");
+    assert_eq!(container_processes(&cluster), processes);
 
     install(&installed);
     cluster.stop_daemon(1);
     cluster.dev(&["start", "1"]);
     wait_until("the feature level rises to 5", SOON, || cluster.host(1).log().contains("feature level rose to 5"));
     cluster.wait_all_ready(1);
-    deploy_unchanged();
+    for stack in ["shop", "staging"] {
+        cluster.swarm(1, &["deploy", "-f", &file_of(stack), "-p", stack]);
+    }
+    assert_eq!(container_processes(&cluster), processes);
     let status = String::from_utf8_lossy(&cluster.try_swarm(1, &["status"]).stdout).into_owned();
     for (problem, remedy) in [
         ("several PostgreSQL servers on volume shop_rows", "run one replica"),
@@ -290,7 +290,14 @@ fn every_manager_takes_writes(cluster: &Cluster, release: Release, round: u8) {
     let service =
         format!("{{image: 'tiny:1', volumes: ['{PROGRAMS}'], stop_grace_period: 1s, deploy: {{mode: global}}}}");
     let manager = (round - 1) % 3 + 1;
-    cluster.deploy(manager, "mixed", &format!("services: {{probe: {service}}}"));
+    let stack = format!("services: {{probe: {service}}}");
+    // This build's client does not wait for a deploy on a manager of the release.
+    if daemon_binary(cluster, manager) == release.binary() {
+        std::fs::write(cluster.dir.path().join("mixed.yml"), stack).expect("the directory is writable");
+        release.cli(cluster, manager, "stack deploy --resolve-image=never -c mixed.yml mixed");
+    } else {
+        cluster.deploy(manager, "mixed", &stack);
+    }
     cluster.wait_running(manager, "mixed_probe", cluster.hosts.len(), SOON);
     cluster.swarm(manager, &["stack", "rm", "mixed"]);
     wait_until("its containers are removed", SOON, || {

@@ -1,6 +1,7 @@
 """Releases of a project under numbered requests, and what the cluster must make of them."""
 
 import json
+import re
 import socket
 import subprocess
 import threading
@@ -33,14 +34,14 @@ class Application:
     service: str
     image: str
     port: int
-    # It is updated stop-first, so only a route can hold its requests. Others get them by their published port.
+    # It is updated stop-first behind the project's own proxy, which holds no requests. So they take a route of ours.
     needs_route: bool = False
 
 
 APPLICATIONS = {
     "wordpress": Application("wordpress", "projects/wordpress:1", 80),
     "django": Application("web", "projects/django:1", 8000),
-    "rabbitmq": Application("broker", "projects/rabbitmq:1", 15672, needs_route=True),
+    "rabbitmq": Application("broker", "projects/rabbitmq:1", 15672),
     "isso": Application("comments", "projects/isso:1", 8080, needs_route=True),
 }
 
@@ -51,7 +52,7 @@ class Fault:
     service: str | None
     # Its settings, given the command that the application normally runs.
     settings: Callable[[list[str]], Service]
-    # What the deploy must say.
+    # Patterns of what the deploy must say.
     causes: tuple[str, ...]
     options: tuple[str, ...] = ()
 
@@ -61,13 +62,15 @@ def script(text: str) -> Service:
 
 
 CRASH = "echo no module named tickets >&2; exit 3"
-CRASHED = ("exit (3)", "no module named tickets")
+CRASHED = (r"exit \(3\)", "no module named tickets")
+# A health check has a limit of its own, which `TIMEOUT` does not shorten.
+DEAF = {**script("exec sleep 9999"), "init": True, "healthcheck": {"interval": "2s"}}
 FAULTS = {
     "crash at the start": Fault(None, lambda _: script(CRASH), CRASHED),
     "crash after 3 s": Fault(
-        None, lambda command: {"entrypoint": ["timeout", "--signal=KILL", "3"], "command": command}, ("exit (137)",)
+        None, lambda command: {"entrypoint": ["timeout", "--signal=KILL", "3"], "command": command}, (r"exit \(137\)",)
     ),
-    "closed port": Fault(None, lambda _: {**script("exec sleep 9999"), "init": True}, ("not ready",), (TIMEOUT,)),
+    "closed port": Fault(None, lambda _: DEAF, ("not ready|unhealthy",), (TIMEOUT,)),
     "missing image": Fault(None, lambda _: {"image": "projects/missing:1", "pull_policy": "never"}, ("missing:1",)),
     "failed migration": Fault("migrate", lambda _: script(CRASH), CRASHED),
     "broken worker": Fault("worker", lambda _: {**script(f"sleep 2; {CRASH}"), "restart": "always"}, CRASHED),
@@ -138,8 +141,10 @@ class Releases:
         check(seconds <= RETURN_SECONDS, f"the services returned {seconds:.1f} s after the failure:\n{said}")
         if not kill or kill[0] != "client":
             check_equal(f"the exit status after:\n{said}\n", client.returncode, 1)
-            for words in (name, *fault.causes):
-                check(words in said, f"the deploy does not say {words!r}:\n{said}")
+            # The leader's host may have the database, and then the migration fails before the worker starts.
+            is_cut_off = kill == ("leader", "deployed") and "migrate: a new task has ended" in said
+            for words in ("OperationalError",) if is_cut_off else (name, *fault.causes):
+                check(re.search(words, said) is not None, f"the deploy does not say {words!r}:\n{said}")
         wait_for("the rollback to be good", lambda: self.revisions()[0]["Outcome"] == "good", 120)
         self.deployment.verify()
         return seconds

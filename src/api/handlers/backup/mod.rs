@@ -1,6 +1,7 @@
 //! `/swarm/backup` and `/swarm/restore`, beyond the Engine API. Both carry the plaintext of a backup, which the client
 //! encrypts. Neither is in the access table, so both need full access.
 
+pub mod checkpoints;
 pub mod passphrase;
 pub mod restore;
 pub mod runs;
@@ -51,13 +52,13 @@ pub async fn restore(mut call: Call) -> Outcome {
         state: swarm_core::Sensitive::new(state),
     };
     let report = call.ports.cluster.restore(request).await?;
-    ok(json!({
-        "NodeID": report.node.to_string(),
-        "Survivors": report.survivors,
-        "Unreachable": report.unreachable,
-        "Unknown": report.unknown,
-        "AdoptedTasks": report.adopted,
-        "DiscardedTasks": report.discarded,
+    ok(json!(api_types::backups::RestoredCluster {
+        node_id: report.node.to_string(),
+        survivors: report.survivors,
+        unreachable: report.unreachable,
+        unknown: report.unknown,
+        adopted_tasks: report.adopted,
+        discarded_tasks: report.discarded,
     }))
 }
 

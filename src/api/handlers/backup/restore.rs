@@ -29,6 +29,7 @@ use swarm_core::control::backup::start_restore;
 use swarm_core::image::replication::Replication;
 use swarm_core::model::{BackupTarget, PlatformImage, RestoreSource, TargetAccess};
 use swarm_core::store::View;
+use swarm_core::trash::Entry;
 use swarm_core::volume_move::plan::kept_name;
 use swarm_core::warning::WarningCode;
 use swarm_core::{NodeId, WallTime, copies, image, spec};
@@ -74,7 +75,7 @@ pub async fn list_of_cluster(call: Call, name: &str) -> Outcome {
     ok(json!(found.iter().filter(|one| one.is_data()).map(write_snapshot).collect::<Vec<_>>()))
 }
 
-/// `GET /stacks/{name}/snapshots`: its complete backups on all targets, oldest first.
+/// `GET /stacks/{name}/snapshots`: its complete backups on all targets, oldest first. With `checkpoints=1`, also those.
 pub async fn list_of_stack(call: Call, name: &str) -> Outcome {
     let view = call.view().await?;
     let cluster = view.cluster().ok_or_else(|| ApiError::unavailable("the cluster is being created"))?;
@@ -101,8 +102,12 @@ pub async fn list_of_stack(call: Call, name: &str) -> Outcome {
                 is_own: own.admits(header),
                 volumes: manifest.volumes.keys().cloned().collect(),
                 missing: missing.map_err(|error| ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, error))?,
+                ..StackSnapshot::default()
             });
         }
+    }
+    if call.query.flag("checkpoints") {
+        all.extend(super::checkpoints::list(&call, &view, name).await);
     }
     if all.is_empty() && of_stack().next().is_none() {
         return Err(ApiError::not_found(format!("stack {name} has no backups and no x-backup")));
@@ -160,9 +165,8 @@ pub async fn volumes(call: Call) -> Outcome {
     for volume in &names {
         let (target, name) = (target_of(&call, &view, volume)?, if renamed.is_empty() { volume } else { renamed });
         spec::volume_name(name)?;
-        let exists = view.volume_by_name(name).is_some() || swarm_core::copies::with_data(&view, name).next().is_some();
-        if name != volume && exists {
-            return Err(conflict(format!("volume {name} exists already; choose another name for --as")));
+        if name != volume {
+            check_unused_name(&view, name)?;
         }
         by_target.entry(&target.name).or_insert((target, Vec::new())).1.push(volume.clone());
     }
@@ -189,14 +193,29 @@ pub async fn volumes(call: Call) -> Outcome {
     }
     let node = Some(call.query.text("node")).filter(|node| !node.is_empty());
     let node = node.map(|node| lookup::node(&view, node).map(|node| node.id)).transpose()?;
-    let mut started = start(&call, &chosen, node, &mut warnings).await?;
+    respond(&call, &chosen, node, warnings).await
+}
+
+/// For the name that a volume is restored under.
+pub fn check_unused_name(view: &View, name: &str) -> Result<(), ApiError> {
+    let is_recorded = view.volume_by_name(name).is_some_and(|record| !copies::is_removed(view, record));
+    if is_recorded || copies::with_data(view, name).next().is_some() {
+        return Err(conflict(format!("volume {name} exists already; choose another name for --as")));
+    }
+    Ok(())
+}
+
+/// Starts the restore, and responds with what it restores.
+pub async fn respond(call: &Call, chosen: &[Chosen], node: Option<NodeId>, mut warnings: Vec<String>) -> Outcome {
+    let mut started = start(call, chosen, node, &mut warnings).await?;
     if let Some(first) = started.first_mut().filter(|_| !warnings.is_empty()) {
         first.warnings = Warnings::all(WarningCode::Restore, warnings);
     }
     ok(json!(started))
 }
 
-struct Chosen {
+/// The data for the volume `name`.
+pub struct Chosen {
     name: String,
     source: RestoreSource,
     snapshot: Snapshot,
@@ -208,8 +227,20 @@ impl Chosen {
             target: target.name.clone(),
             volume: volume.to_owned(),
             snapshot: snapshot.id.clone(),
-            standby: None,
+            ..RestoreSource::default()
         };
+        Self { name: name.to_owned(), source, snapshot }
+    }
+
+    pub fn of_trash(name: &str, entry: &Entry) -> Self {
+        let source = RestoreSource {
+            volume: entry.volume.clone(),
+            snapshot: entry.id.clone(),
+            is_in_trash: true,
+            ..RestoreSource::default()
+        };
+        let size_bytes = entry.size_bytes.unwrap_or(0);
+        let snapshot = Snapshot { id: entry.id.clone(), time: entry.time, size_bytes, tags: Vec::new() };
         Self { name: name.to_owned(), source, snapshot }
     }
 }
@@ -229,13 +260,17 @@ async fn start(
     let in_place = chosen.iter().filter(|one| one.name == one.source.volume);
     let in_place: plan::Chosen =
         in_place.map(|one| (one.name.clone(), (one.source.target.clone(), one.snapshot.clone()))).collect();
-    let has_chosen = ["at", "snapshot"].iter().any(|key| !call.query.text(key).is_empty());
+    let is_from_trash = chosen.iter().any(|one| one.source.is_in_trash);
+    let has_chosen = is_from_trash || ["at", "snapshot"].iter().any(|key| !call.query.text(key).is_empty());
     warnings.extend(recovery::check_standbys(&view, &in_place, has_chosen)?);
     let outcome = Mutex::new((None, Vec::new()));
     decide_and_submit(call, |view, _| {
         let plan::Reruns { run, warnings } = plan::with_reruns(view, &in_place, to, started)?;
         *outcome.lock().unwrap_or_else(PoisonError::into_inner) = (run.as_ref().map(|run| run.id), warnings);
         let Some(mut run) = run else { return Ok(start_restore(view, &volumes, to, started)?) };
+        for volume in run.stacks.iter_mut().flat_map(|stack| &mut stack.volumes) {
+            volume.source.is_in_trash = is_from_trash;
+        }
         let start = advance::begin(view, &mut run, started)?;
         Ok(restore::store(view, run, start))
     })
@@ -253,6 +288,7 @@ async fn start(
             node_id: to.to_string(),
             node: view.node_name(to),
             snapshot: write_snapshot(&one.snapshot),
+            is_from_trash,
             kept_as: has_copy.then(|| kept_name(&one.name, started)),
             kept_on: holder.filter(|node| !view.is_node_lost(*node)).map(|node| view.node_name(node)),
             warnings: Warnings::default(),

@@ -1,5 +1,6 @@
 //! `/restores`: planning, starting, following and cancelling the restore of stacks. The leader carries it out.
 
+use super::checkpoints;
 use super::targets::progress;
 use crate::backend::SubmitError;
 use crate::handlers::services::decide_and_submit;
@@ -11,6 +12,7 @@ use api_types::backups::{Restore, RestoreRequest, RestoreState, RestoredImage, R
 use api_types::warnings::Warnings;
 use axum::http::StatusCode;
 use serde_json::json;
+use swarm_core::backup::checkpoint;
 use swarm_core::backup::choice::Catalog;
 use swarm_core::backup::restore::{self, advance, copy, members, plan};
 use swarm_core::model::{Outbound, RestoreOrder, RestoreRun, RestoreScope, RestoreStep, StackRestore, VolumeRestore};
@@ -21,9 +23,19 @@ use swarm_core::{WallTime, copies};
 /// Other writers of the cluster's record may get in between.
 const WRITE_ATTEMPTS: usize = 8;
 
-async fn read_order(call: &mut Call) -> Result<(RestoreOrder, Outbound), ApiError> {
+async fn read_order(call: &mut Call, is_plan: bool) -> Result<(RestoreOrder, Outbound), ApiError> {
     let request = serde_json::from_value(call.value().await?).map_err(|error| ApiError::bad(error.to_string()))?;
-    let RestoreRequest { scope, stack, copy, allow_outbound, target, at, from_cluster: from } = request;
+    let RestoreRequest {
+        scope,
+        stack,
+        copy,
+        allow_outbound,
+        target,
+        at,
+        from_cluster: from,
+        mut checkpoint,
+        last_checkpoint,
+    } = request;
     match scope {
         RestoreScope::Volumes => return Err(ApiError::bad("Scope: must be stack, lost or cluster")),
         RestoreScope::Stack if stack.is_empty() => return Err(ApiError::bad("Stack: is required for the scope stack")),
@@ -35,11 +47,22 @@ async fn read_order(call: &mut Call) -> Result<(RestoreOrder, Outbound), ApiErro
         }
         _ => {}
     }
+    if checkpoint.is_some() || last_checkpoint {
+        if scope != RestoreScope::Stack || !(target.is_empty() && at.is_empty() && from.is_empty()) {
+            return Err(ApiError::bad("Checkpoint: is only for the scope stack, without Target, At and FromCluster"));
+        }
+        if last_checkpoint && (!is_plan || checkpoint.is_some()) {
+            return Err(ApiError::bad("LastCheckpoint: is only for a plan, without Checkpoint"));
+        }
+        if last_checkpoint {
+            checkpoint = Some(checkpoint::last(&call.view().await?, &stack)?);
+        }
+    }
     if from.len() > 64 || !from.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'@') {
         return Err(ApiError::bad("FromCluster: must be a cluster's ID, as \"swarm stack snapshots\" shows it"));
     }
     let at = parse_moment_ns("At", &at, call.ports.cluster.now())?.map(|ns| WallTime(ns / 1_000_000));
-    Ok((RestoreOrder { scope, stack, copy, target, at, from }, Outbound::allowed_if(allow_outbound)))
+    Ok((RestoreOrder { scope, stack, copy, target, at, from, checkpoint }, Outbound::allowed_if(allow_outbound)))
 }
 
 async fn list_repositories(call: &Call, order: &RestoreOrder) -> Result<Catalog, ApiError> {
@@ -74,9 +97,14 @@ fn decide(
 
 /// `POST /restores/plan`: what a restore would do.
 pub async fn preview(mut call: Call) -> Outcome {
-    let (order, outbound) = read_order(&mut call).await?;
+    let (order, outbound) = read_order(&mut call, true).await?;
     let (listed, view) = (list_repositories(&call, &order).await?, call.view().await?);
+    // The same command then goes on following an undo that it has started before.
+    if let Some(run) = restore::under_way(&view, &order).filter(|run| run.order.checkpoint.is_some()) {
+        return ok(json!(write(&view, run, call.ports.cluster.now())));
+    }
     let (mut run, _) = decide(&call, &view, &order, &listed, outbound)?;
+    checkpoints::admit(&call, &view, &run).await?;
     if !run.is_planned {
         if let Some(node) = copies::awaited(&view).map(|node| view.node_name(node)) {
             return Err(ApiError::unavailable(format!("waiting until {node} has reported its volumes or is down")));
@@ -88,13 +116,17 @@ pub async fn preview(mut call: Call) -> Outcome {
 
 /// `POST /restores`. If the same restore is under way, the response is that one.
 pub async fn start(mut call: Call) -> Outcome {
-    let (order, outbound) = read_order(&mut call).await?;
+    let (order, outbound) = read_order(&mut call, false).await?;
     let listed = if order.scope.is_recovery() { Catalog::default() } else { list_repositories(&call, &order).await? };
     'attempts: for _ in 0..WRITE_ATTEMPTS {
         let view = call.view().await?;
         let (run, txns) = match restore::under_way(&view, &order) {
             Some(run) => (run.clone(), Vec::new()),
-            None => decide(&call, &view, &order, &listed, outbound)?,
+            None => {
+                let (run, txns) = decide(&call, &view, &order, &listed, outbound)?;
+                checkpoints::admit(&call, &view, &run).await?;
+                (run, txns)
+            }
         };
         for txn in txns {
             match call.try_submit(txn).await {
@@ -151,21 +183,26 @@ fn write(view: &View, run: &RestoreRun, now: WallTime) -> Restore {
         let waiting =
             services.filter_map(|it| Some(format!("{}: {}", it.spec.name, advance::readiness(view, it, now)?.1)));
         let held = || stack.held.iter().filter_map(|id| Some(view.service(*id)?.spec.name.clone()));
-        let mut restarts: Vec<String> = held().filter(|name| !stack.reruns.contains(name)).collect();
-        restarts.sort();
+        let is_stopped = |name: &String| view.service_by_name(name).is_some_and(|service| service.stopped.is_some());
+        let mut servers: Vec<String> = held().filter(|name| !stack.reruns.contains(name)).collect();
+        servers.sort();
+        let (stopped, restarts) = servers.into_iter().partition(is_stopped);
         RestoredStack {
             name: stack.name.clone(),
             step: stack.step,
             volumes: stack.volumes.iter().map(|volume| write_volume(view, volume)).collect(),
             restarts,
+            stopped,
             reruns: stack.reruns.clone(),
             waiting: waiting.collect(),
             is_left_stopped: stack.step.has_ended() && stack.is_holding && held().next().is_some(),
+            revision: stack.checkpoint.as_ref().map(|checkpoint| checkpoint.revision),
+            kept_as: stack.kept.as_ref().map(|kept| kept.number),
         }
     };
     let errors: Vec<String> =
         run.errors.iter().chain(run.stacks.iter().flat_map(|stack| &stack.errors)).cloned().collect();
-    let RestoreOrder { scope, stack, copy, target, at, from } = run.order.clone();
+    let RestoreOrder { scope, stack, copy, target, at, from, checkpoint } = run.order.clone();
     Restore {
         id: run.id,
         request: RestoreRequest {
@@ -175,6 +212,7 @@ fn write(view: &View, run: &RestoreRun, now: WallTime) -> Restore {
             target,
             at: at.map(rfc3339_ms).unwrap_or_default(),
             from_cluster: from,
+            checkpoint,
             ..RestoreRequest::default()
         },
         state: match run.ended {
@@ -200,6 +238,7 @@ fn write_volume(view: &View, volume: &VolumeRestore) -> RestoredVolume {
         size: volume.size_bytes,
         downloaded: if volume.is_downloaded { volume.size_bytes } else { 0 },
         is_installed: restore::is_installed(view, volume),
+        is_from_trash: volume.source.is_in_trash,
         kept_as: volume.kept_as.clone(),
         kept_on: volume.kept_on.map(|node| view.node_name(node)).unwrap_or_default(),
     }

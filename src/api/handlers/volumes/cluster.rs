@@ -323,11 +323,11 @@ pub async fn remove_copy(call: Call, name: &str) -> Outcome {
         let user = super::needed_by(&view, name).map(|service| format!("service {service}"));
         super::refuse_if_protected(name, user, copy.is_project_data)?;
     }
-    match import_id {
-        Some(id) => volumes.remove_import(name, id).await?,
-        None => volumes.remove(name).await?,
-    }
-    empty(StatusCode::NO_CONTENT)
+    let trashed = match import_id {
+        Some(id) => volumes.remove_import(name, id).await.map(|()| None)?,
+        None => volumes.remove(name, super::disposal(&call, is_other_copy)).await?,
+    };
+    no_content(trashed.as_ref().map(swarm_core::control::trash::notice))
 }
 
 /// With `node=ID`, only if that node still holds the volume.

@@ -102,11 +102,16 @@ pub async fn seal(mut call: Call, name: &str) -> Outcome {
 
 pub async fn remove(mut call: Call, name: &str) -> Outcome {
     let local = accept(&mut call)?;
-    match import_id(&call) {
-        Some(id) => local.remove_import(name, id).await?,
-        None => local.remove(name).await?,
-    }
-    empty(StatusCode::NO_CONTENT)
+    let trashed = match import_id(&call) {
+        Some(id) => local.remove_import(name, id).await.map(|()| None)?,
+        None => local.remove(name, super::disposal(&call, call.query.flag("otherCopy"))).await?,
+    };
+    trashed.map_or_else(|| empty(StatusCode::NO_CONTENT), |entry| ok(to_json(&entry)?))
+}
+
+pub async fn trash(mut call: Call) -> Outcome {
+    let operation = from_json(call.value().await?)?;
+    ok(to_json(&call.ports.local.trash()?.operate(operation).await?)?)
 }
 
 pub async fn standby(mut call: Call) -> Outcome {

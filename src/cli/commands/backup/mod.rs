@@ -6,6 +6,7 @@ pub(crate) mod recover;
 pub(crate) mod runs;
 pub(crate) mod scheduled;
 pub(crate) mod target;
+pub(crate) mod undo;
 mod watch;
 
 pub use passphrase::{PASSPHRASE_VARIABLE, PassphraseArgs};
@@ -13,14 +14,13 @@ pub use passphrase::{PASSPHRASE_VARIABLE, PassphraseArgs};
 use crate::Context;
 use crate::client::{Client, Query, autostart};
 use crate::error::{CliError, Result};
-use crate::json::{int, text, texts};
 use crate::output::escape;
 use crate::output::table::write_out;
 use crate::units::local_rfc3339;
+use api_types::backups::RestoredCluster;
 use backup::envelope::{EnvelopeError, FILE_BYTES_MAX, FileKey, salt_of};
 use backup::{Backup, RestoreError};
 use clap::{Args, Subcommand};
-use serde_json::Value;
 use std::fs::File;
 use std::io::{Read as _, Write as _};
 use std::path::{Path, PathBuf};
@@ -248,29 +248,28 @@ pub async fn restore(
 /// Returns whether managers are locked. `note` follows the backup's summary.
 async fn restore_state(client: &Client, backup: &Backup, state: Vec<u8>, query: Query<'_>, note: &str) -> Result<bool> {
     let answer = client.post_bytes("/swarm/restore", query, state).await?;
-    let answer: Value = serde_json::from_slice(&answer)
+    let answer: RestoredCluster = serde_json::from_slice(&answer)
         .map_err(|error| CliError::usage(format!("the cluster was restored, but the report is not JSON: {error}")))?;
     write_out(&format!("{}{note}\n{}\n", summary(backup), report(&answer)));
     Ok(backup.store.view().cluster().is_some_and(|cluster| cluster.spec.autolock))
 }
 
-fn report(answer: &Value) -> String {
-    let mut out = format!("Swarm restored: current node ({}) is now its only manager.\n", text(answer, "/NodeID"));
-    for (field, label) in [
-        ("/Survivors", "Rejoining"),
+fn report(answer: &RestoredCluster) -> String {
+    let mut out = format!("Swarm restored: current node ({}) is now its only manager.\n", answer.node_id);
+    for (names, label) in [
+        (&answer.survivors, "Rejoining"),
         (
-            "/Unreachable",
+            &answer.unreachable,
             "Not responding, or behind NAT (they rejoin when they return, and then stop containers that are newer than the \
              backup; \"swarm node rm\" removes lost ones once Down, and their volumes are lost unless restored)",
         ),
-        ("/Unknown", "Not in the backup (run \"swarm leave --force\" there and join again)"),
+        (&answer.unknown, "Not in the backup (run \"swarm leave --force\" there and join again)"),
     ] {
-        let names = texts(answer, field);
         if !names.is_empty() {
             out += &format!("{label}: {}\n", escape::line(&names.join(", ")));
         }
     }
-    let (kept, stopped) = (int(answer, "/AdoptedTasks"), int(answer, "/DiscardedTasks"));
+    let (kept, stopped) = (answer.adopted_tasks, answer.discarded_tasks);
     if kept + stopped > 0 {
         out += &format!("Containers newer than the backup: {kept} kept, {stopped} stopped\n");
     }

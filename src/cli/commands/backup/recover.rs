@@ -9,14 +9,14 @@ use crate::client::{Client, Query, autostart, decode};
 use crate::commands::common::tell;
 use crate::commands::volume::cluster;
 use crate::error::{CliError, Result};
-use crate::json::{set, text};
 use crate::output::table::write_out;
 use crate::output::warnings::show;
 use crate::units::parse_moment;
+use api_types::backups::TargetSettings;
 use api_types::backups::{RestoreRequest, RestoredVolume};
 use api_types::volumes::{Phase, StartedRestore};
 use clap::Args;
-use serde_json::Value;
+use serde_json::json;
 use std::path::Path;
 use swarm_model::Sensitive;
 use swarm_model::model::RestoreScope;
@@ -87,11 +87,16 @@ pub async fn volumes(client: &Client, args: VolumeArgs) -> Result<()> {
     let names = args.names.iter().map(|name| ("name", Some(name.as_str())));
     let query: Vec<_> = names.chain(options.map(|(key, value)| (key, value.as_deref()))).collect();
     let started: Vec<StartedRestore> = decode(client.post("/cluster-volumes/restore", &query, None).await?)?;
+    wait_for_volumes(client, &started, args.detach).await
+}
+
+/// Shows the warnings of restores that have started and, unless `detach` is set, waits for their end.
+pub async fn wait_for_volumes(client: &Client, started: &[StartedRestore], detach: bool) -> Result<()> {
     show(started.iter().flat_map(|volume| &volume.warnings.0));
-    if let Some(id) = started.first().and_then(|volume| volume.restore).filter(|_| !args.detach) {
+    if let Some(id) = started.first().and_then(|volume| volume.restore).filter(|_| !detach) {
         return runs::follow(client, id, false).await;
     }
-    tell(if args.detach { Vec::new() } else { follow(client, &started).await? })
+    tell(if detach { Vec::new() } else { follow(client, started).await? })
 }
 
 /// Waits for restores to end, and returns the failures.
@@ -127,6 +132,7 @@ fn restored(volume: &StartedRestore) -> String {
         node: volume.node.clone(),
         snapshot: volume.snapshot.id.clone(),
         time: volume.snapshot.time.clone(),
+        is_from_trash: volume.is_from_trash,
         kept_as: volume.kept_as.clone().unwrap_or_default(),
         kept_on: volume.kept_on.clone().unwrap_or_default(),
         ..RestoredVolume::default()
@@ -136,7 +142,7 @@ fn restored(volume: &StartedRestore) -> String {
 /// `swarm backup restore`. `target` may be empty.
 pub async fn missing(client: &Client, target: String, options: &Options) -> Result<()> {
     let request = RestoreRequest { target, ..options.request(RestoreScope::Lost)? };
-    options.run(client, &request, false).await
+    options.mode.run(client, &request, false).await
 }
 
 /// Restores the state on this host. Returns what [`Recovery::finish`] needs for the rest.
@@ -151,7 +157,7 @@ pub async fn state(
     let (at, access) = (moment(args.at.as_deref())?, args.access.complete(address, &passphrase.existing()?)?);
     let client = autostart::connect_or_start(context).await?;
     let choice = [("at", at.as_deref()), ("fromCluster", args.from_cluster.as_deref())];
-    let (headers, file) = client.post_for_bytes("/swarm/backup/fetch", &choice, &access).await?;
+    let (headers, file) = client.post_for_bytes("/swarm/backup/fetch", &choice, &json!(access)).await?;
     let target = headers.get("swarm-backup-target").and_then(|name| name.to_str().ok()).unwrap_or_default().to_owned();
     let state = open_state(&client, Path::new(address), &access, &file).await?;
     let backup = checked(Path::new(address), &state)?;
@@ -162,8 +168,8 @@ pub async fn state(
 }
 
 /// Decrypts a state, which may be from before a change of the target's passphrase.
-async fn open_state(client: &Client, address: &Path, access: &Value, file: &[u8]) -> Result<Vec<u8>> {
-    let passphrase = Sensitive::new(text(access, "/Passphrase").as_bytes().to_vec());
+async fn open_state(client: &Client, address: &Path, access: &TargetSettings, file: &[u8]) -> Result<Vec<u8>> {
+    let passphrase = Sensitive::new(access.passphrase.clone().unwrap_or_default().into_bytes());
     let error = match open(address, file.to_vec(), &passphrase) {
         Ok(state) => return Ok(state),
         Err(error) => error,
@@ -172,7 +178,7 @@ async fn open_state(client: &Client, address: &Path, access: &Value, file: &[u8]
     for place in 0u32.. {
         let place = place.to_string();
         let query = [("earlierPassphrases", Some(place.as_str()))];
-        let list = match client.post_for_bytes("/swarm/backup/fetch", &query, access).await {
+        let list = match client.post_for_bytes("/swarm/backup/fetch", &query, &json!(access)).await {
             Err(failure) if failure.is_not_found() => break,
             response => response?.1,
         };
@@ -194,7 +200,7 @@ pub struct Recovery {
     pub client: Client,
     pub is_locked: bool,
     target: String,
-    access: Value,
+    access: TargetSettings,
     at: Option<String>,
     is_trial: bool,
 }
@@ -210,9 +216,10 @@ impl Recovery {
             )
         };
         // The bucket may have been copied to another address, or have new keys.
-        set(&mut self.access, "/Paused", true);
+        self.access.paused = Some(true);
+        let access = json!(self.access);
         let (mut watch, update) = (Watch::new("swarm status"), format!("{}/update", target::path(name)));
-        while watch.poll(client.post(&update, &[], Some(&self.access))).await.map_err(unfinished)?.is_none() {}
+        while watch.poll(client.post(&update, &[], Some(&access))).await.map_err(unfinished)?.is_none() {}
         drop(watch);
         if self.is_trial {
             write_out("This is a drill: backups, notifications and schedules stay paused.\n");

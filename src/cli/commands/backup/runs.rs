@@ -14,7 +14,7 @@ use api_types::backups::{Restore, RestoreRequest, RestoreState, RestoredStack, R
 use clap::Args;
 use serde_json::json;
 use std::io::IsTerminal as _;
-use swarm_model::model::{RestoreScope, RestoreStep};
+use swarm_model::model::{CheckpointReason, RestoreScope, RestoreStep};
 use time::OffsetDateTime;
 
 const RESTORES: Table = Table {
@@ -48,9 +48,15 @@ pub struct Options {
     /// Restore a backup that this other cluster wrote, as "swarm stack snapshots" names it
     #[arg(long, value_name = "ID")]
     from_cluster: Option<String>,
+    #[command(flatten)]
+    pub(super) mode: Mode,
+}
+
+#[derive(Debug, Args)]
+pub struct Mode {
     /// Show what would be restored and lost, and change nothing
     #[arg(long)]
-    dry_run: bool,
+    pub(super) dry_run: bool,
     /// Start the restore and do not wait for it
     #[arg(short, long)]
     detach: bool,
@@ -60,6 +66,9 @@ pub struct Options {
 pub struct StackArgs {
     #[command(flatten)]
     options: Options,
+    /// Return to the checkpoint with this number, and to its revision, in place of a backup
+    #[arg(long, value_name = "NUMBER", conflicts_with_all = ["at", "from_cluster"])]
+    checkpoint: Option<u64>,
     /// Restore into a new stack of this name, which has no routes, ports, scheduled jobs, shared data or outbound connections
     #[arg(long = "as", value_name = "NEW", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     copy: Option<String>,
@@ -79,7 +88,10 @@ impl Options {
             (moment(self.at.as_deref())?.unwrap_or_default(), self.from_cluster.clone().unwrap_or_default());
         Ok(RestoreRequest { scope, at, from_cluster, ..RestoreRequest::default() })
     }
+}
 
+impl Mode {
+    /// `is_shown`: the user has seen the plan.
     pub(super) async fn run(&self, client: &Client, request: &RestoreRequest, is_shown: bool) -> Result<()> {
         if self.dry_run {
             let plan = post(client, "/restores/plan", request).await?;
@@ -88,7 +100,9 @@ impl Options {
         }
         let restore = post(client, "/restores", request).await?;
         if self.detach {
-            show(&restore);
+            if !is_shown {
+                show(&restore);
+            }
             write_out(&format!("Restore {} has started; \"swarm backup restores\" shows how it ends.\n", restore.id));
             return Ok(());
         }
@@ -112,9 +126,10 @@ pub async fn stack(client: &Client, args: StackArgs) -> Result<()> {
         stack,
         copy,
         allow_outbound: args.allow_outbound,
+        checkpoint: args.checkpoint,
         ..args.options.request(RestoreScope::Stack)?
     };
-    let asks = !args.yes && !args.options.dry_run && request.copy.is_empty() && std::io::stdin().is_terminal();
+    let asks = !args.yes && !args.options.mode.dry_run && request.copy.is_empty() && std::io::stdin().is_terminal();
     if asks {
         let plan = post(client, "/restores/plan", &request).await?;
         show(&plan);
@@ -123,9 +138,9 @@ pub async fn stack(client: &Client, args: StackArgs) -> Result<()> {
         }
         // A backup that is made while the user thinks has the very data that is to be replaced.
         let times = plan.stacks.into_iter().flat_map(|stack| stack.volumes).map(|volume| volume.time);
-        request.at = times.max().unwrap_or_default();
+        request.at = times.max().filter(|_| request.checkpoint.is_none()).unwrap_or_default();
     }
-    args.options.run(client, &request, asks).await
+    args.options.mode.run(client, &request, asks).await
 }
 
 fn size(bytes: u64) -> String {
@@ -133,9 +148,12 @@ fn size(bytes: u64) -> String {
 }
 
 /// Prints what a planned restore does, and what it does not bring back.
-fn show(restore: &Restore) {
+pub(super) fn show(restore: &Restore) {
     let mut lines = Vec::new();
     for stack in &restore.stacks {
+        if let Some((number, revision)) = restore.request.checkpoint.zip(stack.revision) {
+            lines.push(format!("{} returns to checkpoint {number}, with the code of revision {revision}", stack.name));
+        }
         for volume in &stack.volumes {
             let (time, age) = (seconds(&volume.time), ago(&volume.time, OffsetDateTime::now_utc()));
             let since = match (restore.request.scope.is_recovery(), restore.request.copy.is_empty()) {
@@ -143,9 +161,17 @@ fn show(restore: &Restore) {
                 (false, true) => "; what was written since is set aside",
                 (false, false) => "",
             };
-            lines.push(format!("{} gets the backup of {time} ({age}, {}){since}", volume.name, size(volume.size)));
+            lines.push(match volume.is_from_trash {
+                true => format!("{} gets its data of {time} ({age}){since}", volume.name),
+                false => format!("{} gets the backup of {time} ({age}, {}){since}", volume.name, size(volume.size)),
+            });
         }
-        let lists = [("Stopped and started again", &stack.restarts), ("Run again on the older data", &stack.reruns)];
+        lines.extend(stack.kept_as.map(|number| format!("The present data is kept as checkpoint {number}")));
+        let lists = [
+            ("Stopped and started again", &stack.restarts),
+            ("Run again on the older data", &stack.reruns),
+            ("Stay stopped", &stack.stopped),
+        ];
         let lists = lists.into_iter().filter(|(_, names)| !names.is_empty() && restore.request.copy.is_empty());
         lines.extend(lists.map(|(label, names)| format!("{label}: {}", names.join(", "))));
     }
@@ -183,7 +209,11 @@ pub(super) async fn follow(client: &Client, id: u64, mut is_shown: bool) -> Resu
     };
     for stack in &restore.stacks {
         stack.volumes.iter().filter(|it| it.is_installed).for_each(|it| watch.end(&it.name, Some(&restored(it))));
-        watch.end(&stack.name, (stack.step == RestoreStep::Done).then_some("its services run"));
+        let result = match stack.stopped.is_empty() {
+            true => "its services run".to_owned(),
+            false => format!("restored; these services stay stopped: {}", stack.stopped.join(", ")),
+        };
+        watch.end(&stack.name, (stack.step == RestoreStep::Done).then_some(&result));
     }
     drop(watch);
     warnings::show(restore.warnings.0.iter().skip(warned.unwrap_or(0)));
@@ -199,6 +229,7 @@ fn describe(stack: &RestoredStack) -> String {
     let sum = |bytes: fn(&RestoredVolume) -> u64| size(stack.volumes.iter().map(bytes).fold(0, u64::saturating_add));
     match stack.step {
         RestoreStep::Queued => "waiting for its turn".to_owned(),
+        RestoreStep::Downloading if stack.volumes.iter().any(|it| it.is_from_trash) => "copying its volumes".to_owned(),
         RestoreStep::Downloading => format!("downloading: {} of {}", sum(|it| it.downloaded), sum(|it| it.size)),
         RestoreStep::Stopping => "stopping its services".to_owned(),
         RestoreStep::Installing => "putting its volumes in place".to_owned(),
@@ -210,10 +241,11 @@ fn describe(stack: &RestoredStack) -> String {
 
 pub(super) fn restored(volume: &RestoredVolume) -> String {
     let kept =
-        [(&volume.kept_as, "the replaced copy is now the volume"), (&volume.kept_on, "the previous copy stays on")];
+        [(&volume.kept_as, "the replaced copy is in the trash as"), (&volume.kept_on, "the previous copy stays on")];
     let kept: String =
         kept.iter().filter(|(it, _)| !it.is_empty()).map(|(it, label)| format!("; {label} {it}")).collect();
-    format!("restored on {} from snapshot {:.8} of {}{kept}", volume.node, volume.snapshot, seconds(&volume.time))
+    let source = if volume.is_from_trash { "its copy".to_owned() } else { format!("snapshot {:.8}", volume.snapshot) };
+    format!("restored on {} from {source} of {}{kept}", volume.node, seconds(&volume.time))
 }
 
 pub async fn ls(client: &Client, args: &FormatArgs) -> Result<()> {
@@ -236,7 +268,17 @@ pub async fn ls(client: &Client, args: &FormatArgs) -> Result<()> {
 
 pub async fn snapshots(client: &Client, stack: &str, args: &FormatArgs) -> Result<()> {
     let row = |one: &StackSnapshot| {
-        let volume = |name: &String| format!("{name}{}", if one.missing.contains(name) { " (deleted)" } else { "" });
+        let volume = |name: &String| match (one.missing.contains(name), one.unreachable.contains(name)) {
+            (true, _) => format!("{name} (deleted)"),
+            (false, true) => format!("{name} (unreachable)"),
+            (false, false) => name.clone(),
+        };
+        let target = match one.checkpoint {
+            None => one.target.clone(),
+            Some(CheckpointReason::Release) => format!("checkpoint {}, before a release", one.id),
+            Some(CheckpointReason::Restore) => format!("checkpoint {}, before a restore", one.id),
+            Some(CheckpointReason::Request) => format!("checkpoint {}", one.id),
+        };
         let revision = match (1..one.revision).contains(&one.oldest_revision) {
             true => format!("{} to {}", one.oldest_revision, one.revision),
             false => one.revision.to_string(),
@@ -247,12 +289,15 @@ pub async fn snapshots(client: &Client, stack: &str, args: &FormatArgs) -> Resul
             "Oldest": seconds(&one.oldest_time),
             "Revision": revision,
             "Size": size(one.size),
-            "Target": one.target,
+            "Target": target,
             "Cluster": if one.is_own { "this one" } else { &one.cluster },
             "Volumes": one.volumes.iter().map(volume).collect::<Vec<_>>().join(", "),
         })
     };
-    let all: Vec<StackSnapshot> = decode(client.get(&format!("/stacks/{}/snapshots", segment(stack))).await?)?;
+    // Scripts pass the times that --quiet prints to --at, which means a backup.
+    let query = [("checkpoints", (!args.output().quiet).then_some("1"))];
+    let all: Vec<StackSnapshot> =
+        decode(client.get_with(&format!("/stacks/{}/snapshots", segment(stack)), &query).await?)?;
     if all.is_empty() {
         eprintln!("There is no complete backup. \"swarm volume snapshots\" also lists those of earlier releases.");
     }

@@ -2,12 +2,12 @@
 
 use super::{PassphraseArgs, check_private};
 use crate::Context;
-use crate::client::{Client, segment};
+use crate::client::{Client, decode, segment};
 use crate::commands::common::each;
 use crate::error::{CliError, Result};
-use crate::json::{flag, object, set, set_some, text};
 use crate::output::table::{Output, Table, write_out};
-use api_types::backups::PassphraseChange;
+use crate::secret_text::variable;
+use api_types::backups::{Keep, PassphraseChange, Target, TargetSettings};
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 use std::path::PathBuf;
@@ -77,7 +77,7 @@ struct ScheduleArgs {
     schedule: Option<String>,
     /// Which of those backups to keep; "all" never deletes any [default: last=3,hourly=24,daily=14,weekly=8]
     #[arg(long, value_name = "PERIOD=COUNT,...", value_parser = parse_keep)]
-    keep: Option<Value>,
+    keep: Option<Keep>,
 }
 
 #[derive(Debug, Args)]
@@ -131,19 +131,20 @@ pub struct RemoveArgs {
     names: Vec<String>,
 }
 
-fn parse_keep(text: &str) -> std::result::Result<Value, String> {
+fn parse_keep(text: &str) -> std::result::Result<Keep, String> {
     if text == "all" {
-        return Ok(json!({ "Last": Retention::ALL.last }));
+        return Ok(Retention::ALL.into());
     }
-    let mut keep = json!({});
+    let mut counts = [0; Retention::NAMES.len()];
     for part in text.split(',') {
         let (period, count) = part.split_once('=').unwrap_or((part, ""));
-        let count = count.parse::<u32>().ok().filter(|_| Retention::NAMES.contains(&period));
-        let count = count
-            .ok_or_else(|| format!("use all, or PERIOD=COUNT with the periods {}", Retention::NAMES.join(", ")))?;
-        keep[format!("{}{}", period[..1].to_uppercase(), &period[1..])] = count.into();
+        let position = Retention::NAMES.iter().position(|name| *name == period);
+        let Some((position, count)) = position.zip(count.parse().ok()) else {
+            return Err(format!("use all, or PERIOD=COUNT with the periods {}", Retention::NAMES.join(", ")));
+        };
+        counts[position] = count;
     }
-    Ok(keep)
+    Ok(Retention::of(counts).into())
 }
 
 impl FormatArgs {
@@ -162,21 +163,20 @@ impl AccessArgs {
     }
 
     /// The API's fields for the flags that were given.
-    fn request(&self) -> Result<Value> {
+    fn request(&self) -> Result<TargetSettings> {
         let read = |path: &PathBuf| std::fs::read_to_string(path).map_err(|error| CliError::file("read", path, &error));
-        let mut request = json!({});
-        set_some(&mut request, "/Region", self.region.clone());
-        set_some(&mut request, "/CA", self.ca_file.as_ref().map(read).transpose()?);
-        set_some(&mut request, "/Image", self.restic_image.clone());
-        Ok(request)
+        Ok(TargetSettings {
+            region: self.region.clone(),
+            ca: self.ca_file.as_ref().map(read).transpose()?,
+            image: self.restic_image.clone(),
+            ..TargetSettings::default()
+        })
     }
 
     /// All that the daemon needs to reach the target.
-    pub fn complete(&self, address: &str, passphrase: &Sensitive<Vec<u8>>) -> Result<Value> {
-        let text = as_text(passphrase)?;
-        let mut request = self.request()?;
-        set(&mut request, "/Passphrase", text);
-        set(&mut request, "/Address", address);
+    pub fn complete(&self, address: &str, passphrase: &Sensitive<Vec<u8>>) -> Result<TargetSettings> {
+        let passphrase = Some(as_text(passphrase)?.to_owned());
+        let mut request = TargetSettings { passphrase, address: Some(address.to_owned()), ..self.request()? };
         if !address.starts_with('/') {
             add_keys(&mut request)?;
         }
@@ -190,18 +190,17 @@ fn as_text(passphrase: &Sensitive<Vec<u8>>) -> Result<&str> {
 }
 
 /// The daemon says so if one is missing.
-fn add_keys(request: &mut Value) -> Result<()> {
-    for (field, variable) in [("/AccessKey", "AWS_ACCESS_KEY_ID"), ("/SecretKey", "AWS_SECRET_ACCESS_KEY")] {
-        set(request, field, crate::secret_text::variable(variable)?.unwrap_or_default());
-    }
-    set_some(request, "/SessionToken", crate::secret_text::variable("AWS_SESSION_TOKEN")?.filter(|it| !it.is_empty()));
+fn add_keys(request: &mut TargetSettings) -> Result<()> {
+    request.access_key = Some(variable("AWS_ACCESS_KEY_ID")?.unwrap_or_default());
+    request.secret_key = Some(variable("AWS_SECRET_ACCESS_KEY")?.unwrap_or_default());
+    request.session_token = variable("AWS_SESSION_TOKEN")?.filter(|token| !token.is_empty());
     Ok(())
 }
 
 impl ScheduleArgs {
-    fn apply(self, request: &mut Value) {
-        set_some(request, "/Schedule", self.schedule);
-        set_some(request, "/Keep", self.keep);
+    fn apply(self, request: &mut TargetSettings) {
+        request.schedule = self.schedule;
+        request.keep = self.keep;
     }
 }
 
@@ -213,7 +212,7 @@ pub async fn run(context: &Context, command: TargetCommand) -> Result<()> {
     let client = context.client().await?;
     let (name, verb, request) = match command {
         TargetCommand::Ls(args) => {
-            let targets = client.list("/backup-targets", &[]).await?;
+            let targets: Vec<Target> = decode(client.get("/backup-targets").await?)?;
             return TARGETS.print(&targets.into_iter().map(row).collect::<Vec<_>>(), &args.output());
         }
         TargetCommand::Rm(args) => {
@@ -223,18 +222,19 @@ pub async fn run(context: &Context, command: TargetCommand) -> Result<()> {
             check_private(context)?;
             let mut request = args.access.complete(&args.address, &args.passphrase.chosen()?)?;
             args.schedule.apply(&mut request);
-            (args.name, "create", request)
+            (args.name, "create", json!(request))
         }
         TargetCommand::Update(args) => {
             let mut request = args.access.request()?;
             args.schedule.apply(&mut request);
-            set_some(&mut request, "/Address", args.address);
-            set_some(&mut request, "/Paused", (args.pause || args.resume).then_some(args.pause));
+            request.address = args.address;
+            request.paused = (args.pause || args.resume).then_some(args.pause);
             if args.new_keys {
                 check_private(context)?;
                 add_keys(&mut request)?;
             }
-            set_some(&mut request, "/Default", (args.default || args.no_default).then_some(args.default));
+            request.default = (args.default || args.no_default).then_some(args.default);
+            let request = json!(request);
             let Some(file) = args.new_passphrase_file else {
                 return submit(&client, &args.name, "update", &request).await;
             };
@@ -254,20 +254,19 @@ async fn submit(client: &Client, name: &str, verb: &str, request: &Value) -> Res
     Ok(())
 }
 
-fn row(target: Value) -> Value {
-    let keep = object(&target, "/Keep").into_iter().flatten().map(|(period, count)| {
-        match count.as_u64() == Some(Retention::ALL.last.into()) {
-            true => "all".to_owned(),
-            false => format!("{}={count}", period.to_lowercase()),
-        }
+fn row(target: Target) -> Value {
+    let kept = Retention::from(target.keep).counts().filter(|(_, count)| *count > 0);
+    let keep = kept.map(|(period, count)| match count == Retention::ALL.last {
+        true => "all".to_owned(),
+        false => format!("{period}={count}"),
     });
     json!({
-        "Name": text(&target, "/Name"),
-        "Address": text(&target, "/Address"),
-        "Schedule": text(&target, "/Schedule"),
+        "Name": target.name,
+        "Address": target.address,
+        "Schedule": target.schedule,
         "Keep": keep.collect::<Vec<_>>().join(","),
-        "Image": text(&target, "/Image"),
-        "Default": if flag(&target, "/Default") { "yes" } else { "no" },
-        "Status": if flag(&target, "/Paused") { "paused" } else { "active" },
+        "Image": target.image,
+        "Default": if target.default { "yes" } else { "no" },
+        "Status": if target.paused { "paused" } else { "active" },
     })
 }

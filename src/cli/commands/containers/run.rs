@@ -8,6 +8,7 @@ use crate::client::{Client, segment};
 use crate::error::{CliError, EXIT_USAGE, Result};
 use crate::output::table::write_out;
 use crate::output::terminal;
+use api_types::ErrorCode;
 use clap::Args;
 use serde_json::json;
 
@@ -99,16 +100,13 @@ async fn start(client: &Client, path: &str, removed: Option<&mut Waiting>) -> Re
     Err(coded(error))
 }
 
-/// The exit codes of a shell for a program that cannot be run, by the daemon's words, as docker's client has it.
+/// Gives a program that cannot be run the exit code of a shell, as Docker's client does.
 fn coded(error: CliError) -> CliError {
-    let CliError::Daemon { message, .. } = &error else { return error };
-    let has = |words: &[&str]| words.iter().any(|words| message.contains(words));
-    let code = if has(&["executable file not found", "no such file or directory", "No such file or directory"]) {
-        EXIT_NOT_FOUND
-    } else if has(&["permission denied", "Permission denied", "is a directory", "Is a directory"]) {
-        EXIT_NOT_RUN
-    } else {
-        EXIT_USAGE
+    let CliError::Daemon { code, .. } = &error else { return error };
+    let code = match code {
+        Some(ErrorCode::ProgramMissing) => EXIT_NOT_FOUND,
+        Some(ErrorCode::ProgramNotExecutable) => EXIT_NOT_RUN,
+        _ => EXIT_USAGE,
     };
     CliError::Coded { message: error.to_string(), code }
 }
@@ -119,10 +117,9 @@ mod tests {
 
     #[test]
     fn a_program_that_cannot_be_run_has_the_exit_code_of_a_shell() {
-        let code =
-            |message: &str| coded(CliError::Daemon { status: 400, code: None, message: message.to_owned() }).code();
-        assert_eq!(code("exec: \"x\": executable file not found in $PATH"), 127);
-        assert_eq!(code("exec /etc: permission denied"), 126);
-        assert_eq!(code("Conflict. The container name \"/x\" is already in use"), 125);
+        let exit_code = |code| coded(CliError::Daemon { status: 400, code, message: String::new() }).code();
+        assert_eq!(exit_code(Some(ErrorCode::ProgramMissing)), 127);
+        assert_eq!(exit_code(Some(ErrorCode::ProgramNotExecutable)), 126);
+        assert_eq!(exit_code(None), 125);
     }
 }

@@ -4,11 +4,12 @@ use super::host::Machine;
 use super::progress::Progress;
 use super::release::Release;
 use super::select::{self, Cluster};
+use super::shell::Output;
 use super::{PARALLEL, check_hosts, connect, foreign_node, prepare};
 use crate::Context;
 use crate::commands::cluster::{Role, single_use_token};
 use crate::commands::context_fallback;
-use crate::error::{CliError, Result};
+use crate::error::{CliError, EXIT_SEVERAL_ADDRESSES, Result};
 use crate::json::{flag, int, text};
 use crate::output::prompt::confirm;
 use crate::output::table::write_out;
@@ -102,13 +103,13 @@ impl AddArgs {
     }
 
     /// Runs `swarm init` or `swarm join` on the host, with the flags that they share.
-    async fn enter(&self, machine: &Machine, mut words: Vec<String>, input: &str) -> Result<()> {
+    async fn enter(&self, machine: &Machine, mut words: Vec<String>, input: &str) -> Result<Output> {
         words.extend(self.advertise_addr.iter().map(|address| format!("--advertise-addr={address}")));
         words.extend(self.data_path_addr.iter().map(|address| format!("--data-path-addr={address}")));
         // They have just run.
         words.push("--skip-checks".to_owned());
         let words: Vec<&str> = ["swarm"].into_iter().chain(words.iter().map(String::as_str)).collect();
-        machine.shell.run(&words, input.as_bytes()).await.map(drop)
+        machine.shell.try_run(&words, input.as_bytes()).await
     }
 }
 
@@ -233,17 +234,18 @@ async fn init(context: &Context, machine: &Machine, args: &AddArgs, progress: &P
     words.extend(args.data_path_port.iter().map(|port| format!("--data-path-port={port}")));
     words.extend(args.default_addr_pool.iter().map(|pool| format!("--default-addr-pool={pool}")));
     grant_access(machine, progress).await;
-    match (args.enter(machine, words.clone(), "").await, machine.shell.address) {
+    let output = args.enter(machine, words.clone(), "").await?;
+    match machine.shell.address {
         // Hosts that join take the address that leads to this one.
-        (Err(error), Some(address)) if error.to_string().contains("could not choose an IP address") => {
+        Some(address) if output.code == Some(EXIT_SEVERAL_ADDRESSES.into()) => {
             words.push(format!("--advertise-addr={address}"));
-            args.enter(machine, words, "").await?;
+            args.enter(machine, words, "").await?.success()?;
             let choice = format!(
                 "it has several addresses, and the cluster uses {address}, which SSH reached; --advertise-addr chooses another"
             );
             progress.warn(&machine.name, choice);
         }
-        (result, _) => result?,
+        _ => drop(output.success()?),
     }
     let is_current = select::is_unselected(context) && matches!(select::current(context).await, Ok(None));
     select::save_context(&name, machine, is_current)?;
@@ -280,7 +282,7 @@ async fn join_all<'a>(
         let joined = async {
             progress.set(&machine.name, "joining");
             let words = ["join", "--token-stdin", cluster.leader_address()?].map(str::to_owned);
-            args.enter(machine, words.to_vec(), &token?).await?;
+            args.enter(machine, words.to_vec(), &token?).await?.success()?;
             if matches!(role, Role::Manager) {
                 grant_access(machine, progress).await;
             }

@@ -164,7 +164,8 @@ async fn until_running(client: &Client, path: &str, query: ProgressQuery, waitin
         let hint = errors.first().and_then(CliError::hint).unwrap_or_default();
         errors.push(CliError::hinted(lines.join("\n"), hint));
     }
-    let is_open = |service: &ServiceProgress| service.state.verdict() == Verdict::Pending;
+    let has_failed = |name: &String| progress.failures.iter().any(|found| found.service == *name);
+    let is_open = |service: &ServiceProgress| service.state.verdict() == Verdict::Pending && !has_failed(&service.name);
     if progress.verdict == Verdict::Failed && progress.services.iter().any(is_open) {
         warn(WarningCode::Incomplete, "stopped waiting for the other services; the cluster goes on with them");
     }

@@ -108,7 +108,7 @@ pub async fn run(client: &Client, args: CreateArgs) -> Result<()> {
         if args.options.with_registry_auth { registry_auth::auth_header(&args.image).await } else { Vec::new() };
     if args.dry_run.dry_run {
         let told = client.post_with_headers("/services/create", &[DRY_RUN], &headers, &spec).await?;
-        return args.dry_run.print(&told);
+        return args.dry_run.print(told);
     }
     args.options.wait.check(client)?;
     let created = client.post_with_headers("/services/create", &[], &headers, &spec).await?;

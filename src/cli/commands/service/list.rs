@@ -5,9 +5,11 @@ use crate::client::Client;
 use crate::client::filter;
 use crate::commands::common::{ListArgs, image_name, natural};
 use crate::error::Result;
-use crate::json::{int, list, object, text};
+use crate::json::{int, object, text};
 use crate::output::table::{Output, Table};
 use crate::units::short_id;
+use api_types::services::Port;
+use serde::Deserialize as _;
 use serde_json::{Value, json};
 
 const SERVICES: Table = Table {
@@ -81,7 +83,7 @@ fn row(service: &Value) -> Value {
         "Mode": mode(service).replace('-', " "),
         "Replicas": running(service) + if super::is_stopped(service) { " (stopped)" } else if pause::is_paused(service) { " (paused)" } else { "" },
         "Image": image_name(text(service, "/Spec/TaskTemplate/ContainerSpec/Image")),
-        "Ports": ports(list(service, "/Endpoint/Ports")),
+        "Ports": ports(&Vec::deserialize(&service["Endpoint"]["Ports"]).unwrap_or_default()),
     })
 }
 
@@ -122,14 +124,13 @@ struct Run {
 }
 
 /// Ports of the routing mesh: `*:8080-8081->80-81/tcp`.
-pub fn ports(ports: &[Value]) -> String {
+pub fn ports(ports: &[Port]) -> String {
     let mut runs: Vec<Run> = Vec::new();
-    let ingress = ports.iter().filter(|port| text(port, "/PublishMode") != "host");
-    let mut sorted: Vec<&Value> = ingress.collect();
-    sorted.sort_by_key(|port| (text(port, "/Protocol"), text(port, "/HostIP"), int(port, "/PublishedPort")));
+    let mut sorted: Vec<&Port> = ports.iter().filter(|port| !port.is_host_mode()).collect();
+    sorted.sort_by_key(|port| (&port.protocol, port.host_ip, port.published_port));
     for port in sorted {
-        let (published, target) = (int(port, "/PublishedPort"), int(port, "/TargetPort"));
-        let (protocol, host) = (text(port, "/Protocol"), text(port, "/HostIP"));
+        let (published, target) = (i64::from(port.published_port), i64::from(port.target_port));
+        let (protocol, host) = (port.protocol.as_str(), port.host_ip.map(|ip| ip.to_string()).unwrap_or_default());
         match runs.last_mut() {
             Some(run)
                 if run.protocol == protocol
@@ -140,7 +141,7 @@ pub fn ports(ports: &[Value]) -> String {
                 (run.published.1, run.target.1) = (published, target);
             }
             Some(_) | None => runs.push(Run {
-                host: host.to_owned(),
+                host,
                 protocol: protocol.to_owned(),
                 published: (published, published),
                 target: (target, target),
@@ -171,7 +172,7 @@ mod tests {
             port(53, 53, "udp", "ingress"),
             port(9000, 9000, "tcp", "host"),
         ];
-        assert_eq!(ports(&list), "*:8080-8081->80-81/tcp, *:53->53/udp");
+        assert_eq!(ports(&list.map(|port| Port::deserialize(port).unwrap())), "*:8080-8081->80-81/tcp, *:53->53/udp");
     }
 
     #[test]

@@ -45,7 +45,11 @@ pub async fn resolve(client: &Client, image: &str, was_pinned: bool, option: &st
 
 /// Whether the service runs a digest that was found for the tag `image`.
 pub fn is_pinned(service: &Value, image: &str) -> bool {
-    let running = text(service, "/Spec/TaskTemplate/ContainerSpec/Image");
+    is_digest_of(text(service, "/Spec/TaskTemplate/ContainerSpec/Image"), image)
+}
+
+/// Whether the reference `running` is the tag `image` with a digest.
+pub fn is_digest_of(running: &str, image: &str) -> bool {
     let tagged = Pinned::new(image, "", &[]).image;
     !image.contains('@') && running.starts_with(&tagged)
 }

@@ -106,7 +106,7 @@ pub async fn run(client: &Client, args: UpdateArgs) -> Result<()> {
     if args.dry_run.dry_run {
         let mut service = find(client, &args.service).await?;
         change(&mut service["Spec"]).await?;
-        return args.dry_run.print(&write(client, &service, &credentials, &[DRY_RUN]).await?);
+        return args.dry_run.print(write(client, &service, &credentials, &[DRY_RUN]).await?);
     }
     args.options.wait.check(client)?;
     let (id, since) = modify(client, &args.service, &credentials, change).await?;
@@ -169,7 +169,7 @@ async fn roll_back(
     for _ in 0..WRITE_TRIES {
         let service = find(client, name).await?;
         match write(client, &service, &[], &how).await {
-            Ok(told) if dry_run.dry_run => return dry_run.print(&told),
+            Ok(told) if dry_run.dry_run => return dry_run.print(told),
             Ok(_) => {
                 write_out(&format!("{name}\n"));
                 return converge::wait(client, text(&service, "/ID"), super::version(&service), wait).await;
@@ -229,7 +229,7 @@ async fn rehearse_scale(client: &Client, wanted: &[(String, u64)], dry_run: DryR
         rescale(&mut service["Spec"], *count).map_err(|error| CliError::usage(format!("{name}: {error}")))?;
         specs.push(service["Spec"].take());
     }
-    dry_run.print(&client.post("/rehearsal", &[], Some(&json!({ "Services": specs }))).await?)
+    dry_run.print(client.post("/rehearsal", &[], Some(&json!({ "Services": specs }))).await?)
 }
 
 fn rescale(spec: &mut Value, count: u64) -> Result<()> {

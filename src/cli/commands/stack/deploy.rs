@@ -21,10 +21,10 @@ use crate::error::{CliError, Result};
 use crate::json::{list_mut, object_mut, set, set_some, text};
 use crate::output::table::write_out;
 use crate::output::warnings::{show, show_all, warn};
+use api_types::dry_run::Report;
 use api_types::images::Fetched;
 use api_types::progress::ProgressQuery;
 use api_types::stacks::{Action, Deployed, DeployedObject, ObjectKind};
-use api_types::warnings::Warnings;
 use clap::Args;
 use compose::{Canonical, Loaded, Places, Stack, StackService};
 use futures_util::future::try_join_all;
@@ -210,8 +210,8 @@ impl Request<'_> {
 
     /// What it would create, change and remove. Prints the warnings about that.
     pub(super) async fn changes(&mut self, client: &Client) -> Result<String> {
-        let report = self.post(client, Some("objects")).await?;
-        self.warned = Warnings::of(&report).0;
+        let report: Report = decode(self.post(client, Some("objects")).await?)?;
+        self.warned.clone_from(&report.warnings.0);
         show(&self.warned);
         let changes = dry_run::objects(&report);
         Ok(if changes.is_empty() { "No changes\n".to_owned() } else { changes })
@@ -225,6 +225,9 @@ impl Request<'_> {
 
     pub(super) async fn submit(&self, client: &Client) -> Result<Deployed> {
         let response: Deployed = decode(self.post(client, None).await?)?;
+        if let Some(checkpoint) = &response.checkpoint {
+            write_out(&crate::commands::backup::undo::describe(checkpoint));
+        }
         // Names move last, so that a rejected deploy leaves them as they were.
         let publish = async |upload: &Upload| {
             cluster::publish(client, &upload.image).await.map_err(|error| {

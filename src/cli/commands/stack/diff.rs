@@ -5,11 +5,13 @@ use super::files::FileArgs;
 use super::images::ImageArgs;
 use super::path;
 use crate::Context;
-use crate::client::{Client, segment};
+use crate::client::{Client, decode, segment};
 use crate::commands::dry_run;
 use crate::error::{CliError, Result};
-use crate::json::{flag, list, text};
+use crate::json::{list, text};
 use crate::output::table::write_out;
+use api_types::dry_run::Report;
+use api_types::stacks::ObjectKind;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::Args;
@@ -46,10 +48,10 @@ pub async fn run(context: &Context, args: DiffArgs) -> Result<()> {
         .await
         .map_err(|error| explained(&places, error))?;
     let mut out = String::new();
-    for object in list(&told, "/Objects").iter().filter(|object| dry_run::differs(object)) {
+    for object in decode::<Report>(told)?.objects.iter().filter(|object| object.differs()) {
         out += &dry_run::whole(object);
-        if text(object, "/Kind") == "config" && flag(object, "/ContentChanged") {
-            out += &config(client, text(object, "/Name"), &body).await?;
+        if object.kind == ObjectKind::Config.name() && object.content_changed {
+            out += &config(client, &object.name, &body).await?;
         }
     }
     write_out(&out);

@@ -2,16 +2,17 @@
 
 use super::{LABEL_NAMESPACE, of_stack, path};
 use crate::client::filter;
-use crate::client::{Client, segment};
+use crate::client::{Client, decode, segment};
 use crate::commands::common::{ListArgs, natural, tell};
 use crate::commands::service::converge::{self, Waiting};
 use crate::commands::service::list as service_list;
 use crate::commands::service::stall::TimeoutOption;
 use crate::commands::tasks::{self, TaskListArgs};
 use crate::error::{CliError, Result};
-use crate::json::{object, text};
+use crate::json::text;
 use crate::output::table::{Output, Table, write_out};
 use api_types::progress::{Goal, ProgressQuery};
+use api_types::services::Service;
 use clap::Args;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -62,11 +63,8 @@ pub async fn ls(client: &Client, args: LsArgs) -> Result<()> {
     let filters = filter::with(&[], &[("label", LABEL_NAMESPACE)])?;
     let services = client.list("/services", &[("filters", filters.as_deref())]).await?;
     let mut counts: BTreeMap<String, usize> = BTreeMap::new();
-    for service in &services {
-        let labels = object(service, "/Spec/Labels");
-        if let Some(name) = labels.and_then(|labels| labels.get(LABEL_NAMESPACE)).and_then(Value::as_str) {
-            *counts.entry(name.to_owned()).or_default() += 1;
-        }
+    for name in decode::<Vec<Service>>(services.into())?.iter().filter_map(Service::stack) {
+        *counts.entry(name.to_owned()).or_default() += 1;
     }
     let mut counts: Vec<(String, usize)> = counts.into_iter().collect();
     counts.sort_by(|(a, _), (b, _)| natural(a, b));

@@ -52,14 +52,16 @@ pub enum StackCommand {
         #[command(flatten)]
         stack: StackName,
     },
-    /// List a stack's complete backups
+    /// Keep a local copy of a stack's volumes, which "swarm undo" returns to
+    Checkpoint(StackName),
+    /// List the backups and checkpoints that a stack can go back to
     Snapshots {
         #[command(flatten)]
         format: backup::target::FormatArgs,
         #[command(flatten)]
         stack: StackName,
     },
-    /// Replace a stack's data with a backup, and wait until its services run on it
+    /// Replace a stack's data with a backup or a checkpoint, and wait until its services run on it
     Restore(backup::runs::StackArgs),
     /// List stacks
     #[command(visible_alias = "list")]
@@ -103,6 +105,7 @@ pub async fn run(context: &Context, command: StackCommand) -> Result<()> {
             )
             .await
         }
+        StackCommand::Checkpoint(stack) => backup::undo::checkpoint(&context.client().await?, &stack.get()?).await,
         StackCommand::Snapshots { format, stack } => {
             backup::runs::snapshots(&context.client().await?, &stack.get()?, &format).await
         }

@@ -35,7 +35,7 @@ pub async fn run(context: &Context, args: PlanArgs) -> Result<()> {
         let client = &context.client().await?;
         let body = args.planned_body(client, &stack).await?;
         let report = client.post(&path(&stack.name, "/deploy"), &[DRY_RUN], Some(&body)).await;
-        end.print(&report.map_err(|error| explained(&places, error))?)
+        end.print(report.map_err(|error| explained(&places, error))?)
     };
     let result = plan.await;
     // Last, so that a long plan does not push them off the screen.

@@ -1,12 +1,12 @@
 //! `swarm stack quota`.
 
-use crate::client::{Client, segment};
+use crate::client::{Client, decode, segment};
 use crate::commands::common::each;
-use crate::error::Result;
-use crate::json::{int, set_some, text};
+use crate::error::{CliError, Result};
 use crate::output::table::{Output, Table, write_out};
 use crate::output::warnings::relay;
 use crate::units::{binary_size, parse_bytes, parse_count, parse_cpus};
+use api_types::quotas::{Quota, QuotaChange};
 use clap::{ArgGroup, Args, Subcommand};
 use serde_json::{Value, json};
 
@@ -62,17 +62,21 @@ pub async fn run(client: &Client, command: QuotaCommand) -> Result<()> {
     let path = |stack: &str| format!("/quotas/{}", segment(stack));
     match command {
         QuotaCommand::Set(args) => {
-            let mut request = json!({});
-            set_some(&mut request, "/Tasks", args.tasks);
-            set_some(&mut request, "/NanoCPUs", args.cpus);
-            set_some(&mut request, "/MemoryBytes", args.memory);
+            let amount = |given: Option<i64>| {
+                given.map(u64::try_from).transpose().map_err(|_| CliError::flag("a limit cannot be negative"))
+            };
+            let request = json!(QuotaChange {
+                tasks: args.tasks,
+                nano_cpus: amount(args.cpus)?,
+                memory_bytes: amount(args.memory)?
+            });
             let response = client.post(&format!("{}/set", path(&args.stack)), &[], Some(&request)).await?;
             relay(&response);
             write_out(&format!("{}\n", args.stack));
             Ok(())
         }
         QuotaCommand::Ls(args) => {
-            let quotas = client.list("/quotas", &[]).await?;
+            let quotas: Vec<Quota> = decode(client.get("/quotas").await?)?;
             QUOTAS.print(
                 &quotas.iter().map(row).collect::<Vec<_>>(),
                 &Output { quiet: false, format: args.format.as_deref() },
@@ -84,15 +88,14 @@ pub async fn run(client: &Client, command: QuotaCommand) -> Result<()> {
     }
 }
 
-fn row(quota: &Value) -> Value {
-    let cell = |field: &str, write: fn(i64) -> String| {
-        let limit = Some(int(quota, field)).filter(|limit| *limit > 0);
-        format!("{} / {}", write(int(quota, &format!("/Used{field}"))), limit.map_or_else(|| "--".to_owned(), write))
+fn row(Quota { stack, limits, used }: &Quota) -> Value {
+    let cell = |used: u64, limit: u64, write: fn(u64) -> String| {
+        format!("{} / {}", write(used), if limit == 0 { "--".to_owned() } else { write(limit) })
     };
     json!({
-        "Stack": text(quota, "/Stack"),
-        "Tasks": cell("/Tasks", |tasks| tasks.to_string()),
-        "CPUs": cell("/NanoCPUs", |nano| (nano as f64 / 1e9).to_string()),
-        "Memory": cell("/MemoryBytes", binary_size),
+        "Stack": stack,
+        "Tasks": cell(used.tasks, limits.tasks, |tasks| tasks.to_string()),
+        "CPUs": cell(used.nano_cpus, limits.nano_cpus, |nano| (nano as f64 / 1e9).to_string()),
+        "Memory": cell(used.memory_bytes, limits.memory_bytes, |bytes| binary_size(i64::try_from(bytes).unwrap_or(i64::MAX))),
     })
 }

@@ -38,7 +38,7 @@ pub async fn run(client: &Client, args: RollbackArgs) -> Result<()> {
     let body = json!({ "Author": author() });
     if args.dry_run.dry_run {
         let told = client.post(&path, &[("to", to.as_deref()), DRY_RUN], Some(&body)).await?;
-        return args.dry_run.print(&told);
+        return args.dry_run.print(told);
     }
     if !args.detach {
         client.require_progress()?;

@@ -2,6 +2,7 @@
 //!
 //! A restore is a [volume move](crate::volume_move) whose data comes from a snapshot.
 
+pub mod checkpoint;
 pub mod choice;
 pub mod coverage;
 pub mod lock;

@@ -79,8 +79,7 @@ fn watched<'a>(view: &'a View, stack: &'a Stack, release: &Release) -> Option<Ve
     let of_name = |name: &String| {
         let service = view.service_by_name(name).filter(|service| !service.removing)?;
         let deployed = revision.service(name)?;
-        let has_gone_back =
-            service.update_status.as_ref().is_some_and(|it| it.is_automatic && it.started_index > release.since);
+        let has_gone_back = progress::automatic_rollback(service, Some(release.since)).is_some();
         let is_taken_over = service.is_halted() || view.holder(service.id).is_some();
         (!is_taken_over && (has_gone_back || is_as_deployed(&service.spec, deployed)))
             .then_some((&**service, &**deployed))

@@ -2,7 +2,7 @@
 
 use crate::copies::{self, Verdict};
 use crate::image::copies::is_ready;
-use crate::model::{Advice, GivenUpCopy, Remedy, StandbyCopy, StandbyPolicy, Task, Volume, advise};
+use crate::model::{Advice, GivenUpCopy, Remedy, ReplacedCopy, StandbyCopy, StandbyPolicy, Task, Volume, advise};
 use crate::spec::volumes_in_slot;
 use crate::store::View;
 use crate::volume_move::plan::{candidates, check_target, with_companions};
@@ -79,8 +79,13 @@ pub(super) fn orphaned<'a>(view: &'a View, record: &'a Volume) -> impl Iterator<
     let reported = move |name: &'a str| view.copies(name).filter(|(node, _)| !view.is_node_lost(*node));
     let is_present = move |given_up: &GivenUpCopy| {
         let is_on_its_disk = |node| view.disk(node).is_some_and(|disk| disk.id == Some(given_up.disk));
+        let is_kept = |replaced: &'a ReplacedCopy| match replaced.by_promotion {
+            true => reported(&replaced.name).next().is_some(),
+            // It is in the trash of that disk.
+            false => view.disks().any(|disk| is_on_its_disk(disk.node) && !view.is_node_lost(disk.node)),
+        };
         reported(&record.name).any(|(node, copy)| copy.stamp.lineage == given_up.lineage && is_on_its_disk(node))
-            || record.replaced.iter().any(|it| it.lineage == given_up.lineage && reported(&it.name).next().is_some())
+            || record.replaced.iter().any(|it| it.lineage == given_up.lineage && is_kept(it))
     };
     let is_promoted = |lineage| record.promoted.as_ref().is_some_and(|it| it.lineage == lineage);
     let is_current = |lineage| record.current.as_ref().is_some_and(|it| it.lineage == lineage);

@@ -195,8 +195,7 @@ pub(crate) fn start(view: &View, group: &Group, copy: StandbyCopy, is_automatic:
     for (old, own) in group.records(view).filter_map(|record| Some((record, record.standby_copy()?))) {
         let from = view.node_name(old.node);
         let standby = Some(Promotion { started: now, from, lineage: own.lineage, copied: own.time, is_automatic });
-        let source =
-            RestoreSource { target: String::new(), volume: old.name.clone(), snapshot: String::new(), standby };
+        let source = RestoreSource { volume: old.name.clone(), standby, ..RestoreSource::default() };
         let moving = Some(VolumeMove { to: copy.node, phase: MovePhase::Cutover, started: now, restore: Some(source) });
         txn.preconditions.push(Precondition::Version(ObjectRef::Volume(old.id), old.meta.version));
         let mut new = Volume { moving, error: String::new(), ..old.clone() };

@@ -172,7 +172,8 @@ fn a_restore_waits_for_the_lease_of_a_lost_node() {
     let mut scene = Scene::new(Some(120 * SECOND));
     scene.lose_source();
     let old = scene.view().volume_by_name("data").unwrap().clone();
-    let source = RestoreSource { target: "s3".into(), volume: "data".into(), snapshot: "1".into(), standby: None };
+    let source =
+        RestoreSource { target: "s3".into(), volume: "data".into(), snapshot: "1".into(), ..Default::default() };
     let to = old.standby_copy().unwrap().node;
     let moving = Some(VolumeMove { to, phase: MovePhase::Cutover, started: scene.now(), restore: Some(source) });
     scene.change(Change::Replace(Volume { moving, ..(*old).clone() }.into()));
@@ -282,7 +283,7 @@ fn the_standby_of_data_that_is_gone_outlives_a_release_or_a_restore() {
     let mut scene = Scene::new(None);
     let record = Volume {
         given_up: vec![GivenUpCopy { disk: crate::DiskId(1), lineage: 7, reason: GiveUpReason::Restore }],
-        replaced: vec![ReplacedCopy { name: "aside".into(), lineage: 7, by_promotion: false }],
+        replaced: vec![ReplacedCopy { name: "aside".into(), lineage: 7, by_promotion: true }],
         ..Volume::new("data", NodeId(1))
     };
     for (copies, is_last) in
@@ -291,6 +292,12 @@ fn the_standby_of_data_that_is_gone_outlives_a_release_or_a_restore() {
         scene.report(1, copies);
         assert_eq!(group::orphaned(&scene.view(), &record).eq([7]), is_last, "{copies:?}");
     }
+
+    let trashed = ReplacedCopy { by_promotion: false, ..record.replaced[0].clone() };
+    let record = Volume { replaced: vec![trashed], ..record };
+    assert_eq!(group::orphaned(&scene.view(), &record).count(), 0);
+    scene.lose_source();
+    assert!(group::orphaned(&scene.view(), &record).eq([7]));
 }
 
 #[test]

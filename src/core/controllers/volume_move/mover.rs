@@ -8,14 +8,14 @@
 //! the move, the target's copy was not live at that moment, and whatever could make it live later expires the tickets.
 //! A late [seal](super::Seal) applies only to a source that no task has used since, and a cancellation voids it.
 //!
-//! A restore is a move whose passes read a snapshot or a standby. It needs nothing of the volume's node, which may be lost.
+//! A restore is a move whose passes read a snapshot, a standby or the trash. It needs nothing of the volume's node, which may be lost.
 
 use super::plan::{self, Move, RetryBudget};
 use super::{Arrival, Expected, Inventory, NeededImage, Pass, Seal};
 use crate::backup::{Stage, restore};
 use crate::control::{Refusal, volume as control};
 use crate::controller::{CallError, CallErrorKind, Controller, Effects, Input, Now, OpId, WriteOutcome};
-use crate::model::{Availability, MovePhase, NodeState, Promotion};
+use crate::model::{Availability, MovePhase, NodeState, Promotion, RestoreSource};
 use crate::store::{Txn, View};
 use crate::{Mono, NodeId, volume};
 use std::collections::{BTreeMap, VecDeque};
@@ -62,6 +62,13 @@ pub enum Request {
         name: String,
         move_id: String,
         promotion: Promotion,
+    },
+    /// The pass of a restore from the node's trash.
+    Undelete {
+        node: NodeId,
+        name: String,
+        move_id: String,
+        id: String,
     },
     Install {
         node: NodeId,
@@ -284,11 +291,16 @@ impl Job {
             .filter(|_| !is_restore)
             .map(|name| Step::Call(Request::Inspect { node: from, name: name.clone() }));
         let passes = |last: bool| {
-            let promotion = |name: &str| view.volume_by_name(name)?.promotion().cloned();
-            let pass = |name: &String| match promotion(name) {
-                Some(promotion) => Ok(Request::Promote { node: to, name: name.clone(), move_id: plan.id(), promotion }),
-                None if is_restore => Ok(Request::Restore { node: to, stage: Box::new(plan.stage(view, name)?) }),
-                None => Ok(Request::Pass { from, to, name: name.clone(), arrival: plan.arrival(view, name), last }),
+            let source = |name: &str| view.volume_by_name(name)?.restore().cloned();
+            let pass = |name: &String| match source(name) {
+                Some(RestoreSource { standby: Some(promotion), .. }) => {
+                    Ok(Request::Promote { node: to, name: name.clone(), move_id: plan.id(), promotion })
+                }
+                Some(RestoreSource { is_in_trash: true, snapshot, .. }) => {
+                    Ok(Request::Undelete { node: to, name: name.clone(), move_id: plan.id(), id: snapshot })
+                }
+                _ if is_restore => Ok(Request::Restore { node: to, stage: Box::new(plan.stage(view, name)?) }),
+                _ => Ok(Request::Pass { from, to, name: name.clone(), arrival: plan.arrival(view, name), last }),
             };
             let passes: Result<Vec<Step>, Refusal> = names.iter().map(|name| pass(name).map(Step::Call)).collect();
             passes.map(Vec::into_iter).map_err(|refusal| give_up(refusal.to_string()))

@@ -104,7 +104,7 @@ impl Move {
     }
 }
 
-/// The name under which a restore that started then keeps the copy that it replaces.
+/// The ID in the trash of the copy that a restore which started then replaces. A promotion keeps it as a volume of this name.
 pub fn kept_name(name: &str, started: WallTime) -> String {
     format!("{name}-replaced-{}", started.0)
 }

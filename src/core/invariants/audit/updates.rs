@@ -49,9 +49,13 @@ pub(super) fn within_parallelism(view: &View, found: &mut Vec<String>) {
         };
         let key = |task: &Task| (task.slot, task.node.filter(|_| task.slot == 0));
         // What was on its way when the settings were written may have lost its node since, and have another.
-        let before = view.tasks_of_service(service.id).filter(brought_in);
-        let before: BTreeSet<_> =
-            before.filter(|task| task.meta.created.index <= service.spec_written.index).map(|task| key(task)).collect();
+        let before = view.tasks_of_service(service.id).filter(|task| is_brought_in(service, task));
+        // The update has gone on from a slot whose task was up, so a restart there is no step of it.
+        let is_past = |task: &&Arc<Task>| match task.up_since {
+            Some(_) => !task.is_wanted(),
+            None => task.meta.created.index <= service.spec_written.index,
+        };
+        let before: BTreeSet<_> = before.filter(is_past).map(|task| key(task)).collect();
         let coming = view.tasks_of_service(service.id).filter(|task| coming_up(task) && !was_away(task));
         let slots: BTreeSet<_> = coming.map(|task| key(task)).filter(|key| !before.contains(key)).collect();
         if slots.len() as u64 > config.parallelism {

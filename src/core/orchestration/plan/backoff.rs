@@ -24,7 +24,7 @@ pub(super) fn longest(policy: &RestartPolicy) -> Duration {
 
 /// The task was up for longer than the longest delay: what follows it is no crash loop.
 pub(super) fn is_over(policy: &RestartPolicy, task: &Task) -> bool {
-    let up_for = task.up_since.zip(task.ended).map(|(up, ended)| ended.since(up));
+    let up_for = task.lifetime();
     up_for.is_some_and(|up_for| up_for > longest(policy))
 }
 

@@ -296,8 +296,9 @@ fn next<R: RngCore>(
                 return None;
             }
             let mut new = again(view, service, key, old, now, rng);
-            let is_updating =
-                old.origin == TaskOrigin::Update && is_under_way(service) && is_current(view, service, old);
+            // A task that an earlier update has brought in is no step of this one, even if it is still up to date.
+            let is_own_step = old.origin == TaskOrigin::Update && old.spec_version == service.spec_version;
+            let is_updating = is_own_step && is_under_way(service) && is_current(view, service, old);
             if is_updating && is_excused(view, service, old) {
                 new.origin = TaskOrigin::Update;
             }

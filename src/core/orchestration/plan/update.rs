@@ -20,18 +20,6 @@ use rand::RngCore;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The settings that hold now: the rollback's while going back.
-fn config(service: &Service) -> UpdateConfig {
-    if is_rollback(service) { service.spec.rollback_config() } else { service.spec.update.clone().unwrap_or_default() }
-}
-
-fn is_rollback(service: &Service) -> bool {
-    service.update_status.as_ref().is_some_and(|status| match status.state {
-        UpdateState::RollbackStarted | UpdateState::RollbackPaused => true,
-        UpdateState::Updating | UpdateState::Paused | UpdateState::Completed | UpdateState::RollbackCompleted => false,
-    })
-}
-
 /// The status of the update to the current spec; `None` when none was begun.
 fn status(service: &Service) -> Option<&UpdateStatus> {
     service.update_status.as_ref().filter(|status| status.spec_version == service.spec_version)
@@ -55,7 +43,7 @@ pub(super) fn is_under_way(service: &Service) -> bool {
 pub(super) fn is_open(view: &View, service: &Service) -> bool {
     let is_held = match status(service) {
         Some(status) => is_paused(status.state) || service.canaries().is_some(),
-        None => config(service).canary > 0,
+        None => service.update_config().canary > 0,
     };
     !is_held && service.paused.is_none() && release::awaited(view, service).is_none()
 }
@@ -100,7 +88,7 @@ pub(super) struct Failures {
 impl Failures {
     pub fn of(service: &Service) -> Self {
         let status = status(service).filter(|status| is_going_on(status.state)).cloned();
-        Self { status, config: config(service), canaries: service.canaries(), rollback: None }
+        Self { status, config: service.update_config(), canaries: service.canaries(), rollback: None }
     }
 
     /// Notes that `task` ended by itself. Called once per task: in the same transaction the task stops
@@ -326,7 +314,7 @@ pub(super) fn update<R: RngCore>(view: &View, service: &Service, now: WallTime, 
         let mut begun = begin(status.as_ref(), service, dirty, now);
         // Canaries and a rollback's settings depend on the stored status, so that is stored before any slot is replaced.
         let resumes_rollback = status.as_ref().is_some_and(|status| status.state == UpdateState::RollbackCompleted);
-        if resumes_rollback || status.is_none() && config(service).canary > 0 {
+        if resumes_rollback || status.is_none() && service.update_config().canary > 0 {
             return plan.add(vec![Change::ServiceUpdateStatus { service: service.id, status: begun }]);
         }
         let reach = canary::reach(service, &mut begun, (&progress, &away), |slot| is_lost(view, slot.key), now, plan);
@@ -418,9 +406,9 @@ fn begin(status: Option<&UpdateStatus>, service: &Service, dirty: u64, now: Wall
 /// Ends an update that cannot succeed. Going on would only stop tasks that work, so `continue` pauses too.
 fn halt(view: &View, service: &Service, status: UpdateStatus, error: &Reason) -> Change {
     let can_go_back = service.previous_spec.as_ref().is_some_and(|previous| view.missing(&previous.task).is_none());
-    let (state, what) = match is_rollback(service) {
+    let (state, what) = match service.is_rolling_back() {
         true => (UpdateState::RollbackPaused, "rollback"),
-        false if config(service).failure_action == FailureAction::Rollback && can_go_back => {
+        false if service.update_config().failure_action == FailureAction::Rollback && can_go_back => {
             let reason = error.cause.with(format!("update rolled back: {error}"));
             return Change::ServiceRollback { service: service.id, failed_version: service.spec_version, reason };
         }
@@ -442,7 +430,7 @@ fn advance<R: RngCore>(
     rng: &mut R,
     plan: &mut Plan,
 ) -> Result<(), Reason> {
-    let config = config(service);
+    let config = service.update_config();
     let busy = progress.iter().filter(|slot| slot.is_busy(&config, now, plan)).count() as u64;
     let budget = match config.parallelism {
         0 => reach,
@@ -513,7 +501,7 @@ fn complete(
     if progress.iter().any(|slot| slot.is_coming_up) {
         return;
     }
-    let config = config(service);
+    let config = service.update_config();
     let last = progress.iter().filter_map(|slot| slot.settled).max();
     let watched_until = last.map_or(now, |last| last + config.monitor);
     if watched_until > now && watched_until.since(now) <= config.monitor {

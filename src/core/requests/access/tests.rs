@@ -273,6 +273,7 @@ fn a_stack_keeps_the_backups_that_an_administrator_has_set() {
                 pasted: None,
                 source: None,
                 kept_guards: Vec::new(),
+                checkpoints: Vec::new(),
             }
             .into(),
         )

@@ -23,6 +23,7 @@ mod run;
 mod service;
 mod stack;
 mod stop;
+pub mod trash;
 pub mod volume;
 
 pub use access::{create_access_token, remove_access_token};
@@ -38,6 +39,7 @@ pub use quota::set_quota;
 pub use rollback::{RollbackGuards, promote_service, rollback_service, rollback_service_to, rollback_service_to_good};
 pub use run::{cancel_run, run_job};
 pub use service::{create_service, remove_service, update_service};
+pub(crate) use stack::present_revision;
 pub use stack::{
     Deed, Deployed, Deployment, Done, PathContent, PathContents, StackPart, copied_name, find_stack, forget_stack,
     has_recovered, next_to_remove, remove_stack_parts, stack_parts,

@@ -71,6 +71,20 @@ pub enum Harm {
     NetworkOpen {
         network: String,
     },
+    /// A deploy would change data of which it has no copy.
+    CheckpointFailed {
+        why: String,
+    },
+    /// An undo would take the volume back to the node `from`, and leave its present data outside any checkpoint on `to`.
+    MovedSinceCheckpoint {
+        volume: String,
+        from: String,
+        to: String,
+    },
+    /// An undo would leave a database as it is.
+    NotInCheckpoint {
+        data: Data,
+    },
     OtherProject,
     PortExposed {
         port: u16,
@@ -88,6 +102,10 @@ pub enum Harm {
         other: Option<String>,
     },
     SecretReverted {
+        secret: String,
+    },
+    /// As `SecretReverted`, by an undo, whose data may need the earlier value.
+    SecretOfCheckpoint {
         secret: String,
     },
     /// A volume's backups would fall back to the default retention, which is shorter.
@@ -132,11 +150,14 @@ impl Harm {
             Self::HostPathUnclear { .. } => Code::HostPathUnclear,
             Self::LocalOverride { .. } => Code::LocalOverride,
             Self::NetworkOpen { .. } => Code::NetworkOpen,
+            Self::CheckpointFailed { .. } | Self::MovedSinceCheckpoint { .. } | Self::NotInCheckpoint { .. } => {
+                Code::NoCheckpoint
+            }
             Self::OtherProject => Code::OtherProject,
             Self::PortExposed { .. } => Code::PortExposed,
             Self::RouteOpen { .. } => Code::RouteOpen,
             Self::SecondServer { .. } => Code::SecondServer,
-            Self::SecretReverted { .. } => Code::SecretReverted,
+            Self::SecretReverted { .. } | Self::SecretOfCheckpoint { .. } => Code::SecretReverted,
             Self::VariableMissing { .. } => Code::VariableMissing,
             Self::VolumeMissing { .. } => Code::VolumeMissing,
         }
@@ -207,6 +228,14 @@ impl Harm {
             Self::NetworkOpen { .. } => {
                 "give the network another name, so that a new, internal one is created".to_owned()
             }
+            Self::CheckpointFailed { .. } => "remove that cause, or take a backup first".to_owned(),
+            Self::MovedSinceCheckpoint { volume, from, .. } => {
+                format!("first run \"swarm volume move {volume} {from}\"")
+            }
+            Self::SecretOfCheckpoint { .. } => {
+                "take what you need from a copy, with \"swarm stack restore --as\"".to_owned()
+            }
+            Self::NotInCheckpoint { .. } => "bring that data back yourself, while the stack is stopped".to_owned(),
             Self::OtherProject => "choose the stack with -p".to_owned(),
             Self::PortExposed { .. } => {
                 "stop publishing the port, or give it an address: 127.0.0.1, or 0.0.0.0 if it is meant to be public"
@@ -302,6 +331,22 @@ impl fmt::Display for Harm {
                     f,
                     "network {network} exists and cannot become internal, so its containers would still reach the outside"
                 )
+            }
+            Self::CheckpointFailed { why } => {
+                write!(f, "this deploy may change its data for good, and no checkpoint could be taken: {why}")
+            }
+            Self::MovedSinceCheckpoint { volume, from, to } => write!(
+                f,
+                "volume {volume} has moved to {to} and would return to {from}, so no checkpoint could keep its present data"
+            ),
+            Self::SecretOfCheckpoint { secret } => {
+                write!(
+                    f,
+                    "the checkpoint has an earlier value of secret {secret}, which you would have to change again"
+                )
+            }
+            Self::NotInCheckpoint { data } => {
+                write!(f, "{data} is not in the checkpoint, so the old code would run on the present database")
             }
             Self::OtherProject => f.write_str(
                 "it was deployed from another repository or directory, so this would change another project",

@@ -70,6 +70,8 @@ pub struct Evidence {
     /// Those of [`unknown_volumes`] that no node has.
     pub absent_volumes: BTreeSet<String>,
     pub host_paths: HostPaths,
+    /// The change is the rollback of an undo.
+    pub is_undo: bool,
 }
 
 /// What the nodes' answers about new host paths have shown.
@@ -146,7 +148,12 @@ pub fn added(before: &View, txns: &[Txn], evidence: &Evidence) -> Vec<Hazard> {
     found.extend(standing::added(&proposal, deploy));
     found.extend(removed_guards(&proposal));
     found.extend(bypass::hazards(&proposal));
-    found.extend(secrets::reverted(&proposal));
+    found.extend(secrets::reverted(&proposal).into_iter().map(|hazard| match hazard.harm {
+        Harm::SecretReverted { secret } if evidence.is_undo => {
+            Hazard { harm: Harm::SecretOfCheckpoint { secret }, ..hazard }
+        }
+        _ => hazard,
+    }));
     found.extend(left_behind::hazards(&proposal, deploy, &evidence.host_paths.empty));
     found.extend(data::missing_volumes(&proposal, &evidence.absent_volumes));
     found.extend(evidence.host_paths.hazards.iter().cloned());

@@ -30,7 +30,7 @@ pub(super) struct RestartLoop<'a> {
 
 /// It exited in order to be restarted, as a queue worker does after some number of jobs.
 pub(super) fn is_recycled(task: &Task) -> bool {
-    let has_worked = task.ended.zip(task.up_since).is_some_and(|(ended, up)| ended.since(up) >= WORK_TIME);
+    let has_worked = task.lifetime().is_some_and(|time| time >= WORK_TIME);
     task.status.state == TaskState::Complete && (has_worked || task.spec.restart.delay >= PERIODIC_DELAY)
 }
 

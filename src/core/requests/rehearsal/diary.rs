@@ -1,5 +1,6 @@
 //! From what becomes of tasks to what people call it: started, stopped, replaced, moved.
 
+use crate::dependency::Gates;
 use crate::model::*;
 use crate::store::{Event, Object, View};
 use crate::{NodeId, ServiceId, TaskId, WallTime};
@@ -37,6 +38,7 @@ pub enum Deed {
     /// No task of it could start.
     Wait {
         reason: String,
+        is_for_dependency: bool,
     },
 }
 
@@ -152,7 +154,10 @@ impl Diary {
         let waits = waits.filter(|task| task.is_wanted() && task.status.state < TaskState::Assigned && is_told(task));
         let wait = |task: &Arc<Task>| {
             let reason = if task.status.err.is_empty() { &task.status.message } else { &task.status.err };
-            ((task.service, place(task, view)), Deed::Wait { reason: reason.clone() })
+            let is_gated = |service: &Arc<Service>| Gates::default().pass(view, service, task).is_err();
+            let is_for_dependency =
+                task.status.state == TaskState::New && view.service(task.service).is_some_and(is_gated);
+            ((task.service, place(task, view)), Deed::Wait { reason: reason.clone(), is_for_dependency })
         };
         let deeds = waits.map(wait).collect();
         let now = self.actions.last().map_or(self.start, |last| self.start + last.after);

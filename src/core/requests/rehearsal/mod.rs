@@ -76,6 +76,7 @@ pub struct Outlook {
     /// Tasks that would be up, of a job those that would have completed, and how many are wanted.
     pub up: u64,
     pub wanted: u64,
+    pub is_removed: bool,
     /// What its update would say.
     pub message: String,
 }
@@ -402,5 +403,5 @@ fn outlook(service: &Arc<Service>, view: &View) -> Option<Outlook> {
     let (up, wanted) = if is_there { counts(service, view) } else { (0, 0) };
     let told = service.update_status.as_ref().map(|status| status.message.clone());
     let message = if is_there { told.unwrap_or_default() } else { "removed".to_owned() };
-    Some(Outlook { service: Arc::clone(service), up, wanted, message })
+    Some(Outlook { service: Arc::clone(service), up, wanted, is_removed: !is_there, message })
 }

@@ -1,4 +1,4 @@
-//! Brings shadow copies to one instant, for which the volumes' containers are frozen. Backups and standbys share this.
+//! Brings copies of volumes to one instant, for which their containers are frozen. Backups, standbys and checkpoints share this.
 
 use super::BoundBackups;
 use crate::backend::volume_data::live_users;
@@ -28,6 +28,28 @@ pub(super) struct ShadowTurn {
 impl Drop for ShadowTurn {
     fn drop(&mut self) {
         self.backups.transfers.pin_shadow(&self.volume, false);
+    }
+}
+
+/// Why a copy is not of one instant. The containers are thawed.
+pub(super) enum FreezeError {
+    /// A container has started or stopped. Another attempt may succeed.
+    Disturbed(String),
+    Failed(Failure),
+}
+
+impl From<Failure> for FreezeError {
+    fn from(failure: Failure) -> Self {
+        Self::Failed(failure)
+    }
+}
+
+impl From<FreezeError> for Failure {
+    fn from(error: FreezeError) -> Self {
+        match error {
+            FreezeError::Disturbed(message) => Self::Conflict(message),
+            FreezeError::Failed(failure) => failure,
+        }
     }
 }
 
@@ -74,28 +96,44 @@ impl BoundBackups {
         self.on_disk(move |transfers| turns.iter().try_for_each(|turn| transfers.update_shadow(&turn.volume))).await
     }
 
-    /// Updates the shadow copies while nothing writes to the volumes. Returns when that was, and how long containers
-    /// were frozen. A write that is in flight has not been acknowledged, so it may be in the copy or not, as in a crash.
+    /// Updates the shadow copies [while nothing writes](Self::while_frozen) to the volumes.
     pub(super) async fn copy_frozen(
         &self,
         limit: Duration,
         directories: &[PathBuf],
         turns: &[Arc<ShadowTurn>],
     ) -> Result<(OffsetDateTime, Duration), Failure> {
-        let new_users: Vec<_> = turns.iter().map(|turn| self.transfers.watch_users(&turn.volume)).collect();
+        let names = turns.iter().map(|turn| turn.volume.clone()).collect();
+        Ok(self.while_frozen(limit, &names, directories, self.update_shadows(turns)).await?)
+    }
+
+    /// Runs `copy` while nothing writes to the volumes. Returns when that was, and how long containers were frozen. A write
+    /// that is in flight has not been acknowledged, so it may be in the copy or not, as in a crash.
+    pub(super) async fn while_frozen(
+        &self,
+        limit: Duration,
+        names: &BTreeSet<String>,
+        directories: &[PathBuf],
+        copy: impl Future<Output = Result<(), Failure>>,
+    ) -> Result<(OffsetDateTime, Duration), FreezeError> {
+        let mut locks = Vec::new();
+        for name in names {
+            locks.push(self.freeze_locks.of(name).lock_owned().await);
+        }
+        let new_users: Vec<_> = names.iter().map(|name| self.transfers.watch_users(name)).collect();
         let (containers, began) = (&self.engine.containers, Instant::now());
         let users = self.users(directories).await?;
-        let mut freeze = Freeze { backups: self.clone(), frozen: Vec::new() };
+        let mut freeze = Freeze { backups: self.clone(), frozen: Vec::new(), locks };
         for (id, _) in users.iter().filter(|(_, is_running)| *is_running) {
             let frozen = containers.freeze_for(id, limit).await;
             freeze
                 .frozen
-                .push((id.clone(), frozen.map_err(|error| Failure::Conflict(format!("cannot freeze {error}")))?));
+                .push((id.clone(), frozen.map_err(|error| FreezeError::Disturbed(format!("cannot freeze {error}")))?));
             self.engine.tell("pause", id, &[]);
         }
         let time = OffsetDateTime::now_utc();
         let limit_or_never = if freeze.frozen.is_empty() { Duration::MAX } else { limit };
-        let copied = tokio::time::timeout(limit_or_never, self.update_shadows(turns)).await;
+        let copied = tokio::time::timeout(limit_or_never, copy).await;
         let is_alone = self
             .users(directories)
             .await?
@@ -109,11 +147,14 @@ impl BoundBackups {
                 "copying the changed files took longer than max_freeze ({}), so the service was thawed; raise \
                  max_freeze, or keep the volume on a file system with reflinks; a backup can also use the mode command",
                 format_duration(limit)
-            )));
+            ))
+            .into());
         }
         copied.map_err(|error| internal(&error))??;
         if !is_intact || !is_alone || new_users.iter().any(|users| users.exist()) {
-            return Err(Failure::Conflict("a container of the volume started or stopped during the copy".to_owned()));
+            return Err(FreezeError::Disturbed(
+                "a container of the volume started or stopped during the copy".to_owned(),
+            ));
         }
         Ok((time, frozen))
     }
@@ -137,12 +178,16 @@ impl BoundBackups {
 struct Freeze {
     backups: BoundBackups,
     frozen: Vec<(String, Frozen)>,
+    /// Released once the containers have thawed.
+    locks: Vec<tokio::sync::OwnedMutexGuard<()>>,
 }
 
 impl Drop for Freeze {
     fn drop(&mut self) {
         let (engine, ids) = (self.backups.engine.clone(), self.frozen.drain(..).map(|(id, _)| id).collect::<Vec<_>>());
+        let locks = std::mem::take(&mut self.locks);
         let announce = async move {
+            let _locks = locks;
             let deadline = Instant::now() + THAW_TIMEOUT;
             for id in ids {
                 while engine.containers.is_paused(&id) && Instant::now() < deadline {

@@ -6,6 +6,7 @@ mod restic;
 mod restore;
 mod save;
 mod standby;
+mod trash;
 
 use super::{helper, on_own_thread};
 use crate::tasks::LocalEngine;
@@ -28,6 +29,10 @@ pub struct BoundBackups {
     /// By volume; the cluster's is under the empty name.
     turns: NameLocks,
     shadow_locks: NameLocks,
+    /// By volume. One freeze would take another's thaw for a container that has started.
+    freeze_locks: NameLocks,
+    /// Held while a checkpoint is copied, so that two do not count on the same free space.
+    checkpoint_lock: Arc<tokio::sync::Mutex<()>>,
     /// Of the turns that are being taken.
     progress: Arc<Mutex<BTreeMap<String, Progress>>>,
 }
@@ -61,6 +66,8 @@ impl BoundBackups {
             transfers,
             turns: NameLocks::default(),
             shadow_locks: NameLocks::default(),
+            freeze_locks: NameLocks::default(),
+            checkpoint_lock: Arc::default(),
             progress: Arc::default(),
         }
     }

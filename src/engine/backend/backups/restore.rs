@@ -43,16 +43,28 @@ impl BoundBackups {
     }
 
     pub(super) async fn stage(&self, stage: &Stage) -> Result<Option<Pass>, Failure> {
-        let state = || {
-            let (name, move_id) = (stage.name.clone(), stage.move_id.clone());
-            self.on_disk(move |transfers| transfers.restored(&name, &move_id))
-        };
-        // At the cutover the tasks are stopped, so it does not wait for a turn.
-        if state().await? == Restored::Nothing {
+        let download = async {
             let turn = self.turn(&stage.name).await;
             let (copy, _) = self.download(stage.location.clone(), &stage.snapshot, &turn).await?;
             let (name, move_id) = (stage.name.clone(), stage.move_id.clone());
-            self.on_disk(move |transfers| transfers.stage_restored(&name, &move_id, &copy)).await?;
+            self.on_disk(move |transfers| transfers.stage_restored(&name, &move_id, &copy)).await
+        };
+        self.stage_once(&stage.name, &stage.move_id, download).await
+    }
+
+    /// The pass of the restore `move_id`. Only the first call runs `stage`, so the one at the cutover is quick.
+    pub(super) async fn stage_once(
+        &self,
+        name: &str,
+        move_id: &str,
+        stage: impl Future<Output = Result<(), Failure>>,
+    ) -> Result<Option<Pass>, Failure> {
+        let state = || {
+            let (name, move_id) = (name.to_owned(), move_id.to_owned());
+            self.on_disk(move |transfers| transfers.restored(&name, &move_id))
+        };
+        if state().await? == Restored::Nothing {
+            stage.await?;
         }
         match state().await? {
             Restored::Nothing => Err(Failure::Unavailable("the restored copy was discarded".to_owned())),

@@ -41,7 +41,7 @@ impl BoundBackups {
         Ok(Captured { waited, frozen, size_bytes })
     }
 
-    async fn size_of(&self, directories: Vec<PathBuf>) -> Result<u64, Failure> {
+    pub(super) async fn size_of(&self, directories: Vec<PathBuf>) -> Result<u64, Failure> {
         self.on_disk(move |_| Ok(directories.iter().map(|it| usage::bytes(it).unsigned_abs()).sum())).await
     }
 

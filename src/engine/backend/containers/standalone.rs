@@ -3,13 +3,16 @@
 use super::{BoundLocal, exec, grace, signal_number, stop_signal};
 use crate::standalone::{Refused, Seen, Standalone, Until};
 use crate::tasks::Notes;
-use api::backend::{AttachRequest, AttachSession, ContainerEnd, Failure, WaitFor};
+use api::backend::{AttachRequest, AttachSession, ContainerEnd, ErrorCode, Failure, WaitFor};
 use swarm_core::standalone::Phase;
 
 pub fn failure(refused: Refused) -> Failure {
     match refused {
         Refused::NotFound(words) => Failure::NotFound(words),
-        Refused::Invalid(words) => Failure::Invalid(words),
+        Refused::CannotRun { code: 127, reason } => Failure::Coded(ErrorCode::ProgramMissing, reason),
+        Refused::CannotRun { code: 126, reason } => Failure::Coded(ErrorCode::ProgramNotExecutable, reason),
+        // What is wrong is in the request, as Docker sees it.
+        Refused::Invalid(words) | Refused::CannotRun { reason: words, .. } => Failure::Invalid(words),
         Refused::Conflict(words) => Failure::Conflict(words),
         Refused::Forbidden(words) => Failure::Forbidden(words),
         Refused::Failed(words) => Failure::Internal(words),

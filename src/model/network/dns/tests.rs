@@ -66,6 +66,7 @@ fn task(service: u128, name: &str, receives: bool, at: &[(NetworkId, &str)]) -> 
         stopping: false,
         spec_version: 0,
         passes: Vec::new(),
+        is_awaited: false,
     }
 }
 

@@ -163,6 +163,7 @@ mod tests {
             stopping: false,
             spec_version: 0,
             passes: Vec::new(),
+            is_awaited: false,
         };
         FabricState {
             endpoints: (0..).map(TaskId).zip(endpoints.iter().map(endpoint)).collect(),

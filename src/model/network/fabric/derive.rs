@@ -3,8 +3,8 @@
 use super::{FabricEndpoint, FabricNetwork, FabricPeer, FabricService, FabricState, NodeProxy, Routing};
 use crate::location::Location;
 use crate::model::{
-    Attachment, NamedEndpoint, Node, NodeState, PauseState, PublishMode, Service, ServiceSpec, Task, TaskState,
-    stack_of,
+    Attachment, NamedEndpoint, Node, NodeState, PauseState, PublishMode, Service, ServiceSpec, Task, TaskOrigin,
+    TaskState, stack_of,
 };
 use crate::store::View;
 use crate::template::task::fill_hostname;
@@ -190,9 +190,19 @@ pub(super) fn visible_endpoint(
         host_ports: task.host_ports.clone(),
         hostname: hostname.flatten().unwrap_or_default(),
         stopping: !task.is_wanted(),
+        is_awaited: is_awaited(task) && is_published(view, task.service),
         passes: task.endpoints().to_vec(),
         spec_version: view.service(task.service).filter(|service| publishes(service)).map_or(0, |_| task.spec_version),
     })
+}
+
+/// Not the restart of a task that has failed: the port of a service in a crash loop should refuse its clients at once.
+fn is_awaited(task: &Task) -> bool {
+    let is_replacement = matches!(task.origin, TaskOrigin::Update | TaskOrigin::Move);
+    // Without a probe nobody knows when it listens. Its health check may come much later than that.
+    let probed = task.status.container.as_ref().and_then(|container| container.ready);
+    let may_listen = probed.unwrap_or_else(|| task.can_serve_unchecked());
+    is_replacement && task.is_wanted() && task.up_since.is_none() && !may_listen && !task.status.is_overdue()
 }
 
 /// A container without a service: found by its name, and part of no other. Whether it runs is for its node to know: one
@@ -216,6 +226,7 @@ pub(super) fn visible_container(
         stopping: false,
         spec_version: 0,
         passes: Vec::new(),
+        is_awaited: false,
     })
 }
 

@@ -168,6 +168,9 @@ pub struct FabricEndpoint {
     /// It was told to stop, so its replacement takes over its hostname and slot name.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stopping: bool,
+    /// An update or a move has brought it in, and it does not listen yet. Clients of a published port may wait for it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_awaited: bool,
     /// The task's, if its service has routes or published ports; otherwise 0.
     #[serde(default)]
     pub spec_version: u64,

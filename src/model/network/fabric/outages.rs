@@ -94,6 +94,7 @@ mod tests {
             stopping,
             spec_version,
             passes: Vec::new(),
+            is_awaited: false,
         };
         FabricState { endpoints: [(TASK, endpoint)].into_iter().collect(), ..FabricState::default() }
     }

@@ -108,7 +108,8 @@ pub struct Arrival {
     /// For the installed copy. `None` until the source is at rest, and for a record without a current copy.
     #[serde(default)]
     pub stamp: Option<CopyStamp>,
-    /// For a restore: any existing copy is replaced, and kept as a volume of this name.
+    /// For a restore: any existing copy is replaced, and kept under this name: in the trash, or after a promotion as a
+    /// volume.
     #[serde(default)]
     pub keep_as: Option<String>,
 }

@@ -165,7 +165,7 @@ pub struct Attempts {
 }
 
 /// What a move restores in place of copying its source.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct RestoreSource {
     pub target: String,
     /// The volume that was backed up.
@@ -174,6 +174,9 @@ pub struct RestoreSource {
     /// The data is the standby on the move's target, and there is no backup target or snapshot. Feature level 4.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub standby: Option<super::Promotion>,
+    /// The data is in the trash of the move's target, and `snapshot` is its ID there. Feature level 5.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_in_trash: bool,
 }
 
 impl TargetId {

@@ -213,10 +213,15 @@ impl Task {
             && (is_unchecked || self.status.state == TaskState::Running && container.health != Health::Unhealthy)
     }
 
+    /// For how long it had been up when it ended.
+    pub fn lifetime(&self) -> Option<Duration> {
+        Some(self.ended?.since(self.up_since?))
+    }
+
     /// For how long it had been up when it ended, if it behaved like a server: it was healthy, or ran for long.
     pub fn time_as_server(&self) -> Option<Duration> {
         let was_healthy = self.status.container.as_ref()?.health == Health::Healthy;
-        let time = self.ended?.since(self.up_since?);
+        let time = self.lifetime()?;
         (was_healthy || time >= SCRIPT_TIME).then_some(time)
     }
 
@@ -238,7 +243,7 @@ impl Task {
     /// Whether it looks like a server that has quit with 0, although its file does not say what it is. A script that
     /// ends within the `watch` of its deploy does not.
     pub fn has_quit_serving(&self, watch: Duration) -> bool {
-        let lifetime = self.ended.zip(self.up_since).map(|(ended, up_since)| ended.since(up_since));
+        let lifetime = self.lifetime();
         self.status.state == TaskState::Complete
             && self.compose.as_ref().is_some_and(|compose| compose.may_be_script)
             && lifetime.is_some_and(|lifetime| lifetime > watch)

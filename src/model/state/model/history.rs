@@ -60,6 +60,21 @@ impl Service {
         false
     }
 
+    /// Whether a rollback is under way or paused.
+    pub fn is_rolling_back(&self) -> bool {
+        self.update_status.as_ref().is_some_and(|status| match status.state {
+            UpdateState::RollbackStarted | UpdateState::RollbackPaused => true,
+            UpdateState::Updating | UpdateState::Paused | UpdateState::Completed | UpdateState::RollbackCompleted => {
+                false
+            }
+        })
+    }
+
+    /// The settings for replacing its tasks: the rollback's while it is rolling back.
+    pub fn update_config(&self) -> super::UpdateConfig {
+        if self.is_rolling_back() { self.spec.rollback_config() } else { self.spec.update.clone().unwrap_or_default() }
+    }
+
     /// How many slots the update that goes on may reach before it is promoted; `None` when nothing holds it.
     pub fn canaries(&self) -> Option<u64> {
         let status = self.update_status.as_ref().filter(|status| status.spec_version == self.spec_version)?;

@@ -1,6 +1,6 @@
 //! A restore of stacks from their backups, as far as it has got. Format version 4.
 
-use super::RestoreSource;
+use super::{Checkpoint, RestoreSource};
 use crate::{NodeId, ServiceId, WallTime};
 use serde::{Deserialize, Serialize};
 
@@ -44,6 +44,9 @@ pub struct RestoreOrder {
     pub at: Option<WallTime>,
     /// The cluster whose backups are taken. Empty: this one.
     pub from: String,
+    /// The number of the stack's checkpoint that is taken in place of a backup. Feature level 5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub checkpoint: Option<u64>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -102,6 +105,12 @@ pub struct StackRestore {
     pub is_holding: bool,
     /// Its volumes may be from different times, so a failure leaves the services stopped.
     pub is_incomplete: bool,
+    /// The checkpoint that the stack returns to, with its code. Feature level 5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub checkpoint: Option<Checkpoint>,
+    /// The checkpoint that the replaced copies become. It is recorded when the step `Installing` begins. Feature level 5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kept: Option<Checkpoint>,
     pub errors: Vec<String>,
 }
 
@@ -115,7 +124,7 @@ pub struct VolumeRestore {
     pub size_bytes: u64,
     /// Of the restored copy. Set when its download starts, as are the next two.
     pub lineage: u64,
-    /// The name that the replaced copy gets; empty if `node` has none.
+    /// The ID that the replaced copy gets in the trash; empty if `node` has none.
     pub kept_as: String,
     /// Another node that has the present copy, and keeps it.
     pub kept_on: Option<NodeId>,

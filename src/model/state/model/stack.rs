@@ -152,9 +152,12 @@ pub struct Stack {
     /// The guards that were set outside its files, and that a deploy has kept. Feature level 5.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub kept_guards: Vec<super::Guard>,
-    /// The version since which only outcomes have been written. They make no deploy conflict. Feature level 5.
+    /// The version since which only outcomes and checkpoints have been written. They make no deploy conflict. Feature level 5.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outcome_only_since: Option<u64>,
+    /// Newest first. Feature level 5.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub checkpoints: Vec<super::Checkpoint>,
 }
 
 /// The file that was last pasted for a stack, kept so that it can be edited.

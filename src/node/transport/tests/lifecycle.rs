@@ -20,7 +20,8 @@ struct Mortal {
 
 impl Mortal {
     fn start(identity: NodeIdentity, address: SocketAddr) -> Self {
-        let runtime = Runtime::new().unwrap();
+        // A second worker could still send the resets of the streams that the first one drops at the shutdown.
+        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
         let address = runtime.block_on(async move {
             let endpoint = Endpoint::bind(address, Some(identity)).unwrap();
             let echo = serve_echo(&endpoint, &CONTROL);

@@ -6,6 +6,7 @@ use overlay::FabricError;
 use std::collections::BTreeSet;
 use std::io::{Read, Write};
 use std::net::Ipv4Addr;
+use std::time::Duration;
 use swarm_model::model::{EndpointMode, Protocol, PublishMode};
 use swarm_model::{ServiceId, TaskId};
 
@@ -139,6 +140,23 @@ async fn new_clients_go_where_tasks_receive_and_are_refused_where_none_does() {
     lab.apply().await;
     let refused = greet(&lab.outside, (lab.host(3).addr(), 8080)).expect_err("nobody is there");
     assert_eq!(refused.kind(), std::io::ErrorKind::ConnectionRefused);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_client_waits_for_the_task_that_replaces_the_last_one() {
+    let mut lab = Lab::new(3).await;
+    published(&mut lab).await;
+    lab.state.endpoints.get_mut(&TaskId(1)).expect("task").receives = false;
+    lab.state.endpoints.get_mut(&TaskId(2)).expect("task").is_awaited = true;
+    lab.apply().await;
+    let (outside, port) = (lab.outside.clone(), (lab.host(3).addr(), 8080).into());
+    let client = std::thread::spawn(move || lab::open::<Ipv4Addr>(&outside, port, Duration::from_secs(20)));
+    tokio::time::sleep(Duration::from_millis(500)).await;
+    assert!(!client.is_finished(), "{:?}", client.join());
+
+    lab.state.endpoints.get_mut(&TaskId(2)).expect("task").is_awaited = false;
+    lab.apply().await;
+    assert_eq!(client.join().expect("no panic").expect("greeted").1, "t2");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -142,13 +142,13 @@ impl RegistryClient {
             }
         }
         let secure = match self.send(access, build, &self.base(false)).await {
-            Err(Fault::Down(error)) => error,
+            Err(fault @ (Fault::Down(_) | Fault::Alert(_))) => fault,
             other => return other,
         };
         let sent = self.send(access, build, &self.base(true)).await;
         self.fell_back.store(works(&sent), Ordering::Relaxed);
-        let spoke_tls = secure.to_string().contains("client certificate");
-        if spoke_tls && !works(&sent) { Err(Fault::Down(secure)) } else { sent }
+        let spoke_tls = matches!(secure, Fault::Alert(_));
+        if spoke_tls && !works(&sent) { Err(secure) } else { sent }
     }
 
     /// One request, repeated once with a new login if the server asks for one or rejects the cached one.
@@ -295,7 +295,11 @@ impl RegistryClient {
             reason = format!("{other}: {reason}");
         }
         let unreachable = ImageError::Unreachable { registry, reason };
-        if error.is_connect() || tls.is_some() { Fault::Down(unreachable) } else { passing(unreachable) }
+        match tls {
+            Some(rustls::Error::AlertReceived(_)) => Fault::Alert(unreachable),
+            None if !error.is_connect() => passing(unreachable),
+            Some(_) | None => Fault::Down(unreachable),
+        }
     }
 }
 

@@ -44,6 +44,8 @@ pub(super) enum Fault {
     Passing { error: ImageError, wait: Option<Duration> },
     /// No connection could be made. Retried only in the middle of a transfer.
     Down(ImageError),
+    /// As `Down`, but the server speaks TLS: it has ended the handshake with an alert.
+    Alert(ImageError),
     /// Will not.
     Final(ImageError),
 }
@@ -80,8 +82,8 @@ impl<'a> Attempts<'a> {
     /// Waits before the next attempt and gives its number, or gives up with the error.
     pub(super) async fn again(&mut self, fault: Fault, on_retry: impl FnOnce(u32, &ImageError)) -> Result<()> {
         let (error, asked) = match fault {
-            Fault::Down(error) if self.resuming => (error, None),
-            Fault::Final(error) | Fault::Down(error) => return Err(error),
+            Fault::Down(error) | Fault::Alert(error) if self.resuming => (error, None),
+            Fault::Final(error) | Fault::Down(error) | Fault::Alert(error) => return Err(error),
             Fault::Passing { error, wait } => (error, wait),
         };
         self.without_progress += 1;

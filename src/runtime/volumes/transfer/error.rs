@@ -23,6 +23,8 @@ pub enum TransferError {
     NotEmpty { name: String },
     #[error("it has no standby of volume {name} that is as recent as recorded")]
     NoStandby { name: String },
+    #[error("the copy needs {} MB more than its disk can spare", missing_bytes.div_ceil(1_000_000))]
+    NoRoom { missing_bytes: u64 },
     /// The staged copy changed after this pass was prepared. A new pass can succeed.
     #[error("the copy was superseded by a newer one")]
     Superseded,

@@ -9,6 +9,7 @@ use crate::volumes::{self, VolumeError, Volumes, check, failed};
 use fsutil::{if_present, may_exist};
 use std::fs::{self, File};
 use std::path::Path;
+use swarm_model::trash::Disposal;
 
 const IMPORT_ID: &str = "import-id";
 
@@ -43,10 +44,11 @@ impl Volumes {
     pub async fn remove_import(&self, name: &str, import_id: &str) -> volumes::Result<()> {
         check(name)?;
         // A container that is given the volume meanwhile waits for the lock, and then finds no volume.
-        self.remove_if(name, || match self.unused_import(name).as_deref() == Some(import_id) {
+        self.remove_if(name, Disposal::Delete, || match self.unused_import(name).as_deref() == Some(import_id) {
             true => Ok(()),
             false => Err(VolumeError::UsedMeanwhile(name.to_owned())),
         })
         .await
+        .map(drop)
     }
 }

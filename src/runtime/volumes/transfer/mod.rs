@@ -9,6 +9,7 @@
 //! confirms that the move is still current cannot replace live data, however long it is paused in between.
 
 mod archive;
+mod checkpoint;
 mod error;
 mod format;
 #[cfg(any(test, feature = "fuzzing"))]
@@ -26,10 +27,12 @@ mod standby;
 mod tests;
 mod walk;
 
+pub use checkpoint::Draft;
 pub use error::TransferError;
 pub use restore::{Restored, Scratch};
 pub use shadow::NewUsers;
 
+use super::trash::Pinned;
 use super::watch::Watch;
 use super::{DATA, Volume, VolumeError, Volumes, check, failed};
 use crate::image::layer::in_root::open_host_dir;
@@ -88,6 +91,8 @@ struct Stage {
     ready: TicketSlot<Ready>,
     /// The restore whose complete copy is in the staging directory.
     restored: Option<String>,
+    /// That restore has no copy. It takes this entry out of the trash.
+    trashed: Option<Pinned>,
 }
 
 /// A complete, exact copy that waits to be installed.
@@ -147,6 +152,7 @@ impl Transfers {
         drop(changing);
         stage.ready.begin_pass();
         stage.restored = None;
+        stage.trashed = None;
         let index = match stage.index.take() {
             Some(index) => index,
             None => {
@@ -228,11 +234,14 @@ impl Transfers {
             TicketError::VolumeUsed => TransferError::InUse { name: name.to_owned() },
         })?;
         (stage.index, stage.restored) = (None, None);
+        let trashed = stage.trashed.take();
         arrival.keep_as.as_deref().map(check).transpose()?;
         if let Some(round) = ready.standby {
             return self.install_standby(&ready, arrival, round);
         }
-        let staging = self.volumes.incoming_dir().join(name);
+        // After another restore has taken the entry, its directory has the copy which that one has replaced.
+        let _turn = trashed.as_ref().map(|it| self.volumes.take_turn_at(it)).transpose()?;
+        let staging = trashed.as_ref().map_or_else(|| self.volumes.incoming_dir().join(name), |it| it.dir.clone());
         let stamp = || self.check_replaceable(name, arrival).map(|()| arrival.stamp.clone());
         self.volumes.swap_in(&staging, &ready.volume, &arrival.move_id, arrival.keep_as.as_deref(), &ready.watch, stamp)
     }
@@ -261,8 +270,9 @@ impl Transfers {
             self.volumes.discard(&self.volumes.incoming_dir().join(name));
         }
         // A standby's ticket has no staged copy. Nobody can have locked an entry that is not shared.
+        let is_promotion = |stage: &Stage| stage.ready.is_issued() && stage.trashed.is_none();
         lock(&self.incoming).retain(|name, incoming| {
-            wanted.contains(name) || Arc::strong_count(incoming) > 1 || lock(&incoming.stage).ready.is_issued()
+            wanted.contains(name) || Arc::strong_count(incoming) > 1 || is_promotion(&lock(&incoming.stage))
         });
     }
 
@@ -306,9 +316,7 @@ impl Transfers {
 
     /// Free bytes on the file system that holds the volumes.
     pub fn free_bytes(&self) -> Result<u64> {
-        let dir = &self.volumes.dir;
-        let stat = nix::sys::statvfs::statvfs(dir).map_err(io::Error::from).map_err(failed("read", dir))?;
-        Ok(stat.blocks_available().saturating_mul(stat.fragment_size()))
+        Ok(self.volumes.space()?.free_bytes)
     }
 
     /// The volume as a tar archive. It is not a snapshot: a container may write meanwhile.

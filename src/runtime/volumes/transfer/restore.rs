@@ -1,11 +1,14 @@
 //! Scratch directories for backups, and staging a restored copy for [`Transfers::install_arrival`].
 
 use super::error::{Result, TransferError, at};
-use super::{Ready, Stage, Transfers, lock, mounts, staging};
+use super::{Ready, Stage, Transfers, lock, mounts, shadow, staging};
+use crate::image::layer::in_root::open_host_dir;
+use crate::volumes::trash::Trashed;
 use crate::volumes::{DATA, Volume, Volumes, check, failed};
 use nix::unistd::syncfs;
 use std::os::fd::AsRawFd;
 use std::path::{Path, PathBuf};
+use swarm_model::trash::Reason;
 
 /// A private directory on the volumes' file system, with an empty data directory. It is deleted when dropped.
 pub struct Scratch {
@@ -67,10 +70,40 @@ impl Transfers {
         if stage.restored.as_deref() != Some(move_id) {
             return Ok(Restored::Nothing);
         }
-        let (ticket, volume) = (rand::random(), Volume { labels: old.labels, ..self.new_volume(name) });
+        let own = stage.trashed.as_ref().filter(|trashed| trashed.entry.volume == name && old.labels.is_empty());
+        let labels = own.map_or(old.labels, |trashed| trashed.labels());
+        let (ticket, volume) = (rand::random(), Volume { labels, ..self.new_volume(name) });
         stage.ready.begin_pass();
         stage.ready.issue(ticket, Ready { volume, watch: self.volumes.watches.watch(name), standby: None });
         Ok(Restored::Staged(ticket))
+    }
+
+    /// Makes the entry `id` of the trash the staged copy of the restore `move_id`. `size_of` measures an entry.
+    ///
+    /// A removed volume leaves the trash. Any other entry may be part of a checkpoint, so it is copied and can be restored
+    /// again. If there is no room for that, a volume's own entry is used up rather than be of no use.
+    pub fn stage_trashed(&self, id: &str, name: &str, move_id: &str, size_of: impl Fn(&Trashed) -> u64) -> Result<()> {
+        check(name)?;
+        let source = self.volumes.pin(id)?;
+        if source.entry.reason != Reason::Removed {
+            let space = self.volumes.space()?;
+            // Finding out about reflinks takes space too.
+            let shares_blocks = space.shortage(0) == 0 && self.has_reflinks()?;
+            let missing_bytes = if shares_blocks { 0 } else { space.shortage(size_of(&source)) };
+            if missing_bytes == 0 {
+                let copy = self.scratch()?;
+                let data = open_host_dir(&source.data()).map_err(failed("open", &source.data()))?;
+                shadow::mirror(&data, &staging::open_data(&copy.path)?, shadow::Stamps::new())?;
+                return self.stage_restored(name, move_id, &copy);
+            }
+            if source.entry.volume != name {
+                return Err(TransferError::NoRoom { missing_bytes });
+            }
+        }
+        let incoming = self.incoming(name);
+        *lock(&incoming.stage) =
+            Stage { restored: Some(move_id.to_owned()), trashed: Some(source), ..Stage::default() };
+        Ok(())
     }
 
     /// Syncs a complete copy, and makes it the staged copy of the restore `move_id`.

@@ -29,7 +29,7 @@ use std::sync::Arc;
 const BLOCK_BYTES: usize = 64 << 10;
 
 /// The regular files of a shadow copy by the digest of their path, each with its source's stamp if that can be trusted.
-type Stamps = HashMap<u128, Option<u128>>;
+pub(super) type Stamps = HashMap<u128, Option<u128>>;
 
 /// A shadow copy that is not being updated.
 pub(super) struct Shadow {

@@ -7,7 +7,7 @@ use super::error::{Result, TransferError};
 use crate::image::layer::in_root::open_host_dir;
 use crate::image::tree::remove_path;
 use crate::volumes::watch::Watch;
-use crate::volumes::{DATA, META, Volume, Volumes, failed, stamps};
+use crate::volumes::{DATA, META, Volume, Volumes, failed, stamps, trash};
 use nix::fcntl::{RenameFlags, renameat2};
 use std::collections::BTreeSet;
 use std::fs::{self, DirBuilder, File};
@@ -16,6 +16,7 @@ use std::os::fd::OwnedFd;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use swarm_model::model::{CopyOrigin, CopyStamp};
+use swarm_model::trash::{Entry, Reason};
 use tokio::sync::OwnedMutexGuard;
 
 /// Not a valid volume name, so it cannot clash with one.
@@ -45,8 +46,8 @@ impl Volumes {
     }
 
     /// Makes `staging`, whose data is already on disk, the volume. What was the volume before is deleted, or
-    /// becomes the volume `keep_as`.
-    /// `may_replace` runs while neither volume can be created or removed, and returns the new volume's stamp if it is known.
+    /// goes into the trash with the ID `keep_as`. `staging` may itself be an entry of the trash.
+    /// `may_replace` runs while the volume cannot be created or removed, and returns the new volume's stamp if it is known.
     pub(super) fn swap_in(
         &self,
         staging: &Path,
@@ -62,30 +63,23 @@ impl Volumes {
             .and_then(|()| File::open(staging)?.sync_all())
             .map_err(failed("write", staging))?;
         let place = self.dir.join(&volume.name);
-        let changing = self.lock_both(&volume.name, keep_as);
+        let changing = self.changing.of(&volume.name).blocking_lock_owned();
         let stamp = may_replace()?;
         // One of an earlier attempt.
         let _ = fs::remove_file(staging.join(stamps::STAMP));
         stamp.as_ref().map_or(Ok(()), |stamp| stamps::write(staging, stamp)).map_err(failed("write", staging))?;
         let exists = place.try_exists().map_err(failed("read", &place))?;
-        let kept = keep_as.filter(|_| exists).map(|name| self.dir.join(name));
-        // The exchange then leaves the old copy where no crash can lose it.
-        if let Some((name, kept)) = keep_as.zip(kept.as_ref()) {
-            if self.was_installed_by(name, move_id) {
-                self.discard(kept);
+        let kept = keep_as.filter(|_| exists);
+        let swapped = match kept {
+            Some(id) => {
+                let entry = Entry { id: id.to_owned(), ..trash::new_entry(&volume.name, Reason::Replaced) };
+                self.exchange_through_trash(staging, &place, &entry, watch).map_err(failed("replace", &place))?
             }
-            let moved = renameat2(None, staging, None, kept, RenameFlags::RENAME_NOREPLACE);
-            moved.map_err(io::Error::from).map_err(failed("create", kept))?;
-        }
-        let staging = kept.as_deref().unwrap_or(staging);
-        let flags = if exists { RenameFlags::RENAME_EXCHANGE } else { RenameFlags::RENAME_NOREPLACE };
-        let swapped = self.watches.unless_used(watch, || renameat2(None, staging, None, &place, flags));
-        match &kept {
-            // Its stamp describes it as a copy of the other volume.
-            Some(kept) if swapped == Some(Ok(())) => drop(fs::remove_file(kept.join(stamps::STAMP))),
-            Some(kept) => self.discard(kept),
-            None => {}
-        }
+            None => {
+                let flags = if exists { RenameFlags::RENAME_EXCHANGE } else { RenameFlags::RENAME_NOREPLACE };
+                self.watches.unless_used(watch, || renameat2(None, staging, None, &place, flags))
+            }
+        };
         let swapped = swapped.ok_or_else(|| TransferError::InUse { name: volume.name.clone() })?;
         swapped.map_err(io::Error::from).map_err(failed("replace", &place))?;
         match stamp {
@@ -98,6 +92,30 @@ impl Volumes {
             self.discard(staging);
         }
         Ok(())
+    }
+
+    /// Exchanges `staging` and the volume at `place`, which becomes `entry` in the same rename. So no crash can lose the old
+    /// copy. Returns as `unless_used` does.
+    fn exchange_through_trash(
+        &self,
+        staging: &Path,
+        place: &Path,
+        entry: &Entry,
+        watch: &Watch,
+    ) -> io::Result<Option<nix::Result<()>>> {
+        trash::write_note(place, entry)?;
+        let _lock = self.lock_trash();
+        let mut parked = self.new_trash_path()?;
+        if staging.parent() == parked.parent() {
+            parked = staging.to_owned();
+        } else {
+            // It has no note, so it is deleted if the exchange does not happen.
+            fs::rename(staging, &parked)?;
+        }
+        let exchange = || renameat2(None, &parked, None, place, RenameFlags::RENAME_EXCHANGE);
+        let swapped = self.watches.unless_used(watch, exchange);
+        self.sync_trash()?;
+        Ok(swapped)
     }
 
     /// Locks a volume and the one that its copy is kept as, in the order of their names.

@@ -143,6 +143,7 @@ impl Transfers {
             return self.volumes.sync_dir().map(|()| None);
         }
         rounds.close(name);
+        stage.trashed = None;
         let published = self.published(name)?.filter(|published| published.suits(promotion));
         let published = published.ok_or_else(|| TransferError::NoStandby { name: name.to_owned() })?;
         let (ticket, volume) = (rand::random(), Volume { labels: published.labels, ..self.new_volume(name) });

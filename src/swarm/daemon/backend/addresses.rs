@@ -106,9 +106,12 @@ pub fn only_own() -> Result<IpAddr, Failure> {
         [] => Err(Failure::Invalid(
             "this host has no address that other nodes could reach - specify one with --advertise-addr".to_owned(),
         )),
-        [(name, addr), (other, another), ..] => Err(Failure::Invalid(format!(
-            "could not choose an IP address to advertise since this system has multiple addresses on different interfaces ({addr} on {name} and {another} on {other}) - specify one with --advertise-addr"
-        ))),
+        [(name, addr), (other, another), ..] => Err(Failure::Coded(
+            api::backend::ErrorCode::SeveralAddresses,
+            format!(
+                "could not choose an IP address to advertise since this system has multiple addresses on different interfaces ({addr} on {name} and {another} on {other}) - specify one with --advertise-addr"
+            ),
+        )),
     }
 }
 

@@ -246,7 +246,10 @@ impl Script {
             ["containers", _, "exec"] => *self.exec.lock().expect("nobody panics with it") = Program::of(&body),
             ["containers", _, "wait"] => return ok(json!({ "StatusCode": container().0.exit_code() })),
             ["containers", _, "start"] if container().0.exit_code() == 127 => {
-                return refused(StatusCode::BAD_REQUEST, "exec: \"missing\": executable file not found in $PATH");
+                let mut response =
+                    refused(StatusCode::BAD_REQUEST, "exec: \"missing\": executable file not found in $PATH");
+                response.headers_mut().insert("swarm-error-code", "program-missing".parse().expect("a header's value"));
+                return response;
             }
             ["containers", "prune"] => {
                 return ok(json!({ "ContainersDeleted": ["c1", "c2"], "SpaceReclaimed": 1_234_567 }));

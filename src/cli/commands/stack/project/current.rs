@@ -4,7 +4,6 @@ use super::commands::services::{Services, key};
 use super::location::Location;
 use crate::Context;
 use crate::error::{CliError, Result};
-use crate::json::text;
 use clap::Args;
 
 #[derive(Debug, Args)]
@@ -34,8 +33,8 @@ pub async fn suggest(context: &Context, error: CliError) -> CliError {
         let client = context.client().await.ok()?;
         let services = Services::fetch(&client, &project).await.ok()?;
         let is_named = |name: &str| message.split_whitespace().any(|word| word == name);
-        let service = services.all.iter().find(|it| is_named(key(it)) || is_named(text(it, "/Spec/Name")))?;
-        let (key, name, verb) = (key(service), text(service, "/Spec/Name"), context.command.rsplit(' ').next()?);
+        let service = services.all.iter().find(|it| is_named(key(it)) || is_named(&it.spec.name))?;
+        let (key, name, verb) = (key(service), &service.spec.name, context.command.rsplit(' ').next()?);
         let takes_keys = ["logs", "exec", "run", "ps", "cp", "restart", "stop", "start"].contains(&verb);
         let other = if takes_keys { format!("; \"swarm compose {verb}\" takes {key}") } else { String::new() };
         Some(format!("{key} is the service {name} of this project{other}"))

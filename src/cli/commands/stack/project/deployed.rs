@@ -3,19 +3,19 @@
 use super::super::{images, path};
 use crate::client::{Client, decode};
 use crate::error::{CliError, Result};
-use crate::json::{int, list, text};
+use crate::json::text;
 use api_types::backups::StackBackup;
 use api_types::json::{Object, read_project_mount};
+use api_types::services::{Files, Mount, Service};
 use api_types::stacks::StackVolume;
 use compose::Stack;
-use serde_json::Value;
 use std::collections::BTreeMap;
-use swarm_model::model::{LABEL_IGNORED_FILES, LABEL_ONE_OFF, PortConfig, ProjectMount, clean_path};
+use swarm_model::model::{LABEL_IGNORED_FILES, PortConfig, ProjectMount, clean_path};
 
 #[derive(Debug, Default)]
 pub struct Deployed {
-    /// API `Service`s, without one-off jobs.
-    pub services: Vec<Value>,
+    /// Without one-off jobs.
+    pub services: Vec<Service>,
     /// Also those that no service mounts any more. True if one has data, which nodes report with a delay.
     pub volumes: BTreeMap<String, bool>,
     /// Of a preview.
@@ -26,18 +26,16 @@ pub struct Deployed {
     pub has_default_target: bool,
 }
 
-const MOUNTS: &str = "/Spec/TaskTemplate/ContainerSpec/Mounts";
-const FILES: &str = "/Spec/Swarm/Files";
-
 impl Deployed {
     pub async fn fetch(client: &Client, stack: &str) -> Result<Self> {
         client.require_progress()?;
         let record = super::super::record(client, stack).await?;
         let volumes_path = path(stack, "/volumes");
         let backup_path = path(stack, "/backup");
-        let (mut services, volumes, backup) =
+        let (services, volumes, backup) =
             tokio::try_join!(images::services(client, stack), client.get(&volumes_path), client.get(&backup_path))?;
-        services.retain(|service| service["Spec"]["Labels"][LABEL_ONE_OFF].is_null());
+        let mut services: Vec<Service> = decode(services.into())?;
+        services.retain(|service| !service.is_one_off());
         let volumes: Vec<StackVolume> = decode(volumes)?;
         Ok(Self {
             services,
@@ -49,21 +47,21 @@ impl Deployed {
     }
 
     /// The services that are no longer in the files.
-    pub fn orphans(&self, stack: &Stack, untouched: &[String]) -> Vec<&Value> {
+    pub fn orphans(&self, stack: &Stack, untouched: &[String]) -> Vec<&Service> {
         let names = || stack.services.iter().map(|service| &service.spec.name).chain(untouched);
-        self.services.iter().filter(|service| names().all(|name| name != text(service, "/Spec/Name"))).collect()
+        self.services.iter().filter(|service| names().all(|name| *name != service.spec.name)).collect()
     }
 
-    pub fn service(&self, name: &str) -> Option<&Value> {
-        self.services.iter().find(|it| text(it, "/Spec/Name") == name)
+    pub fn service(&self, name: &str) -> Option<&Service> {
+        self.services.iter().find(|it| it.spec.name == name)
     }
 
     /// Whether the service publishes this port without an address.
     pub fn is_open(&self, service: &str, port: &PortConfig) -> bool {
-        let numbers = [port.target_port, port.published_port].map(i64::from);
-        let mut ports = self.service(service).into_iter().flat_map(|service| list(service, "/Spec/EndpointSpec/Ports"));
+        let mut ports = self.service(service).into_iter().flat_map(|service| &service.spec.endpoint_spec.ports);
         ports.any(|other| {
-            [int(other, "/TargetPort"), int(other, "/PublishedPort")] == numbers && text(other, "/HostIP").is_empty()
+            (other.target_port, other.published_port) == (port.target_port, port.published_port)
+                && other.host_ip.is_none()
         })
     }
 
@@ -71,13 +69,13 @@ impl Deployed {
         self.volumes.get(volume) == Some(&true)
     }
 
-    pub fn mounts(&self) -> impl Iterator<Item = &Value> {
-        self.services.iter().flat_map(|service| list(service, MOUNTS))
+    pub fn mounts(&self) -> impl Iterator<Item = &Mount> {
+        self.services.iter().flat_map(|service| &service.container().mounts)
     }
 
     /// The record of this path of the project. Releases before feature level 4 wrote none.
     pub fn record(&self, name: &str) -> Result<Option<ProjectMount>> {
-        let mut all = self.services.iter().flat_map(|service| list(service, "/Spec/Swarm/Compose/Mounts"));
+        let mut all = self.services.iter().flat_map(|service| &service.spec.swarm.compose.mounts);
         let read =
             all.find(|it| text(it, "/Source") == name).map(|it| Object::root(it.clone()).and_then(read_project_mount));
         read.transpose().map_err(|error| {
@@ -86,20 +84,21 @@ impl Deployed {
     }
 
     /// The files that were uploaded for this path of the project.
-    pub fn files(&self, name: &str) -> Option<&Value> {
-        self.services.iter().flat_map(|service| list(service, FILES)).find(|files| text(files, "/Source") == name)
+    pub fn files(&self, name: &str) -> Option<&Files> {
+        self.services.iter().flat_map(|service| &service.spec.swarm.files).find(|files| files.source == name)
     }
 
     /// Whether the service mounts something at `target`. `None` if it does not exist.
     pub fn has_target(&self, service: &str, target: &str) -> Option<bool> {
         let service = self.service(service)?;
-        let mut all = list(service, MOUNTS).iter().chain(list(service, FILES));
-        Some(all.any(|mount| clean_path(text(mount, "/Target")) == clean_path(target)))
+        let mounts = service.container().mounts.iter().map(|mount| &mount.target);
+        let mut targets = mounts.chain(service.spec.swarm.files.iter().map(|files| &files.target));
+        Some(targets.any(|other| clean_path(other) == clean_path(target)))
     }
 
     /// See [`LABEL_IGNORED_FILES`].
     pub fn ignored_files(&self) -> impl Iterator<Item = String> {
-        let labels = self.services.iter().filter_map(|service| service["Spec"]["Labels"][LABEL_IGNORED_FILES].as_str());
+        let labels = self.services.iter().filter_map(|service| service.label(LABEL_IGNORED_FILES));
         labels.flat_map(|label| serde_json::from_str::<Vec<String>>(label).unwrap_or_default())
     }
 }

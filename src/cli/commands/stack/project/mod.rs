@@ -106,14 +106,26 @@ pub async fn run(context: &Context, args: ProjectArgs) -> Result<()> {
     }
     rollout.checkout.note_destination(client, args.ttl.is_some());
     rollout.adapt(!args.dry_run.dry_run)?;
-    interruptible(async {
+    let mut revision = None;
+    let result = interruptible(async {
         rollout.describe(args.verbose)?;
         if args.dry_run.dry_run {
             let report = rollout.dry_run(&rollout.stack).await?;
-            write_out(&summary::hosts(client, &rollout.stack, &report).await?);
-            return if args.verbose { args.dry_run.print(&report) } else { args.dry_run.print_abridged(&report) };
+            write_out(&summary::hosts(client, &rollout.stack, &report.tasks).await?);
+            return args.dry_run.print_report(&report, args.verbose);
         }
-        rollout.finish(&rollout.submit(&build::to_build(&rollout.stack, rollout.options.build)).await?).await
+        let response = rollout.submit(&build::to_build(&rollout.stack, rollout.options.build)).await?;
+        revision = Some(response.revision);
+        let finished = rollout.finish(&response).await;
+        revision = None;
+        finished
     })
-    .await
+    .await;
+    // Only a signal ends the work while a revision is noted.
+    if let Some(revision) = revision {
+        eprintln!(
+            "\nStopped waiting. The cluster goes on with revision {revision}; \"swarm stack history\" shows its outcome."
+        );
+    }
+    result
 }

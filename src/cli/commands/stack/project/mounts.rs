@@ -10,9 +10,9 @@ use super::checkout::{Bundle, Checkout, Exceptions, Found, is_or_holds_database}
 use super::deployed::Deployed;
 use super::warnings::{self, abridged};
 use crate::error::{CliError, Result};
-use crate::json::{flag, text};
+use api_types::services;
 use compose::{LocalMount, Stack};
-use serde_json::{Value, json};
+use serde_json::json;
 use sha2::{Digest as _, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -62,12 +62,12 @@ impl Source<'_> {
     /// What an earlier deploy made of it.
     fn earlier(&self, deployed: &Deployed) -> Option<MountChoice> {
         // As `swarm stack deploy` leaves it. The node may have data there.
-        let is_on_host = |mount: &Value| text(mount, "/Source") == self.first.path && !flag(mount, "/ReadOnly");
+        let is_on_host = |mount: &services::Mount| mount.source == self.first.path && !mount.read_only;
         if let Some(record) = &self.record {
             Some(record.choice)
         } else if deployed.files(&self.first.name).is_some() {
             Some(MountChoice::Files)
-        } else if deployed.mounts().any(|mount| text(mount, "/Source") == self.data_volume) {
+        } else if deployed.mounts().any(|mount| mount.source == self.data_volume) {
             Some(MountChoice::Volume)
         } else if deployed.mounts().any(is_on_host) {
             Some(MountChoice::Host)
@@ -117,8 +117,7 @@ impl Source<'_> {
                 Err(self.error("is not a path of a Linux node", "write the node's absolute path in the mount"))
             }
             (MountChoice::Host, _)
-                if self.first.choice.is_none()
-                    && !deployed.mounts().any(|it| text(it, "/Source") == self.first.path) =>
+                if self.first.choice.is_none() && !deployed.mounts().any(|it| it.source == self.first.path) =>
             {
                 let problem =
                     format!("is a path of the node, and from this checkout it would be another: {}", self.first.path);
@@ -424,7 +423,7 @@ pub fn plan(stack: &mut Stack, checkout: &Checkout, deployed: &Deployed) -> Resu
             (MountChoice::Volume, _) => (format!("volume {} ({reason})", source.data_volume), None),
             (MountChoice::Files, Some(files)) if source.found == Found::Absent => {
                 is_recorded = source.record.is_some();
-                let files = ["/Image", "/File"].map(|field| text(files, field).to_owned());
+                let files = [files.image.clone(), files.file.clone()];
                 ("the files that were uploaded before".to_owned(), Some(files))
             }
             (MountChoice::Files, files) => {
@@ -435,11 +434,11 @@ pub fn plan(stack: &mut Stack, checkout: &Checkout, deployed: &Deployed) -> Resu
                 let exceptions = Exceptions { apart: &apart, included, with_journals: false };
                 let packing = upload::Packing { checkout, source, stack: &stack.name, exceptions };
                 let (mut bundle, style) =
-                    packing.bundle(files.map(|files| text(files, "/Image")), &mut plan.warnings)?;
+                    packing.bundle(files.map(|files| files.image.as_str()), &mut plan.warnings)?;
                 is_recorded = style == Style::Current;
                 // What containers have written stays, and moving in brings the data from the old host.
                 let is_replaced = volume.is_some_and(|name| checkout.is_moving_in || deployed.has_data(name));
-                if !is_replaced && files.is_none_or(|files| text(files, "/Image") != bundle.reference()) {
+                if !is_replaced && files.is_none_or(|files| files.image != bundle.reference()) {
                     upload::check_databases(source, &bundle)?;
                 }
                 let is_new = files.is_none() && !is_replaced && source.first.choice.is_none();

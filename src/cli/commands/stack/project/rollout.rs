@@ -8,18 +8,17 @@ use super::deployed::Deployed;
 use super::location::Project;
 use super::mounts::{self, Plan};
 use super::{source, summary, urls, warnings};
-use crate::client::Client;
+use crate::client::{Client, decode};
 use crate::commands::dry_run::DRY_RUN;
 use crate::error::{CliError, Result};
-use crate::json::text;
 use crate::output::prompt::{confirm, is_possible};
 use crate::output::table::write_out;
 use crate::output::warnings::{show, show_all, warn};
+use api_types::dry_run::Report;
 use api_types::hazards::ACCEPT;
 use api_types::stacks;
 use compose::{Stack, StackService, defaults};
 use futures_util::future::try_join_all;
-use serde_json::Value;
 use std::collections::BTreeSet;
 use swarm_model::hazard::Code;
 use swarm_model::warning::WarningCode;
@@ -80,7 +79,7 @@ impl<'a> Rollout<'a> {
             self.project.warnings.iter().chain(&plan.warnings).filter(|warning| verbose && warning.code.is_verbose()),
         );
         let orphans = if options.prune { Vec::new() } else { deployed.orphans(stack, &options.extras.untouched) };
-        for name in orphans.iter().map(|service| text(service, "/Spec/Name")) {
+        for name in orphans.iter().map(|service| &service.spec.name) {
             warn(
                 WarningCode::LeftUnchanged,
                 format!("service {name} is not in the files and keeps running; --prune removes it"),
@@ -100,7 +99,7 @@ impl<'a> Rollout<'a> {
     }
 
     /// Asks what a deploy of `stack` with the last builds would do. It builds and uploads nothing.
-    pub async fn dry_run(&self, stack: &Stack) -> Result<Value> {
+    pub async fn dry_run(&self, stack: &Stack) -> Result<Report> {
         let Self { client, options, .. } = self;
         let mut building = build::to_build(stack, options.build);
         building.retain(|service| !options.extras.pins.contains_key(&service.spec.task.container.image));
@@ -117,7 +116,7 @@ impl<'a> Rollout<'a> {
         // A move checks its plan before it has copied the external volumes.
         let arriving = (ACCEPT, self.checkout.is_moving_in.then_some(Code::VolumeMissing.name()));
         let report = client.post(&path(&stack.name, "/deploy"), &[DRY_RUN, arriving], Some(&body)).await;
-        report.map_err(|error| deploy::explained(&self.project.places, error))
+        decode(report.map_err(|error| deploy::explained(&self.project.places, error))?)
     }
 
     /// Builds images, and uploads the files that the stack mounts.
@@ -148,7 +147,7 @@ impl<'a> Rollout<'a> {
         let Self { client, stack, options, .. } = self;
         if !options.detach {
             deploy::wait(client, options, stack, response).await?;
-            match summary::hosts(client, stack, &Value::Null).await {
+            match summary::hosts(client, stack, &[]).await {
                 Ok(hosts) => write_out(&hosts),
                 Err(error) => warn(
                     WarningCode::Incomplete,

@@ -6,11 +6,12 @@ use super::mounts::Plan;
 use crate::client::{Client, filter};
 use crate::commands::tasks::Names;
 use crate::error::Result;
-use crate::json::{int, list, text};
+use crate::json::{list, text};
+use api_types::dry_run::Step;
+use api_types::services;
 use compose::Stack;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
 use swarm_model::model::{
     BackupPolicy, LABEL_PROJECT_PATH, Mount, MountSource, PortConfig, PublishMode, Service, ServiceMode, ServiceSpec,
     clean_path, kept_volume_path, stack_of,
@@ -63,9 +64,9 @@ fn public(spec: &ServiceSpec, deployed: &Deployed) -> Option<String> {
 
 /// A volume's name. One with a template stands for every replica, as in `data-{1..3}`.
 fn with_slots(spec: &ServiceSpec, name: &str, deployed: &Deployed) -> String {
-    let scaled = deployed.service(&spec.name).map_or(0, |it| int(it, "/Spec/Mode/Replicated/Replicas"));
+    let scaled = deployed.service(&spec.name).and_then(services::Service::replicas).unwrap_or(0);
     let wanted = if let ServiceMode::Replicated { replicas } = spec.mode { replicas } else { 1 };
-    match wanted.max(scaled.unsigned_abs()) {
+    match wanted.max(scaled) {
         0 | 1 => name.replace("{{.Task.Slot}}", "1"),
         last => name.replace("{{.Task.Slot}}", &format!("{{1..{last}}}")),
     }
@@ -75,7 +76,7 @@ fn new_volume(stack: &Stack, mount: &Mount, deployed: &Deployed) -> Option<Strin
     let MountSource::Volume { name, labels, driver_options, .. } = &mount.source else { return None };
     let is_local = !name.is_empty() && driver_options.is_empty() && mount.plugin().is_none();
     let first = name.replace("{{.Task.Slot}}", "1");
-    let exists = deployed.volumes.contains_key(&first) || deployed.mounts().any(|it| text(it, "/Source") == name);
+    let exists = deployed.volumes.contains_key(&first) || deployed.mounts().any(|it| it.source == *name);
     (is_local && !exists && stack_of(labels).is_some()).then(|| match labels.get(LABEL_PROJECT_PATH) {
         Some(path) => format!("{first} for {path}"),
         // The stack's list has no volume that somebody else has created under another name.
@@ -140,19 +141,23 @@ fn standby_terms(spec: &ServiceSpec, deployed: &Deployed) -> Option<String> {
     Some(format!("copied every {every}; {how} promotion gives up the writes since the last copy{price}"))
 }
 
-/// As [`public`], for an API `Service` that keeps running although it has left the files.
-fn public_orphan(service: &Value) -> Option<String> {
-    let is_open = |port: &&Value| !text(port, "/HostIP").parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
-    let ports = list(service, "/Endpoint/Ports").iter().filter(is_open);
-    let ports = ports.map(|port| format!("{}/{}", int(port, "/PublishedPort"), text(port, "/Protocol")));
-    let routes = list(service, "/Spec/Swarm/Routes").iter();
-    let routes = routes.map(|route| format!("{}{}", text(route, "/Host"), text(route, "/Path")));
+/// As [`public`], for a service that keeps running although it has left the files.
+fn public_orphan(service: &services::Service) -> Option<String> {
+    let ports = service.endpoint.ports.iter().filter(|port| !port.host_ip.is_some_and(|ip| ip.is_loopback()));
+    let ports = ports.map(|port| format!("{}/{}", port.published_port, port.protocol));
+    let routes = service.spec.swarm.routes.iter().map(|route| format!("{}{}", route.host, route.path));
     let all: Vec<String> = routes.chain(ports).collect();
-    (!all.is_empty()).then(|| format!("{} ({}; not in the files)", text(service, "/Spec/Name"), all.join(", ")))
+    (!all.is_empty()).then(|| format!("{} ({}; not in the files)", service.spec.name, all.join(", ")))
 }
 
 /// `files` are those that were read.
-pub fn page(files: Vec<String>, stack: &Stack, plan: &Plan, deployed: &Deployed, orphans: &[&Value]) -> String {
+pub fn page(
+    files: Vec<String>,
+    stack: &Stack,
+    plan: &Plan,
+    deployed: &Deployed,
+    orphans: &[&services::Service],
+) -> String {
     let specs = || stack.services.iter().map(|service| &service.spec);
     let on_host = stack.services.iter().filter(|service| service.networks.iter().any(|it| it.network == "host"));
     let on_host = on_host.map(|service| format!("{} (all its ports, on its node)", key(&service.spec)));
@@ -170,13 +175,13 @@ pub fn page(files: Vec<String>, stack: &Stack, plan: &Plan, deployed: &Deployed,
     .concat()
 }
 
-/// The hosts of the services that keep data: where they run, or would after the dry run in `report`.
-pub async fn hosts(client: &Client, stack: &Stack, report: &Value) -> Result<String> {
+/// The hosts of the services that keep data: where they run, or would after the `steps` of a dry run.
+pub async fn hosts(client: &Client, stack: &Stack, steps: &[Step]) -> Result<String> {
     let filters = filter::with(&[], &[("label", of_stack(&stack.name).as_str()), ("desired-state", "running")])?;
     let query = [("filters", filters.as_deref())];
     let (tasks, names) = tokio::try_join!(client.list("/tasks", &query), Names::fetch(client))?;
     let running = tasks.iter().map(|task| (names.service(text(task, "/ServiceID")), names.node(text(task, "/NodeID"))));
-    let planned = list(report, "/Tasks").iter().map(|step| (text(step, "/Service"), text(step, "/ToHostname")));
+    let planned = steps.iter().map(|step| (step.service.as_str(), step.to_hostname.as_str()));
     let host_of: BTreeMap<&str, &str> =
         running.clone().chain(planned.clone()).filter(|(_, host)| !host.is_empty()).collect();
     // Only a task has the volumes that its image declares.

@@ -53,7 +53,10 @@ impl Project {
 fn as_deployed(stack: &Stack) -> Deployed {
     let request = api_types::json::stack_request(stack).unwrap();
     Deployed {
-        services: list(&request, "/Services").iter().map(|it| json!({ "Spec": it })).collect(),
+        services: list(&request, "/Services")
+            .iter()
+            .map(|it| serde_json::from_value(json!({ "Spec": it })).unwrap())
+            .collect(),
         ..Deployed::default()
     }
 }
@@ -117,7 +120,8 @@ fn a_later_deploy_keeps_the_choice() {
     let written = Deployed { volumes: [("shop_files-data".to_owned(), true)].into(), ..Deployed::default() };
     assert!(project.outcome("./data:/d:ro", "", &written).ends_with("kept in volume shop_files-data"));
     let mount = json!({ "Type": "bind", "Source": project.0.path().join("data") });
-    let services = vec![json!({ "Spec": { "TaskTemplate": { "ContainerSpec": { "Mounts": [mount] } } } })];
+    let service = json!({ "Spec": { "TaskTemplate": { "ContainerSpec": { "Mounts": [mount] } } } });
+    let services = vec![serde_json::from_value(service).unwrap()];
     let by_stack_deploy = Deployed { services, ..Deployed::default() };
     assert!(project.outcome("./data:/d", "", &by_stack_deploy).ends_with("on the node (as deployed before)"));
 }
@@ -267,7 +271,7 @@ fn the_summary_names_what_is_public_new_and_left_out() {
     let deployed = Deployed { volumes: [("shop_old".to_owned(), true)].into(), ..Deployed::default() };
     let (stack, plan) = project.plan(yaml, &deployed).unwrap();
     let ports = json!([{"PublishedPort": 82, "Protocol": "tcp"}, {"PublishedPort": 83, "HostIP": "127.0.0.1"}]);
-    let orphan = json!({"Spec": {"Name": "shop_old"}, "Endpoint": {"Ports": ports}});
+    let orphan = serde_json::from_value(json!({"Spec": {"Name": "shop_old"}, "Endpoint": {"Ports": ports}})).unwrap();
     assert_eq!(
         super::super::summary::page(vec!["compose.yaml".to_owned()], &stack, &plan, &deployed, &[&orphan]),
         "Files:        compose.yaml\nPublic:       web (5432/tcp), shop_old (82/tcp; not in the files)\n\

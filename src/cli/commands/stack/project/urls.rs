@@ -1,16 +1,17 @@
 //! Where a deployed stack can be reached: its routes and its published ports.
 
 use super::super::images;
-use crate::client::Client;
 use crate::client::endpoint::Host;
-use crate::json::{int, list, text};
+use crate::client::{Client, decode};
+use crate::json::text;
+use api_types::services::{Port, Service};
 use compose::Stack;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use swarm_model::model::RouteTls;
 
 /// Ports of well-known servers that do not speak HTTP.
-const NOT_HTTP: [i64; 12] = [22, 25, 53, 1433, 1883, 3306, 5432, 5672, 6379, 9092, 11211, 27017];
+const NOT_HTTP: [u16; 12] = [22, 25, 53, 1433, 1883, 3306, 5432, 5672, 6379, 9092, 11211, 27017];
 
 /// One line for each URL. The deploy has succeeded, so what cannot be found out is left out.
 pub async fn page(client: &Client, stack: &Stack) -> String {
@@ -25,9 +26,10 @@ pub async fn page(client: &Client, stack: &Stack) -> String {
     }
     if stack.services.iter().any(|service| !service.spec.endpoint.ports.is_empty()) {
         let (services, host) = tokio::join!(images::services(client, &stack.name), host(client));
-        for service in services.unwrap_or_default() {
-            let urls = list(&service, "/Endpoint/Ports").iter().filter_map(|port| url(port, &host));
-            lines.extend(urls.map(|url| (text(&service, "/Spec/Name").to_owned(), url)));
+        let services: Vec<Service> = services.and_then(|services| decode(services.into())).unwrap_or_default();
+        for service in services {
+            let urls = service.endpoint.ports.iter().filter_map(|port| url(port, &host));
+            lines.extend(urls.map(|url| (service.spec.name.clone(), url)));
         }
     }
     let width = lines.iter().map(|(name, _)| name.len()).max().unwrap_or(0);
@@ -48,16 +50,16 @@ async fn host(client: &Client) -> String {
     }
 }
 
-fn url(port: &Value, host: &str) -> Option<String> {
-    let published = Some(int(port, "/PublishedPort")).filter(|number| *number > 0)?;
-    let scheme = match (text(port, "/Protocol"), int(port, "/TargetPort")) {
+fn url(port: &Port, host: &str) -> Option<String> {
+    let published = Some(port.published_port).filter(|number| *number > 0)?;
+    let scheme = match (port.protocol.as_str(), port.target_port) {
         ("tcp", 443 | 8443) => "https",
         ("tcp", target) if !NOT_HTTP.contains(&target) => "http",
         (protocol, _) => protocol,
     };
-    Some(match (text(port, "/HostIP"), text(port, "/PublishMode")) {
-        ("" | "0.0.0.0" | "::", "host") => format!("port {published} of each node that runs it"),
-        ("" | "0.0.0.0" | "::", _) => format!("{scheme}://{host}:{published}"),
-        (address, _) => format!("port {published} at {address} on the nodes"),
+    Some(match port.host_ip.filter(|address| !address.is_unspecified()) {
+        None if port.is_host_mode() => format!("port {published} of each node that runs it"),
+        None => format!("{scheme}://{host}:{published}"),
+        Some(address) => format!("port {published} at {address} on the nodes"),
     })
 }

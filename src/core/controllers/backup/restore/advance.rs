@@ -1,6 +1,6 @@
 //! Takes each stack of a planned restore from one [`RestoreStep`] to the next.
 
-use super::{find, is_installed, is_moving, members, store};
+use super::{find, is_installed, is_moving, members, store, undo};
 use crate::control::backup::{set_paused, start_held_restore};
 use crate::control::volume::cancel_move;
 use crate::copies::{self, Verdict};
@@ -179,6 +179,9 @@ impl Step<'_> {
             }
             volume.kept_on = Some(from).filter(|node| *node != to && !view.is_node_lost(*node));
         }
+        if self.scope == RestoreScope::Stack {
+            self.stack.kept = undo::kept(view, self.stack, started);
+        }
         (self.stack.step, self.stack.is_holding) = (RestoreStep::Downloading, self.stack.is_incomplete);
         Ok(())
     }
@@ -215,6 +218,9 @@ impl Step<'_> {
             }
         }
         let stack = &mut *self.stack;
+        if stack.checkpoint.is_some() && stack.step < RestoreStep::Installing {
+            undo::hold_running(view, stack);
+        }
         let has_images = images.iter().all(|image| image.has_ended || !stack.images.contains(&image.id));
         let has_stopped = || stack.held.iter().filter_map(|id| view.service(*id)).all(|it| plan::has_stopped(view, it));
         match stack.step {
@@ -222,6 +228,10 @@ impl Step<'_> {
                 (stack.step, stack.is_holding) = (RestoreStep::Stopping, true);
             }
             RestoreStep::Stopping if has_stopped() => {
+                match undo::switch(view, stack, self.txn.wall) {
+                    Ok(txn) => self.txn.append(txn),
+                    Err(refused) => return self.fail(refused.to_string()),
+                }
                 stack.is_incomplete |= stack.volumes.len() > 1;
                 stack.step = RestoreStep::Installing;
                 // A lost node that is back before this is committed has its tasks and its data.
@@ -283,6 +293,7 @@ impl Step<'_> {
         }
         if self.stack.step < RestoreStep::Installing {
             self.stack.volumes.clear();
+            self.stack.kept = None;
         }
         self.stack.errors.push(error);
         (self.stack.step, self.stack.is_holding) =

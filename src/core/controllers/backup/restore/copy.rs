@@ -1,10 +1,10 @@
 //! Plans the restore of a stack's data into a copy of the stack.
 
 use super::plan::{Chosen, volumes, whose};
-use super::revision;
 use super::services::{Mounted, has_completed, is_migration, may_write_volume, members};
+use super::{revision, undo};
 use crate::backup::choice::Catalog;
-use crate::backup::{coverage, recovery, revision_of, unit_of};
+use crate::backup::{checkpoint, coverage, recovery, revision_of, unit_of};
 use crate::control::{Deployment, Refused, copied_name};
 use crate::model::{Outbound, RestoreRun, Service, ServiceSpec, StackRestore, StackRevision};
 use crate::spec::Refusal;
@@ -102,9 +102,21 @@ pub fn plan(
     let restored: BTreeSet<String> = chosen.keys().filter_map(|name| sources.get(name)).cloned().collect();
     let original = Original { name: &from, revision, services: &services, restored: &restored, skipped: &skipped };
     let txns = deployment.copy(&original, outbound, &mut run.warnings, id)?.txns;
-    let empty =
-        coverage::unprotected(view, |service| unit_of(service) == from).into_iter().filter(|it| !it.is_host_directory);
-    run.warnings.extend(empty.map(|it| format!("{} has no backup, so its copy starts empty", it.describe())));
+    let checkpoint = run.order.checkpoint.map(|number| checkpoint::find(view, &from, number)).transpose()?;
+    if checkpoint.is_some() {
+        let written = services.iter().flat_map(|service| {
+            coverage::volumes_of(view, service).into_iter().filter(|(_, source)| coverage::writes(service, source))
+        });
+        let empty: BTreeSet<String> = written.map(|(name, _)| name).filter(|name| !chosen.contains_key(name)).collect();
+        run.warnings.extend(
+            empty.iter().map(|name| format!("volume {name} is not in the checkpoint, so its copy starts empty")),
+        );
+    } else {
+        let empty = coverage::unprotected(view, |service| unit_of(service) == from)
+            .into_iter()
+            .filter(|it| !it.is_host_directory);
+        run.warnings.extend(empty.map(|it| format!("{} has no backup, so its copy starts empty", it.describe())));
+    }
 
     let mut store = Store::from_view(view.clone());
     for txn in &txns {
@@ -136,6 +148,9 @@ pub fn plan(
     let mut volumes = volumes(view, &chosen, |group| {
         recovery::destination(view, group).filter(|it| volume::obstacle(view, *it).is_none())
     })?;
+    if let Some(checkpoint) = checkpoint {
+        undo::locate(&mut volumes, checkpoint);
+    }
     volumes.retain_mut(|volume| names.get(&volume.name).map(|name| volume.name.clone_from(name)).is_some());
     let held = copied.iter().map(|service| service.id).collect();
     run.stacks.push(StackRestore { name: to, volumes, held, is_incomplete: true, ..StackRestore::default() });

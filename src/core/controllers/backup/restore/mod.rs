@@ -10,7 +10,9 @@ pub mod plan;
 pub mod restorer;
 mod revision;
 mod services;
+pub mod undo;
 
+pub(super) use services::has_completed;
 pub use services::{Affected, affected, lost_migrations, members};
 
 use crate::WallTime;

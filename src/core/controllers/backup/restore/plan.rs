@@ -1,11 +1,11 @@
 //! Plans a restore: which snapshots and images it takes, where they go, and what it cannot bring back.
 
-use super::revision;
 use super::services::{affected, affected_by, is_updating, members};
+use super::{revision, undo};
 use crate::backup::choice::{Catalog, Choice, Wanted};
 use crate::backup::snapshot::Snapshot;
 use crate::backup::writer::Whose;
-use crate::backup::{Location, Subject, coverage, find_target, recovery, revision_of, subjects, unit_of};
+use crate::backup::{Location, Subject, checkpoint, coverage, find_target, recovery, revision_of, subjects, unit_of};
 use crate::image::kept;
 use crate::model::*;
 use crate::spec::Refusal;
@@ -37,6 +37,9 @@ pub fn check(view: &View, order: &RestoreOrder) -> Result<(), Refusal> {
 
 /// The repositories that [`plan`] reads. More may show once these are in `catalog`.
 pub fn repositories(view: &View, order: &RestoreOrder, catalog: &Catalog) -> Vec<Location> {
+    if order.checkpoint.is_some() {
+        return Vec::new();
+    }
     let Ok(survey) = Survey::new(view, order) else { return Vec::new() };
     let wanted = survey.volumes.keys().flat_map(|stack| survey.wanted(stack));
     let mut all: Vec<Location> = wanted.flat_map(|(_, wanted)| wanted.repositories(catalog)).collect();
@@ -51,6 +54,8 @@ pub fn plan(view: &View, run: &mut RestoreRun, catalog: &Catalog) -> Result<(), 
     let order = run.order.clone();
     if order.scope.is_recovery() {
         Survey::new(view, &order)?.recovery(&members(view), catalog, run);
+    } else if let Some(number) = order.checkpoint {
+        undo::plan(view, run, number)?;
     } else {
         let (name, (services, chosen)) = (&order.stack, of_stack(view, &order, catalog, &mut run.warnings)?);
         if let Some(service) = services.iter().find(|it| is_updating(view, it)) {
@@ -140,7 +145,11 @@ pub(super) fn of_stack<'a>(
     let services = members(view).remove(name.as_str()).ok_or_else(|| {
         Refusal::NotFound(format!("no such stack: {name}; if it was removed, deploy it again and then restore it"))
     })?;
-    Ok((services, Survey::new(view, order)?.whole_stack(catalog, warnings)?))
+    let chosen = match order.checkpoint {
+        Some(number) => undo::chosen(view, name, checkpoint::find(view, name, number)?),
+        None => Survey::new(view, order)?.whole_stack(catalog, warnings)?,
+    };
+    Ok((services, chosen))
 }
 
 /// The part of a run that restores these volumes of one stack, on `node` or else where their tasks can run.
@@ -190,7 +199,7 @@ pub(super) fn volumes(
                 target: target.clone(),
                 volume: name.clone(),
                 snapshot: snapshot.id.clone(),
-                standby: None,
+                ..RestoreSource::default()
             },
             time: snapshot.time,
             size_bytes: snapshot.size_bytes,

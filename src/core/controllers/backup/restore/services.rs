@@ -141,7 +141,7 @@ pub fn lost_migrations(view: &View, loses_data: impl Fn(&Service) -> bool) -> Ve
     warnings
 }
 
-pub(super) fn has_completed(view: &View, service: &Service) -> bool {
+pub fn has_completed(view: &View, service: &Service) -> bool {
     service.spec.can_complete() && service.spec.schedule.is_none() && release::has_completed(view, service)
 }
 

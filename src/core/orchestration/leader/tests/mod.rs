@@ -48,6 +48,7 @@ mod scale_to_zero;
 mod schedule;
 mod stop;
 mod succession;
+mod undo;
 mod update;
 mod volumes;
 mod waits;

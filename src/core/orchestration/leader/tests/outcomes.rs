@@ -201,6 +201,47 @@ fn a_release_that_never_becomes_ready_fails_at_its_timeout() {
 }
 
 #[test]
+fn a_service_for_which_a_first_deploy_has_waited_in_vain_is_late() {
+    let mut shop = Shop::empty();
+    shop.world.fate("web:1", Fate::ReadyAfter(3600 * SECOND));
+    shop.deploy(project(1));
+    let is_late = |shop: &Shop| shop.progress().services.iter().any(|it| it.name == "web" && it.is_late);
+    shop.pass(10);
+    assert!(!is_late(&shop));
+    shop.wait();
+    assert!(is_late(&shop), "{:?}", shop.progress());
+}
+
+#[test]
+fn the_port_of_a_replaced_task_awaits_its_successor_but_not_a_restart() {
+    let published = |image: &str| {
+        let mut spec = server(image);
+        spec.endpoint.ports.push(PortConfig { published_port: 8080, target_port: 80, ..PortConfig::default() });
+        Arc::make_mut(spec.compose.as_mut().unwrap()).rolls_back = false;
+        vec![spec]
+    };
+    let is_awaited = |shop: &Shop| {
+        let view = shop.world.view();
+        let fabric = swarm_model::fabric::derive(&view, view.nodes().next().unwrap().id);
+        assert!(!fabric.endpoints.is_empty());
+        fabric.endpoints.values().any(|endpoint| endpoint.is_awaited)
+    };
+    let mut shop = Shop::empty();
+    shop.release(published("web:1"));
+    shop.world.fate("web:2", Fate::ReadyAfter(5 * SECOND));
+    shop.deploy(published("web:2"));
+    shop.pass(2);
+    assert!(is_awaited(&shop));
+    shop.wait();
+    assert!(!is_awaited(&shop));
+
+    shop.world.fate("web:3", Fate::FailsAfter(SECOND));
+    shop.release(published("web:3"));
+    shop.pass(2);
+    assert!(!is_awaited(&shop));
+}
+
+#[test]
 fn a_first_deploy_fails_at_once_and_is_good_once_it_has_recovered() {
     let mut shop = Shop::empty();
     shop.world.fate("web:1", Fate::FailsAfter(SECOND));

@@ -44,7 +44,7 @@ fn lines(told: &Rehearsed) -> Vec<String> {
             Deed::Replace { from, to, start_first: true } => format!("replace {} by {} first", from.0, to.0),
             Deed::Replace { from, to, start_first: false } => format!("replace {} by {}", from.0, to.0),
             Deed::Move { from, to } => format!("move {} to {}", from.0, to.0),
-            Deed::Wait { reason } => format!("wait: {reason}"),
+            Deed::Wait { reason, .. } => format!("wait: {reason}"),
         };
         format!("{} {}s {}.{place} {deed}", action.step, action.after.as_secs(), action.name)
     };

@@ -62,6 +62,12 @@ pub(super) fn present(view: &View, name: &str) -> StackRevision {
     StackRevision { networks: networks.collect(), contents, services, free_replicas, ..StackRevision::default() }
 }
 
+/// The newest revision that the stack matches now.
+pub(crate) fn present_revision(view: &View, name: &str) -> Option<u64> {
+    let present = present(view, name);
+    view.stack_by_name(name)?.revisions.iter().find(|known| known.is_like(&present)).map(|known| known.number)
+}
+
 /// Contents that are not the stack's have no version in it: going back takes the newest.
 fn without_foreign(view: &View, spec: &Arc<ServiceSpec>, own: impl Fn(&Labels) -> bool) -> Arc<ServiceSpec> {
     let is_foreign = |content: ContentId| match content {
@@ -158,7 +164,20 @@ pub(super) fn write(
         }
     }
     let revision = revisions.first().map_or(0, |newest| newest.number);
-    bound(&mut revisions, view.spec_history_limit());
+    let of_data = revisions.iter().find(|known| known.is_like(&deployment.before));
+    let checkpoints = match deployment.checkpoint.as_ref().zip(of_data) {
+        Some((new, of_data)) => {
+            let release = (new.reason == CheckpointReason::Release).then_some(revision);
+            crate::backup::checkpoint::with_new(
+                view,
+                name,
+                Checkpoint { revision: of_data.number, release, ..new.clone() },
+            )
+        }
+        None => old.map(|old| old.checkpoints.clone()).unwrap_or_default(),
+    };
+    let unexpired = checkpoints.iter().filter(|checkpoint| !checkpoint.has_expired(deployment.now));
+    bound(&mut revisions, view.spec_history_limit(), unexpired.map(|checkpoint| checkpoint.revision));
     let pasted = pasted.after(old.and_then(|old| old.pasted.as_ref()), revision);
     let stack = Stack {
         id: old.map_or(id, |old| old.id),
@@ -170,6 +189,7 @@ pub(super) fn write(
         source: protection.source.clone().or_else(|| old?.source.clone()),
         kept_guards: protection.kept_guards.iter().filter(|_| crate::feature::level(view) >= 5).cloned().collect(),
         outcome_only_since: None,
+        checkpoints,
     };
     match old {
         Some(old) if Stack { outcome_only_since: None, ..Stack::clone(old) } == stack => (revision, None),
@@ -182,16 +202,24 @@ pub(super) fn write(
 }
 
 /// Keeps the present one and so many before it, fewer when they are large: a stack is written as a whole. The revision
-/// that the present one falls back to stays beyond that, unless the two alone are too large.
-fn bound(revisions: &mut Vec<StackRevision>, limit: u32) {
-    let wanted = revisions.first().and_then(|newest| newest.release.as_ref()?.fallback);
-    let fallback = revisions.iter().find(|revision| Some(revision.number) == wanted).cloned();
+/// that the present one falls back to stays beyond that, and so do those of the checkpoints, while they fit.
+fn bound(revisions: &mut Vec<StackRevision>, limit: u32, of_checkpoints: impl Iterator<Item = u64>) {
+    let fallback = revisions.first().and_then(|newest| newest.release.as_ref()?.fallback);
+    let find = |number: u64| revisions.iter().find(|revision| revision.number == number).cloned();
+    let needed: Vec<StackRevision> = fallback.into_iter().chain(of_checkpoints).filter_map(find).collect();
     truncate(revisions, limit);
-    if let Some(fallback) = fallback.filter(|fallback| revisions.iter().all(|kept| kept.number != fallback.number))
-        && part_bytes(&fallback).chain(part_bytes(&revisions[0])).sum::<usize>() <= 2 * HISTORY_BYTES_MAX
-    {
-        revisions.push(fallback);
+
+    let mut bytes = 0;
+    for revision in needed {
+        if revisions.iter().any(|kept| kept.number == revision.number) {
+            continue;
+        }
+        bytes += part_bytes(&revision).sum::<usize>();
+        if bytes + part_bytes(&revisions[0]).sum::<usize>() <= 2 * HISTORY_BYTES_MAX {
+            revisions.push(revision);
+        }
     }
+    revisions.sort_by_key(|revision| std::cmp::Reverse(revision.number));
 }
 
 fn truncate(revisions: &mut Vec<StackRevision>, limit: u32) {

@@ -18,6 +18,7 @@ mod restore;
 mod revert;
 
 pub use copy::copied_name;
+pub(crate) use history::present_revision;
 pub use history::{find_stack, has_recovered};
 pub use host_paths::{PathContent, PathContents};
 pub use removal::{StackPart, next_to_remove, remove_stack_parts, stack_parts};
@@ -107,6 +108,8 @@ pub struct Deployment {
     pub untouched: BTreeSet<String>,
     /// Services whose tasks are replaced even if they are unchanged.
     pub recreated: BTreeSet<String>,
+    /// Of the stack as it was before. It is recorded with the deployment.
+    pub checkpoint: Option<Checkpoint>,
     /// See [`Self::adopt_hostnames`].
     hostnames: BTreeMap<String, BTreeMap<String, String>>,
     caller: String,
@@ -148,6 +151,7 @@ impl Deployment {
             is_by_token: false,
             untouched: BTreeSet::new(),
             recreated: BTreeSet::new(),
+            checkpoint: None,
             hostnames: BTreeMap::new(),
             caller: String::new(),
             commit: String::new(),

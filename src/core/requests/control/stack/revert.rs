@@ -46,12 +46,13 @@ impl Deployment {
                 continue;
             }
             if service.spec.runs_with_release() && has_run(&view, service) {
-                notes.push(format!(
-                    "{name} had completed, and its changes to the data stay. To restore the data from a backup, run \
-                     \"swarm stack restore --at {} {}\".",
-                    failed.written.rfc3339(),
-                    self.name
-                ));
+                let remedy = data_remedy(&view, &self.name, failed);
+                notes.push(format!("{name} had completed, and its changes to the data stay. {remedy}."));
+            } else if service.spec.runs_with_release() && failure.service == *name {
+                let remedy = checkpoint_remedy(&view, &self.name, failed);
+                notes.extend(
+                    remedy.map(|remedy| format!("Any changes that {name} has made to the data stay. {remedy}.")),
+                );
             }
             notes.extend(kept_passwords(&service.spec, failed, good));
             if earlier.is_none() {
@@ -160,6 +161,23 @@ fn reason_to_stay(
         is_database(container) && earlier.is_some_and(|earlier| earlier.task.container.image != container.image);
     let has_opened_data = failure.service != service.spec.name && tasks.any(|task| is_running(task));
     (is_upgraded && has_opened_data).then_some("its new image may have converted the database")
+}
+
+/// How to get the data from before the revision `failed` back.
+fn data_remedy(view: &View, stack: &str, failed: &StackRevision) -> String {
+    checkpoint_remedy(view, stack, failed).unwrap_or_else(|| {
+        format!(
+            "To restore the data from a backup, run \"swarm stack restore --at {} {stack}\"",
+            failed.written.rfc3339()
+        )
+    })
+}
+
+/// It names the checkpoint, because a notification may be read after later deploys.
+fn checkpoint_remedy(view: &View, stack: &str, failed: &StackRevision) -> Option<String> {
+    let mut checkpoints = view.stack_by_name(stack)?.checkpoints.iter();
+    let Checkpoint { number, .. } = checkpoints.find(|checkpoint| checkpoint.release == Some(failed.number))?;
+    Some(format!("To return to the data from before it, run \"swarm stack restore --checkpoint {number} {stack}\""))
 }
 
 /// Whether the present version of a one-shot has really run to its end.

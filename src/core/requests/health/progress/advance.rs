@@ -1,6 +1,6 @@
 //! Tells progress from a stall, for timeouts.
 
-use super::service::{canaries_wait, config};
+use super::service::canaries_wait;
 use super::slots::Slots;
 use super::{Advance, State};
 use crate::model::{Service, Task, TaskState};
@@ -26,7 +26,7 @@ pub(super) fn of(view: &View, service: &Service, slots: &Slots, state: State) ->
     if let Some(analysis) = service.canary_analysis().filter(|_| canaries_wait(service)) {
         allowance = analysis.interval;
     } else if status.is_some() {
-        allowance += config(service).delay;
+        allowance += service.update_config().delay;
         // Only while an old task is stopping, so that it does not prolong the wait for a port that never opens.
         let is_stopping = view.tasks_of_service(service.id).any(|task| !task.is_wanted() && task.occupies_node());
         allowance += container.stop_grace_period.filter(|_| is_stopping).unwrap_or_default();

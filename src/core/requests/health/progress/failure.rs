@@ -58,7 +58,7 @@ pub(super) fn paused_update(service: &Service) -> Option<&UpdateStatus> {
 }
 
 /// The rollback that the cluster has begun by itself after the log index `since`.
-pub(super) fn automatic_rollback(service: &Service, since: Option<u64>) -> Option<&UpdateStatus> {
+pub fn automatic_rollback(service: &Service, since: Option<u64>) -> Option<&UpdateStatus> {
     let status = service.update_status.as_ref()?;
     (status.is_automatic && status.started_index > since?).then_some(status)
 }
@@ -92,7 +92,6 @@ pub(super) fn crash<'a>(view: &'a View, service: &Service, slots: &Slots, since:
         return None;
     }
     let has_crashed = |task: &&Arc<Task>| {
-        let lifetime = task.ended.zip(task.up_since).map(|(ended, up_since)| ended.since(up_since));
         let is_fault = match task.status.state {
             TaskState::Failed => !matches!(task.status.cause, Cause::ContainerLost | Cause::LeaseExpired),
             TaskState::Complete => !service.spec.has_succeeded(task) && !is_recycled(task),
@@ -103,7 +102,7 @@ pub(super) fn crash<'a>(view: &'a View, service: &Service, slots: &Slots, since:
             && !task.is_wanted()
             && task.network_of.is_none()
             && task.meta.created.index > since
-            && lifetime.is_none_or(|lifetime| lifetime <= CRASH_MEMORY.max(config.monitor))
+            && task.lifetime().is_none_or(|lifetime| lifetime <= CRASH_MEMORY.max(config.monitor))
             && is_current(view, service, task)
             && !began_too_early(view, service, task)
     };

@@ -15,7 +15,7 @@ mod routes;
 mod service;
 mod slots;
 
-pub use failure::{cause_of_failure, permanent_failure};
+pub use failure::{automatic_rollback, cause_of_failure, permanent_failure};
 pub use goals::{ended, of_run, paused};
 pub use release::of_release;
 pub use routes::are_proxies_starting;

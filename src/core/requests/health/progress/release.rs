@@ -95,7 +95,7 @@ fn finding(view: &View, failure: &ReleaseFailure) -> Finding {
     Finding {
         service: failure.service.clone(),
         reason: failure.reason.clone(),
-        suspect: task.map(|task| Suspect { id: task.id.to_string(), slot: task.slot, tty: task.spec.container.tty }),
+        suspect: task.map(|task| Suspect::of(task)),
     }
 }
 

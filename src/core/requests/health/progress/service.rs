@@ -5,7 +5,7 @@ use super::super::{down_node, replicas};
 use super::slots::Slots;
 use super::{ServiceProgress, SlotProgress, State, Suspect, advance, failure, routes};
 use crate::dependency::{self, release};
-use crate::model::{Service, Task, TaskState, UpdateConfig, UpdateState};
+use crate::model::{Service, Task, TaskState, UpdateState, stack_of};
 use crate::plan::{self, ended_slots, held_back, is_current, service_reason, waiting_reason};
 use crate::store::View;
 use crate::{Cause, Reason, WallTime, schedule};
@@ -26,7 +26,8 @@ pub fn of_service(view: &View, service: &Service, since: Option<u64>, now: WallT
     let is_open = state.verdict() == super::Verdict::Pending;
     let is_restart = |task: &Arc<Task>| task.restarts.total > 0;
     let rollback = service.update_status.as_ref().filter(|status| match status.state {
-        UpdateState::RollbackStarted | UpdateState::RollbackPaused => true,
+        UpdateState::RollbackPaused => true,
+        UpdateState::RollbackStarted => since.is_none_or(|since| status.started_index > since),
         UpdateState::RollbackCompleted => since.is_some_and(|since| status.started_index > since),
         UpdateState::Updating | UpdateState::Paused | UpdateState::Completed => false,
     });
@@ -138,23 +139,15 @@ fn has_live_tasks(view: &View, service: &Service) -> bool {
     view.tasks_of_service(service.id).any(|task| is_live(task))
 }
 
-/// The settings of the update or the rollback that is under way.
-pub(super) fn config(service: &Service) -> UpdateConfig {
-    match service.update_status.as_ref().map(|status| status.state) {
-        Some(UpdateState::RollbackStarted) => service.spec.rollback_config(),
-        _ => service.spec.update.clone().unwrap_or_default(),
-    }
-}
-
 /// What is left of the time for which the newest task has to stay up. `None` once it is over.
 fn watch_left(view: &View, service: &Service, slots: &Slots, now: WallTime) -> Option<Duration> {
     let running = || slots.done.iter().filter(|task| !task.status.state.is_terminal());
     running().next()?;
-    let monitor = config(service).monitor;
+    let monitor = service.update_config().monitor;
     let status = service.update_status.as_ref();
     // A task that crashes after 12 s must not pass by staying up for 5 s.
     let crashed = view.tasks_of_service(service.id).filter(|task| has_failed(task) && is_current(view, service, task));
-    let lifetimes = crashed.filter_map(|task| Some(task.ended?.since(task.up_since?)));
+    let lifetimes = crashed.filter_map(|task| task.lifetime());
     let longest = lifetimes.filter(|time| *time <= CRASH_MEMORY).max().unwrap_or_default();
     let left = |task: &Arc<Task>| {
         let up_since = task.up_since?;
@@ -258,7 +251,7 @@ fn suspect(view: &View, service: &Service, since: Option<u64>) -> Option<Suspect
     };
     let ranked = view.tasks_of_service(service.id).filter_map(|task| Some((rank(task)?, task)));
     let (_, task) = ranked.max_by_key(|(rank, _)| *rank)?;
-    Some(Suspect { id: task.id.to_string(), slot: task.slot, tty: task.spec.container.tty })
+    Some(Suspect::of(task))
 }
 
 /// A service has fewer replicas than it should, of whichever version.
@@ -279,5 +272,14 @@ pub(in super::super) fn shortfall(view: &View, service: &Service, now: WallTime)
         return None;
     }
     let failures = failed.iter().map(|task| task.ended.unwrap_or(now));
-    Some(Shortfall { late_since: failures.chain(overdue(view, service, up, now)).min() })
+    let late_since = failures.chain(overdue(view, service, up, now)).chain(timed_out(view, service)).min();
+    Some(Shortfall { late_since })
+}
+
+/// When the stack's newest release has given up waiting for the service.
+fn timed_out(view: &View, service: &Service) -> Option<WallTime> {
+    let stack = view.stack_by_name(stack_of(&service.spec.labels)?)?;
+    let release = stack.revisions.first()?.release.as_ref()?;
+    let failure = release.failure.as_ref()?;
+    release.ended.filter(|_| failure.service == service.spec.name && failure.reason.cause == Cause::Timeout)
 }

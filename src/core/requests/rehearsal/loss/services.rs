@@ -83,7 +83,7 @@ fn of_service(
     if left < before {
         let is_bound = here.iter().any(|task| is_on(task, lost) && volume::is_anchored(view, task));
         let waits =
-            actions().find_map(|action| if let Deed::Wait { reason } = &action.deed { Some(reason) } else { None });
+            actions().find_map(|action| if let Deed::Wait { reason, .. } = &action.deed { Some(reason) } else { None });
         let placement = &service.spec.task.placement;
         let mut records = here.iter().flat_map(|task| volume::claims(view, task)).filter_map(|it| view.volume(it.id));
         let has_standby = records.any(|record| record.standby_copy().is_some());

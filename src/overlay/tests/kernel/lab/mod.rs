@@ -355,6 +355,7 @@ impl Lab {
             stopping: false,
             spec_version: 0,
             passes: Vec::new(),
+            is_awaited: false,
         };
         self.state.endpoints.insert(TaskId(task), endpoint);
     }

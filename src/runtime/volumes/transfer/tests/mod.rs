@@ -5,6 +5,7 @@ mod installs;
 mod passes;
 mod shadows;
 mod standbys;
+mod trash;
 
 use super::inode::Attributes;
 use super::walk::{Step, walk};

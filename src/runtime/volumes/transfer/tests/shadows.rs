@@ -66,7 +66,7 @@ fn a_restore_keeps_the_copy_that_it_replaces_and_a_late_one_replaces_nothing() {
 
     let (arrival, ticket) = stage("first");
     host.transfers.install_arrival("db", &arrival, ticket).unwrap();
-    assert_eq!([row("db"), row("before-first")], ["first", "old"]);
+    assert_eq!([row("db"), host.trashed_row("before-first")], ["first", "old"]);
     assert_eq!(host.transfers.restored("db", "first").unwrap(), Restored::Installed);
     assert_eq!(host.volumes.read("db").unwrap().labels["team"], "shop");
 

@@ -7,15 +7,16 @@ use super::announced;
 use super::images::Remembered;
 use super::services::{self, Services};
 use crate::Context;
+use crate::client::decode;
 use crate::commands::{service, stack};
 use crate::error::{CliError, Result};
-use crate::json::text;
 use crate::output::prompt;
 use crate::output::warnings::warn;
 use crate::units::human_size;
+use api_types::services::Service;
+use api_types::stacks::StackVolume;
 use clap::Args;
 use compose::Stack;
-use serde_json::Value;
 use swarm_model::model::{MountSource, ServiceSpec, kept_volume_path, stack_of};
 use swarm_model::warning::WarningCode;
 
@@ -50,7 +51,7 @@ pub async fn run(context: &Context, location: &Location, args: DownArgs) -> Resu
     } else {
         for service in &chosen {
             eprintln!("Removing service {}", services::name(service));
-            client.delete(&service::path(text(service, "/ID")), &[]).await?;
+            client.delete(&service::path(&service.id), &[]).await?;
         }
         wait(&services, &chosen).await?;
     }
@@ -65,7 +66,7 @@ pub async fn remove_project(services: &Services) -> Result<()> {
     stack::list::remove_one(&services.client, &services.project, false).await
 }
 
-async fn wait(services: &Services, removed: &[&Value]) -> Result<()> {
+async fn wait(services: &Services, removed: &[&Service]) -> Result<()> {
     services.wait_until_ended(removed).await?.then_some(()).ok_or_else(stack::list::unconfirmed)
 }
 
@@ -85,10 +86,10 @@ fn is_declared(spec: &ServiceSpec, volume: &str) -> bool {
 }
 
 async fn confirmed_volumes(services: &Services, stack: &Stack, yes: bool) -> Result<Vec<Volume>> {
-    let own = services.client.list(&stack::path(&stack.name, "/volumes"), &[]).await?;
+    let own: Vec<StackVolume> = decode(services.client.get(&stack::path(&stack.name, "/volumes")).await?)?;
     let mut volumes = Vec::new();
     for volume in Inventory::fetch(&services.client, true).await?.volumes {
-        let is_own = own.iter().any(|it| text(it, "/Name") == volume.name);
+        let is_own = own.iter().any(|it| it.name == volume.name);
         let is_declared = stack.services.iter().any(|service| is_declared(&service.spec, &volume.name));
         let is_shared = volume
             .copies
@@ -111,7 +112,7 @@ async fn confirmed_volumes(services: &Services, stack: &Stack, yes: bool) -> Res
     volumes.iter().try_for_each(Volume::check_reachable)?;
     if yes
         || volumes.iter().all(|it| it.copies.is_empty())
-        || prompt::is_possible() && prompt::confirm("Delete this data for good?")?
+        || prompt::is_possible() && prompt::confirm("Delete this data?")?
     {
         return Ok(volumes);
     }

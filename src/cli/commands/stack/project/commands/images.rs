@@ -15,12 +15,11 @@ use crate::commands::image::cluster;
 use crate::commands::service::pin;
 use crate::commands::stack::build;
 use crate::error::{CliError, Result};
-use crate::json::text;
 use crate::output::warnings::warn;
+use api_types::services::Service;
 use clap::Args;
 use compose::{Stack, StackService};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 use std::collections::BTreeMap;
 use swarm_model::model::{LABEL_IMAGE, PullPolicy};
 use swarm_model::warning::WarningCode;
@@ -102,8 +101,8 @@ pub async fn pull(context: &Context, location: &Location, args: PullArgs) -> Res
     remembered.write(client, &stack.name)
 }
 
-fn running<'a>(deployed: &'a [Value], name: &str) -> Option<&'a str> {
-    deployed.iter().find(|it| services::name(it) == name).map(|it| text(it, "/Spec/TaskTemplate/ContainerSpec/Image"))
+fn running<'a>(deployed: &'a [Service], name: &str) -> Option<&'a str> {
+    deployed.iter().find(|it| services::name(it) == name).map(|it| it.container().image.as_str())
 }
 
 /// By the name of the service.
@@ -130,12 +129,12 @@ impl Remembered {
         memory::write(&memory::file(project, KIND, &client.selected_host().to_string())?, self)
     }
 
-    fn valid(&self, service: &str, deployed: &[Value]) -> Option<&Note> {
+    fn valid(&self, service: &str, deployed: &[Service]) -> Option<&Note> {
         self.0.get(service).filter(|note| note.replaces.as_deref() == running(deployed, service))
     }
 
     /// By the name of the service.
-    pub fn images(&self, stack: &Stack, deployed: &[Value]) -> BTreeMap<String, String> {
+    pub fn images(&self, stack: &Stack, deployed: &[Service]) -> BTreeMap<String, String> {
         let pinnable = stack.services.iter().filter(|it| it.spec.task.container.pull_policy != PullPolicy::Always);
         let noted = |StackService { spec, .. }: &StackService| {
             let note = self.valid(&spec.name, deployed).filter(|note| note.tag == spec.task.container.image)?;
@@ -145,17 +144,15 @@ impl Remembered {
     }
 
     /// Before `removed` are removed. A database could not open its data with whatever `latest` has become.
-    pub async fn keep(services: &Services, removed: &[&Value]) -> Result<()> {
+    pub async fn keep(services: &Services, removed: &[&Service]) -> Result<()> {
         let mut all = Self::read(&services.client, &services.project)?;
         for service in removed {
-            let (name, tag) = (
-                services::name(service),
-                &compose::image_name(service["Spec"]["Labels"][LABEL_IMAGE].as_str().unwrap_or_default()),
-            );
+            let (name, tag) =
+                (services::name(service), &compose::image_name(service.label(LABEL_IMAGE).unwrap_or_default()));
             let (tag, reference) = match (all.valid(name, &services.all), running(&services.all, name)) {
                 (Some(pulled), _) => (pulled.tag.clone(), pulled.reference.clone()),
                 (None, Some(image))
-                    if pin::is_pinned(service, tag) && cluster::lookup(&services.client, tag).await?.is_none() =>
+                    if pin::is_digest_of(image, tag) && cluster::lookup(&services.client, tag).await?.is_none() =>
                 {
                     (tag.to_owned(), image.to_owned())
                 }

@@ -6,6 +6,7 @@ use crate::commands::log_options::TaskLogOptions;
 use crate::commands::{stack, tasks};
 use crate::error::{CliError, Result};
 use crate::json::text;
+use api_types::services::Service;
 use clap::Args;
 use serde_json::Value;
 
@@ -45,7 +46,7 @@ pub async fn logs(services: &Services, args: LogsArgs) -> Result<()> {
     print_logs(services, &services.select(&args.services)?, &args.options).await
 }
 
-pub async fn print_logs(services: &Services, chosen: &[&Value], options: &TaskLogOptions) -> Result<()> {
+pub async fn print_logs(services: &Services, chosen: &[&Service], options: &TaskLogOptions) -> Result<()> {
     if chosen.is_empty() {
         return Ok(());
     }

@@ -2,12 +2,13 @@
 
 use super::super::location::Location;
 use super::services::{Services, dependencies, key, name, stop_order, with_dependencies};
-use crate::commands::service::{self, is_stopped};
+use crate::commands::service;
 use crate::commands::stack::list::unconfirmed;
 use crate::error::{CliError, Result};
-use crate::json::{int, set, text};
+use crate::json::{int, set};
+use api_types::services::Service;
 use clap::Args;
-use serde_json::Value;
+use swarm_model::model::ServiceRole;
 
 #[derive(Debug, Args)]
 pub struct Names {
@@ -16,8 +17,8 @@ pub struct Names {
     services: Vec<String>,
 }
 
-async fn post(services: &Services, service: &Value, action: &str, dry_run: Option<&str>) -> Result<()> {
-    let path = format!("{}/{action}", service::path(text(service, "/ID")));
+async fn post(services: &Services, service: &Service, action: &str, dry_run: Option<&str>) -> Result<()> {
+    let path = format!("{}/{action}", service::path(&service.id));
     services.client.post(&path, &[("dryRun", dry_run)], None).await.map(drop)
 }
 
@@ -50,7 +51,7 @@ pub async fn start(services: &Services, args: &Names) -> Result<()> {
     }
     let of = |wanted: &str| services.all.iter().filter(|it| name(it) == wanted).flat_map(dependencies).collect();
     let names = with_dependencies(named.iter().map(|it| name(it)).collect(), of);
-    for service in named.into_iter().filter(|it| !is_stopped(it) && it["ScheduleStatus"].is_null()) {
+    for service in named.into_iter().filter(|it| !it.is_stopped() && !it.is_scheduled()) {
         let tasks = services.tasks(&[service]).await?;
         let has_exited = !tasks.is_empty() && tasks.iter().all(service::one_off::has_ended);
         if has_exited && is_meant(services, service, args).await? {
@@ -61,15 +62,13 @@ pub async fn start(services: &Services, args: &Names) -> Result<()> {
 }
 
 /// Starts those that are stopped, and waits for those that do not serve yet.
-pub async fn resume(services: &Services, chosen: &[&Value]) -> Result<()> {
-    for service in chosen.iter().filter(|service| is_stopped(service)) {
+pub async fn resume(services: &Services, chosen: &[&Service]) -> Result<()> {
+    for service in chosen.iter().filter(|service| service.is_stopped()) {
         eprintln!("Starting {}", key(service));
         post(services, service, "start", None).await?;
     }
-    let is_serving = |it: &Value| {
-        !is_stopped(it)
-            && int(it, "/ServiceStatus/RunningTasks") > 0
-            && text(it, "/Spec/Swarm/Compose/Role") != "one-shot"
+    let is_serving = |it: &Service| {
+        !it.is_stopped() && it.service_status.running_tasks > 0 && it.role() != Some(ServiceRole::OneShot)
     };
     services.wait_until_up(&Vec::from_iter(chosen.iter().copied().filter(|it| !is_serving(it)))).await
 }
@@ -79,7 +78,7 @@ pub async fn restart(services: &Services, args: &Names) -> Result<()> {
     let mut waited = Vec::new();
     let groups = stop_order(services.select(&args.services)?, |one, other| dependencies(one).contains(&name(other)));
     for service in groups.into_iter().rev().flatten() {
-        if is_stopped(service) {
+        if service.is_stopped() {
             post(services, service, "start", None).await?;
         } else if is_meant(services, service, args).await? {
             replace_tasks(services, service).await?;
@@ -92,17 +91,17 @@ pub async fn restart(services: &Services, args: &Names) -> Result<()> {
 }
 
 /// What has completed runs again only by name. After a rollback, it may be a migration that is older than the schema.
-async fn is_meant(services: &Services, service: &Value, args: &Names) -> Result<bool> {
+async fn is_meant(services: &Services, service: &Service, args: &Names) -> Result<bool> {
     Ok(!args.services.is_empty()
-        || text(service, "/Spec/Swarm/Compose/Role") == "server"
+        || service.role() == Some(ServiceRole::Server)
         || !services.has_completed(service).await?)
 }
 
 /// As `swarm service update --force`.
-async fn replace_tasks(services: &Services, service: &Value) -> Result<()> {
+async fn replace_tasks(services: &Services, service: &Service) -> Result<()> {
     const COUNTER: &str = "/Spec/TaskTemplate/ForceUpdate";
     eprintln!("Restarting {}", key(service));
-    let path = service::path(text(service, "/ID"));
+    let path = service::path(&service.id);
     let mut service = services.client.get(&path).await?;
     let (version, count) = (int(&service, "/Version/Index").to_string(), int(&service, COUNTER));
     set(&mut service, COUNTER, count + 1);

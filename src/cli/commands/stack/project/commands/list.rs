@@ -3,19 +3,19 @@
 use super::super::location::Location;
 use super::super::summary;
 use super::services::{Services, key};
-use crate::client::Client;
+use crate::client::{Client, decode};
 use crate::commands::common::image_name;
 use crate::commands::service::{self, one_off::has_ended};
 use crate::commands::stack::{deploy, record};
 use crate::commands::{node, tasks};
 use crate::error::Result;
-use crate::json::{int, list, text};
+use crate::json::{int, text};
 use crate::output::table::{Output, Table, write_out};
 use crate::output::warnings::{show_all, warn};
+use api_types::services::Service;
 use clap::Args;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
-use swarm_model::model::LABEL_NAMESPACE;
 use swarm_model::warning::WarningCode;
 
 const CONTAINERS: Table = Table {
@@ -92,12 +92,12 @@ fn print_lines<'a>(lines: impl Iterator<Item = &'a str>) {
 }
 
 /// Compose's state and a description. `task` is null for a service without one.
-fn state(service: &Value, task: &Value, alive: &BTreeSet<String>) -> (&'static str, String) {
+fn state(service: &Service, task: &Value, alive: &BTreeSet<String>) -> (&'static str, String) {
     let since = crate::units::ago(text(task, "/Status/Timestamp"), time::OffsetDateTime::now_utc());
     let error = task["Status"]["Err"].as_str().map(|error| format!(": {error}")).unwrap_or_default();
     let health = Some(text(task, HEALTH)).filter(|it| !it.is_empty()).map(|it| format!(" ({it})")).unwrap_or_default();
     match text(task, "/Status/State") {
-        "" => ("exited", if service::is_stopped(service) { "Stopped" } else { "No task" }.to_owned()),
+        "" => ("exited", if service.is_stopped() { "Stopped" } else { "No task" }.to_owned()),
         _ if has_ended(task) => {
             ("exited", format!("Exited ({}) {since}{error}", int(task, "/Status/ContainerStatus/ExitCode")))
         }
@@ -122,12 +122,12 @@ pub async fn ps(services: &Services, location: &Location, args: PsArgs) -> Resul
     )?;
     for service in chosen {
         let mut seen = BTreeSet::new();
-        let own = all.iter().filter(|task| task["ServiceID"] == service["ID"]);
+        let own = all.iter().filter(|task| task["ServiceID"] == service.id);
         let own = own.filter(|task| seen.insert(names.task(task)) || !has_ended(task));
         let mut own: Vec<_> = own.map(|task| (tasks::slot(task).max(1), task)).collect();
         // The tasks of a stopped service are deleted.
-        let expected = if own.is_empty() || service::is_stopped(service) {
-            int(service, "/Spec/Mode/Replicated/Replicas").max(1)
+        let expected = if own.is_empty() || service.is_stopped() {
+            i64::try_from(service.replicas().unwrap_or(1).max(1)).unwrap_or(i64::MAX)
         } else {
             0
         };
@@ -142,12 +142,13 @@ pub async fn ps(services: &Services, location: &Location, args: PsArgs) -> Resul
                 args.status.iter().any(|it| it == state)
             };
             let numbered = format!("{}-{}-{slot}", services.project, key(service));
-            let template = if task.is_null() { &service["Spec"]["TaskTemplate"] } else { &task["Spec"] };
+            let image =
+                if task.is_null() { &service.container().image } else { text(task, "/Spec/ContainerSpec/Image") };
             rows.extend(is_wanted.then(|| {
                 json!({
                     "ID": text(task, "/Status/ContainerStatus/ContainerID"),
-                    "Name": service["Spec"]["Swarm"]["Compose"]["ContainerName"].as_str().unwrap_or(&numbered),
-                    "Image": image_name(text(template, "/ContainerSpec/Image")),
+                    "Name": service.spec.swarm.compose.container_name.as_deref().unwrap_or(&numbered),
+                    "Image": image_name(image),
                     "Project": services.project,
                     "Service": key(service),
                     "Node": names.node(text(task, "/NodeID")),
@@ -155,7 +156,7 @@ pub async fn ps(services: &Services, location: &Location, args: PsArgs) -> Resul
                     "Health": if state == "running" { text(task, HEALTH) } else { "" },
                     "ExitCode": int(task, "/Status/ContainerStatus/ExitCode"),
                     "Status": status,
-                    "Ports": service::list::ports(list(service, "/Endpoint/Ports")),
+                    "Ports": service::list::ports(&service.endpoint.ports),
                 })
             }));
         }
@@ -184,13 +185,14 @@ async fn warn_of_rollback(client: &Client, project: &str) -> Result<()> {
 }
 
 pub async fn ls(client: &Client, args: LsArgs) -> Result<()> {
-    let (services, mut running) = (service::list::fetch(client, None).await?, BTreeMap::<&str, i64>::new());
+    let services: Vec<Service> = decode(service::list::fetch(client, None).await?.into())?;
+    let mut running: BTreeMap<&str, u64> = BTreeMap::new();
     for service in &services {
-        if let Some(project) = service["Spec"]["Labels"][LABEL_NAMESPACE].as_str() {
-            *running.entry(project).or_default() += int(service, "/ServiceStatus/RunningTasks");
+        if let Some(project) = service.stack() {
+            *running.entry(project).or_default() += service.service_status.running_tasks;
         }
     }
-    let status = |count: i64| if count > 0 { format!("running({count})") } else { "exited".to_owned() };
+    let status = |count: u64| if count > 0 { format!("running({count})") } else { "exited".to_owned() };
     let listed = running.into_iter().filter(|(_, count)| args.all || *count > 0);
     let rows = Vec::from_iter(listed.map(|(name, count)| json!({ "Name": name, "Status": status(count) })));
     // Here Compose prints one array, and not a line for each row.

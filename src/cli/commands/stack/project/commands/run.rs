@@ -62,7 +62,7 @@ fn warn_of_shared_files(rollout: &Rollout<'_>, own: &BTreeSet<String>) {
     for service in rollout.stack.services.iter().filter(|service| own.contains(&service.spec.name)) {
         let container = &service.spec.task.container;
         for files in container.mounts.iter().filter_map(|mount| container.files_at(&mount.target)) {
-            if rollout.deployed.files(&files.source).is_some_and(|it| text(it, "/Image") != files.image) {
+            if rollout.deployed.files(&files.source).is_some_and(|it| it.image != files.image) {
                 let path = files.source.escape_debug();
                 warn(
                     WarningCode::SharedDirectory,

@@ -1,42 +1,42 @@
 //! A project's deployed services, by their keys in the compose files.
 
 use super::super::location::Location;
-use crate::client::{Client, filter};
+use crate::client::{Client, decode, filter};
 use crate::commands::service::converge::{self, Waiting};
 use crate::commands::stack::{list, of_stack};
 use crate::commands::{service, tasks};
 use crate::error::{CliError, Result};
-use crate::json::{list, text};
+use crate::json::text;
 use api_types::progress::ProgressQuery;
+use api_types::services::Service;
 use serde_json::Value;
 use std::collections::BTreeSet;
-use swarm_model::model::{LABEL_NAMESPACE, LABEL_ONE_OFF};
 
 pub struct Services {
     pub client: Client,
     pub project: String,
-    /// API `Service`s in the order of their names, without one-off jobs.
-    pub all: Vec<Value>,
-    pub one_offs: Vec<Value>,
+    /// In the order of their names, without one-off jobs.
+    pub all: Vec<Service>,
+    pub one_offs: Vec<Service>,
 }
 
-pub fn name(service: &Value) -> &str {
-    text(service, "/Spec/Name")
+pub fn name(service: &Service) -> &str {
+    &service.spec.name
 }
 
-fn names(services: &[&Value]) -> Vec<String> {
+fn names(services: &[&Service]) -> Vec<String> {
     services.iter().map(|service| name(service).to_owned()).collect()
 }
 
 /// `swarm stack deploy` does not record it.
-pub fn key(service: &Value) -> &str {
-    let stack = service["Spec"]["Labels"][LABEL_NAMESPACE].as_str().unwrap_or_default();
-    let recorded = service["Spec"]["Swarm"]["Compose"]["Service"].as_str();
+pub fn key(service: &Service) -> &str {
+    let stack = service.stack().unwrap_or_default();
+    let recorded = service.spec.swarm.compose.service.as_deref();
     recorded.or_else(|| name(service).strip_prefix(stack)?.strip_prefix('_')).unwrap_or(name(service))
 }
 
-pub fn dependencies(service: &Value) -> Vec<&str> {
-    list(service, "/Spec/Swarm/DependsOn").iter().map(|it| text(it, "/Service")).collect()
+pub fn dependencies(service: &Service) -> Vec<&str> {
+    service.spec.swarm.depends_on.iter().map(|it| it.service.as_str()).collect()
 }
 
 /// Groups in which to stop services, so that each outlasts those that depend on it.
@@ -67,14 +67,13 @@ pub fn with_dependencies<'a>(mut names: Vec<&'a str>, of: impl Fn(&str) -> Vec<&
 impl Services {
     pub async fn fetch(client: &Client, project: &str) -> Result<Self> {
         let filters = filter::with(&[], &[("label", &of_stack(project))])?;
-        let listed = service::list::fetch(client, filters.as_deref()).await?;
-        let (mut all, one_offs): (Vec<_>, _) =
-            listed.into_iter().partition(|service| service["Spec"]["Labels"][LABEL_ONE_OFF].is_null());
+        let listed: Vec<Service> = decode(service::list::fetch(client, filters.as_deref()).await?.into())?;
+        let (mut all, one_offs): (Vec<_>, _) = listed.into_iter().partition(|service| !service.is_one_off());
         all.sort_by(|one, other| name(one).cmp(name(other)));
         Ok(Self { client: client.clone(), project: project.to_owned(), all, one_offs })
     }
 
-    pub fn get(&self, wanted: &str) -> Result<&Value> {
+    pub fn get(&self, wanted: &str) -> Result<&Service> {
         self.all.iter().find(|service| key(service) == wanted).ok_or_else(|| {
             let hint = match Vec::from_iter(self.all.iter().map(key)).join(", ") {
                 keys if keys.is_empty() => "nothing of it is deployed; run \"swarm compose up -d\"".to_owned(),
@@ -85,28 +84,28 @@ impl Services {
     }
 
     /// Those with these keys, or all if there are no keys.
-    pub fn select(&self, keys: &[String]) -> Result<Vec<&Value>> {
+    pub fn select(&self, keys: &[String]) -> Result<Vec<&Service>> {
         keys.iter().try_for_each(|key| self.get(key).map(drop))?;
         Ok(self.among(keys))
     }
 
     /// As [`Self::select`], but a key may also be that of a service which is only in the files.
-    pub fn select_declared(&self, keys: &[String], location: &Location) -> Result<Vec<&Value>> {
+    pub fn select_declared(&self, keys: &[String], location: &Location) -> Result<Vec<&Service>> {
         self.select(keys).or_else(|error| {
             let Ok(stack) = location.open().and_then(|files| files.enabling(keys).outline()) else { return Err(error) };
             super::select::names(&stack, keys).map(|_| self.among(keys))
         })
     }
 
-    fn among(&self, keys: &[String]) -> Vec<&Value> {
+    fn among(&self, keys: &[String]) -> Vec<&Service> {
         self.all.iter().filter(|service| keys.is_empty() || keys.iter().any(|it| it == key(service))).collect()
     }
 
     /// The tasks of these services by slot, the newest first.
-    pub async fn tasks(&self, services: &[&Value]) -> Result<Vec<Value>> {
+    pub async fn tasks(&self, services: &[&Service]) -> Result<Vec<Value>> {
         let filters = filter::with(&[], &[("label", &of_stack(&self.project))])?;
         let mut found = self.client.list("/tasks", &[("filters", filters.as_deref())]).await?;
-        found.retain(|task| services.iter().any(|service| service["ID"] == task["ServiceID"]));
+        found.retain(|task| services.iter().any(|service| task["ServiceID"] == service.id));
         found.sort_by_key(|task| {
             (tasks::slot(task), std::cmp::Reverse(crate::units::parse_time(text(task, "/CreatedAt"))))
         });
@@ -114,22 +113,22 @@ impl Services {
     }
 
     /// Whether the service has run to its end, and has nothing left to do.
-    pub async fn has_completed(&self, service: &Value) -> Result<bool> {
+    pub async fn has_completed(&self, service: &Service) -> Result<bool> {
         let tasks = self.tasks(&[service]).await?;
         Ok(tasks.iter().all(service::one_off::has_ended)
             && tasks.first().is_some_and(|it| text(it, "/Status/State") == "complete"))
     }
 
     /// Waits until these services run, after a change to them since they were fetched. The cluster watches on.
-    pub async fn wait_until_up(&self, services: &[&Value]) -> Result<()> {
-        let Some(since) = services.iter().map(|it| service::version(it)).max() else { return Ok(()) };
+    pub async fn wait_until_up(&self, services: &[&Service]) -> Result<()> {
+        let Some(since) = services.iter().map(|it| it.version.index).max() else { return Ok(()) };
         let query = ProgressQuery { services: names(services), ..ProgressQuery::since(since) };
         converge::wait_stack(&self.client, &self.project, query, Waiting { skips_watch: true, ..Waiting::default() })
             .await
     }
 
     /// See [`list::wait_until_ended`].
-    pub async fn wait_until_ended(&self, services: &[&Value]) -> Result<bool> {
+    pub async fn wait_until_ended(&self, services: &[&Service]) -> Result<bool> {
         Ok(services.is_empty() || list::wait_until_ended(&self.client, &self.project, names(services)).await?)
     }
 }

@@ -9,8 +9,9 @@ use super::journal::{Stage, Transfer};
 use super::matching::{self, Matched, Wanted};
 use crate::commands::{common, node};
 use crate::error::{CliError, Result};
-use crate::json::{int, list, text};
+use crate::json::{list, text};
 use crate::output::escape;
+use api_types::dry_run::TaskAction;
 use compose::Stack;
 use std::collections::{BTreeMap, BTreeSet};
 use swarm_model::ServiceId;
@@ -141,29 +142,22 @@ impl Move<'_> {
     pub(super) async fn place(&mut self, stack: &Stack, matched: &Matched) -> Result<()> {
         let client = self.rollout.client;
         let (report, inventory) = tokio::try_join!(self.rollout.dry_run(stack), Inventory::fetch(client, false))?;
-        let steps = list(&report, "/Tasks");
+        let steps = &report.tasks;
         // The dry run need not play a dependency to its end.
-        if let Some(wait) =
-            steps.iter().find(|it| it["Action"] == "wait" && !text(it, "/Reason").starts_with("waiting for service"))
-        {
-            return Err(CliError::usage(format!(
-                "{} would not start: {}",
-                text(wait, "/Service"),
-                text(wait, "/Reason")
-            )));
+        if let Some(wait) = steps.iter().find(|step| step.action == TaskAction::Wait && !step.awaits_dependency) {
+            return Err(CliError::usage(format!("{} would not start: {}", wait.service, wait.reason)));
         }
         let planned = |wanted: &Wanted| -> BTreeSet<&str> {
-            let own = steps.iter().filter(|it| {
-                wanted.users.contains(&(text(it, "/Service").to_owned(), int(it, "/Slot").unsigned_abs()))
-            });
-            own.filter_map(|step| step["To"].as_str()).collect()
+            let own =
+                steps.iter().filter(|step| wanted.users.contains(&(step.service.clone(), step.slot.unwrap_or(0))));
+            own.map(|step| step.to.as_str()).filter(|node| !node.is_empty()).collect()
         };
         let (own_node, mut needed) = (common::own_node(client).await?, BTreeMap::<String, u64>::new());
         let usual = matched
             .copies
             .values()
             .flat_map(planned)
-            .chain(steps.iter().filter_map(|it| it["To"].as_str()))
+            .chain(steps.iter().map(|step| step.to.as_str()).filter(|node| !node.is_empty()))
             .next()
             .unwrap_or(&own_node);
         for (name, wanted) in &matched.copies {

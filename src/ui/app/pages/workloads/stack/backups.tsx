@@ -69,7 +69,7 @@ function RestoreDialog({ stack, snapshot: { Time, Cluster, IsOwn } }: { stack: s
           {planned.Warnings.map((warning) => (
             <div key={warning}>Warning: {warning}.</div>
           ))}
-          The replaced copies are kept as other volumes.
+          The replaced copies stay in the trash for seven days.
         </Notice>
       )}
       <label class="field">

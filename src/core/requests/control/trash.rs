@@ -1,0 +1,138 @@
+//! Decides about entries of the nodes' [trash](crate::trash): which one a name means, and when a deploy should mention one.
+
+use super::Refusal;
+use crate::backup::checkpoint::Listings;
+use crate::backup::coverage;
+use crate::hazard::written_services;
+use crate::model::CopyContent;
+use crate::store::{Txn, View};
+use crate::trash::{Entry, RETENTION_DAYS, Reason};
+use crate::warning::{Warning, WarningCode};
+use crate::{NodeId, VolumeId, copies, volume};
+use std::collections::{BTreeMap, BTreeSet};
+
+const BY_ID: &str = "choose an ID from \"swarm volume ls --trash\"";
+
+/// All entries that are known, each with its node.
+pub fn entries(listings: &Listings) -> impl Iterator<Item = (NodeId, &Entry)> {
+    listings.iter().flat_map(|(node, listed)| listed.iter().flatten().map(|entry| (*node, entry)))
+}
+
+/// The entry with the ID `wanted`, or else the volume of that name which was removed last.
+pub fn choose<'a>(view: &View, listings: &'a Listings, wanted: &str) -> Result<(NodeId, &'a Entry), Refusal> {
+    if let Some(found) = entries(listings).find(|(_, entry)| entry.id == wanted) {
+        return Ok(found);
+    }
+    // A silent node that has had the volume may have a later copy. Any other must not block the name for as long as it is down.
+    let has_had = |node: NodeId| view.copies(wanted).any(|(holder, _)| holder == node);
+    if let Some((node, why)) =
+        listings.iter().find_map(|(node, it)| Some((*node, it.as_ref().err().filter(|_| has_had(*node))?)))
+    {
+        let node = view.node_name(node);
+        return Err(Refusal::NotNow(format!(
+            "the trash of {node} may have volume {wanted}, and is unknown: {why}; {BY_ID}"
+        )));
+    }
+
+    let removed = || entries(listings).filter(|(_, entry)| entry.volume == wanted && entry.reason == Reason::Removed);
+    let nodes: BTreeSet<String> = removed().map(|(node, _)| view.node_name(node)).collect();
+    if nodes.len() > 1 {
+        let nodes = Vec::from_iter(nodes).join(", ");
+        return Err(Refusal::NotNow(format!("the trash has copies of volume {wanted} on {nodes}; {BY_ID}")));
+    }
+    removed().max_by_key(|(_, entry)| entry.time).ok_or_else(|| {
+        Refusal::NotFound(match entries(listings).any(|(_, entry)| entry.volume == wanted) {
+            true => format!("the trash has no removed volume {wanted}, only earlier copies of it; {BY_ID}"),
+            false => format!("the trash has no volume {wanted}; it keeps a service's data for {RETENTION_DAYS} days, unless the disk is low"),
+        })
+    })
+}
+
+/// As [`choose`], for a deletion, which cannot be taken back. A name must not be able to mean anything else.
+pub fn choose_to_delete<'a>(view: &View, listings: &'a Listings, wanted: &str) -> Result<(NodeId, &'a Entry), Refusal> {
+    if let Some((node, _)) = view.copies(wanted).find(|(_, copy)| copy.content != CopyContent::Removed) {
+        let node = view.node_name(node);
+        return Err(Refusal::NotNow(format!(
+            "volume {wanted} is on {node}; pass --node {node} to delete its data, or name an entry of the trash by its ID"
+        )));
+    }
+    if entries(listings).filter(|(_, entry)| entry.volume == wanted && entry.reason == Reason::Removed).count() > 1 {
+        return Err(Refusal::NotNow(format!("the trash has several volumes {wanted}; {BY_ID}")));
+    }
+    choose(view, listings, wanted)
+}
+
+/// The volumes that the services which `txns` write may create empty, each with the nodes to ask. Only the nodes know: their
+/// reports lag behind a removal, and the store forgets a removed volume.
+pub fn idle_volumes(view: &View, txns: &[Txn]) -> BTreeMap<String, Vec<NodeId>> {
+    let services = written_services(txns).filter(|service| !service.removing);
+    let mounted = services.flat_map(|service| coverage::volumes_of(view, service).into_keys());
+    let holders = |name: String| {
+        let is_in_use = view.tasks_of_volume(VolumeId::of(&name)).any(|task| task.is_wanted() && volume::is_live(task));
+        if is_in_use {
+            return None;
+        }
+        let mut nodes: Vec<NodeId> = copies::with_data(view, &name).map(|(node, _)| node).collect();
+        if nodes.is_empty() {
+            nodes = view.nodes().map(|node| node.id).filter(|node| !view.is_node_lost(*node)).collect();
+        }
+        Some((name, nodes))
+    };
+    mounted.filter_map(holders).collect()
+}
+
+/// For a volume that starts empty.
+pub fn reminder(listings: &Listings, volume: &str) -> Option<Warning> {
+    let removed = entries(listings).filter(|(_, entry)| entry.volume == volume && entry.reason == Reason::Removed);
+    let removed: Vec<(NodeId, &Entry)> = removed.collect();
+    let (node, Entry { id, time, .. }) = removed.iter().max_by_key(|(_, entry)| entry.time)?;
+    let key = if removed.iter().all(|(other, _)| other == node) { volume } else { id };
+    Some(WarningCode::Trash.with(format!(
+        "volume {volume} starts empty, and the data that it had until {} is in the trash; \"swarm volume undelete {key}\" \
+         brings that back",
+        time.rfc3339()
+    )))
+}
+
+/// For an entry that has just been made.
+pub fn notice(Entry { id, volume, reason, .. }: &Entry) -> Warning {
+    let (subject, key) = match reason {
+        Reason::Removed => (volume.clone(), volume),
+        Reason::Replaced => (format!("the old copy of {volume}"), id),
+        Reason::Checkpoint => (format!("a copy of {volume} from before this deploy"), id),
+    };
+    WarningCode::Trash.with(format!(
+        "{subject} is in the trash for {RETENTION_DAYS} days; \"swarm volume undelete {key}\" brings it back"
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::WallTime;
+
+    #[test]
+    fn a_name_means_the_last_removal_and_never_a_guess_between_nodes() {
+        let entry = |id: &str, reason, time| Entry {
+            id: id.to_owned(),
+            volume: "db".to_owned(),
+            reason,
+            time: WallTime(time),
+            size_bytes: None,
+        };
+        let first =
+            vec![entry("a", Reason::Removed, 1), entry("b", Reason::Removed, 2), entry("c", Reason::Checkpoint, 3)];
+        let mut listings =
+            Listings::from([(NodeId(1), Ok(first)), (NodeId(2), Ok(vec![entry("d", Reason::Replaced, 4)]))]);
+        let chosen =
+            |listings: &Listings, wanted| choose(&View::default(), listings, wanted).map(|(_, it)| it.id.clone());
+        assert_eq!(["db", "a", "c", "d"].map(|wanted| chosen(&listings, wanted).unwrap()), ["b", "a", "c", "d"]);
+        assert!(matches!(chosen(&listings, "other"), Err(Refusal::NotFound(_))));
+
+        assert!(matches!(choose_to_delete(&View::default(), &listings, "db"), Err(Refusal::NotNow(_))));
+        assert_eq!(choose_to_delete(&View::default(), &listings, "a").unwrap().1.id, "a");
+
+        listings.insert(NodeId(2), Ok(vec![entry("d", Reason::Removed, 4)]));
+        assert!(matches!(chosen(&listings, "db"), Err(Refusal::NotNow(_))));
+    }
+}

@@ -1,0 +1,95 @@
+//! The copies that a checkpoint makes of volumes.
+//!
+//! A copy is updated like a [shadow copy](super::shadow): while the containers run, and last while they are frozen. It is not
+//! the volume's shadow copy itself, which a backup keeps locked for as long as it uploads.
+
+use super::error::{Result, TransferError, at};
+use super::shadow::{Stamps, mirror};
+use super::{Scratch, Transfers, staging};
+use crate::volumes::{META, Volume, VolumeError, failed, trash};
+use nix::unistd::syncfs;
+use std::os::fd::AsRawFd;
+use swarm_model::WallTime;
+use swarm_model::trash::{Entry, Reason, retired_by};
+
+/// A copy that is not part of a checkpoint yet. It is deleted when dropped.
+pub struct Draft {
+    volume: Volume,
+    scratch: Scratch,
+    stamps: Stamps,
+}
+
+impl Draft {
+    pub fn data(&self) -> std::path::PathBuf {
+        self.scratch.data()
+    }
+}
+
+impl Transfers {
+    /// An empty copy of the volume.
+    pub fn draft(&self, name: &str) -> Result<Draft> {
+        let (volume, _) = self.open_source(name)?;
+        Ok(Draft { volume, scratch: self.scratch()?, stamps: Stamps::new() })
+    }
+
+    /// Makes the copy equal to its volume. It is exact only if nothing writes to the volume meanwhile.
+    pub fn update_draft(&self, draft: &mut Draft) -> Result<()> {
+        let name = &draft.volume.name;
+        let (volume, source) = self.open_source(name)?;
+        let root = staging::open_data(draft.scratch.path())?;
+        draft.stamps = mirror(&source, &root, std::mem::take(&mut draft.stamps))?;
+        // A volume that is removed meanwhile would look like one whose files were all deleted.
+        if self.volumes.read(name)? != volume {
+            return Err(VolumeError::NotFound(name.clone()).into());
+        }
+        Ok(())
+    }
+
+    /// Syncs the copy, and puts it into the trash. `time` is the instant that it shows.
+    pub fn keep_draft(&self, draft: &Draft, time: WallTime, size_bytes: u64) -> Result<Entry> {
+        let dir = draft.scratch.path();
+        let record = serde_json::to_vec(&draft.volume).map_err(std::io::Error::from);
+        record.and_then(|record| std::fs::write(dir.join(META), record)).map_err(failed("write", dir))?;
+        syncfs(staging::open_data(dir)?.as_raw_fd()).map_err(at(b""))?;
+        let entry =
+            Entry { time, size_bytes: Some(size_bytes), ..trash::new_entry(&draft.volume.name, Reason::Checkpoint) };
+        self.volumes.move_to_trash(dir, &entry).map_err(failed("keep", dir))?;
+        Ok(entry)
+    }
+
+    /// Makes room for copies of volumes of this size, and returns the entries that it has evicted. Only the copies of earlier
+    /// checkpoints give way, and only if that is enough: the rest of the trash may exist nowhere else.
+    pub fn make_room_for_checkpoint(&self, size_bytes: u64) -> Result<Vec<Entry>> {
+        let has_reflinks = self.volumes.space()?.shortage(0) == 0 && self.has_reflinks()?;
+        let needed_bytes = if has_reflinks { 0 } else { size_bytes };
+        let shortage = || self.volumes.space().map(|space| space.shortage(needed_bytes));
+
+        let mut earlier: Vec<Entry> = self.volumes.trash()?.into_iter().map(|trashed| trashed.entry).collect();
+        earlier.retain(|entry| entry.reason == Reason::Checkpoint);
+        if earlier.iter().filter_map(|entry| entry.size_bytes).sum::<u64>() < shortage()? {
+            earlier.clear();
+        }
+        let mut evicted = Vec::new();
+        for entry in earlier {
+            if shortage()? > 0 && self.volumes.delete_unless_needed(&entry.id)? {
+                evicted.push(entry);
+            }
+        }
+        match shortage()? {
+            0 => Ok(evicted),
+            missing_bytes => Err(TransferError::NoRoom { missing_bytes }),
+        }
+    }
+
+    /// Deletes the copies of earlier checkpoints that are [too many](retired_by) beside those with these IDs.
+    pub fn retire_checkpoints(&self, ids: &[String]) -> Result<()> {
+        let entries: Vec<Entry> = self.volumes.trash()?.into_iter().map(|trashed| trashed.entry).collect();
+        let has_reflinks = self.has_reflinks()?;
+        for newest in entries.iter().filter(|entry| ids.contains(&entry.id)) {
+            for retired in retired_by(newest, &entries, has_reflinks) {
+                self.volumes.delete_unless_needed(&retired.id)?;
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,182 @@
+//! The nodes' trash, and users who take checkpoints of the stack `shop`, give it new code and undo that.
+//!
+//! The model notes with each copy which image ran on it. It does not read the revision that the product records.
+
+use crate::check::Checks;
+use crate::net::HostId;
+use crate::world::World;
+use rand::Rng as _;
+use rand::seq::IteratorRandom as _;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use swarm_core::StackId;
+use swarm_core::backup::checkpoint;
+use swarm_core::backup::choice::Catalog;
+use swarm_core::backup::restore::{self, advance, plan};
+use swarm_core::control::{self, Refusal};
+use swarm_core::model::*;
+use swarm_core::store::{Event, Object, Txn, View};
+use swarm_core::trash::{Captured, Entry, Reason};
+
+pub const UNDONE_WHOLE: &str =
+    "once an undo replaces data, the next task has the checkpoint's code and the checkpoint's data";
+
+const STACK: &str = "shop";
+
+#[derive(Debug, Default)]
+pub struct Trash {
+    /// The write that each entry has, by host and ID.
+    writes: BTreeMap<(HostId, String), u64>,
+    /// By the ID of an entry: the image of the service whose volume it was. It outlives the entry.
+    images: BTreeMap<String, String>,
+    /// By host and volume: the entry that was staged last, and the one that the copy was last restored from.
+    staged: BTreeMap<(HostId, String), String>,
+    installed: BTreeMap<(HostId, String), String>,
+    /// By volume: what its next task must find.
+    promised: BTreeMap<String, Promise>,
+}
+
+#[derive(Debug)]
+struct Promise {
+    /// The store's index when the undo began to replace data.
+    since: u64,
+    image: String,
+    entry: String,
+}
+
+impl Trash {
+    /// The entry's write. `None` once it has been evicted.
+    pub fn stage(&mut self, host: HostId, volume: &str, id: &str) -> Option<u64> {
+        let write = *self.writes.get(&(host, id.to_owned()))?;
+        self.staged.insert((host, volume.to_owned()), id.to_owned());
+        Some(write)
+    }
+
+    /// A staged copy has taken the place of one with the write `replaced`.
+    pub fn install(&mut self, host: HostId, volume: &str, keep_as: Option<&String>, replaced: u64) {
+        let key = (host, volume.to_owned());
+        self.installed.remove(&key);
+        self.installed.extend(self.staged.remove_entry(&key));
+        self.writes.extend(keep_as.map(|id| ((host, id.clone()), replaced)));
+    }
+
+    /// A recovery may have taken an undo back.
+    pub fn recovered(&mut self) {
+        self.promised.clear();
+    }
+}
+
+/// The image of the service that mounts the volume.
+fn image_of(view: &View, volume: &str) -> Option<String> {
+    let mounts = |service: &&Arc<Service>| {
+        !service.removing && service.spec.task.container.mounts.iter().any(|it| it.source.volume_name() == Some(volume))
+    };
+    view.services().find(mounts).map(|service| service.spec.task.container.image.clone())
+}
+
+impl World {
+    /// A user takes a checkpoint, changes the stack's code or undoes. Now and then a node evicts an entry instead.
+    pub fn word_checkpoint(&mut self, host: HostId, view: &View) -> Option<Result<Txn, Refusal>> {
+        let now = self.wall(host);
+        match self.rng.random_range(0..16) {
+            0 => {
+                let evicted = self.check.trash.writes.keys().choose(&mut self.rng)?.clone();
+                self.check.trash.writes.remove(&evicted);
+                None
+            }
+            1..6 => self.take_checkpoint(host, view),
+            6..11 => {
+                let service = *restore::members(view).get(STACK)?.iter().choose(&mut self.rng)?;
+                let mut spec = ServiceSpec::clone(&service.spec);
+                spec.task.container.image = format!("runs:{}", self.number());
+                Some(control::update_service(view, service.id, service.meta.version, spec, now))
+            }
+            _ => {
+                let checkpoint = Some(checkpoint::last(view, STACK).ok()?);
+                let order = RestoreOrder { stack: STACK.to_owned(), checkpoint, ..RestoreOrder::default() };
+                restore::under_way(view, &order).is_none().then(|| {
+                    let mut run = restore::new_run(view, order, now)?;
+                    plan::plan(view, &mut run, &Catalog::default())?;
+                    let start = advance::begin(view, &mut run, now)?;
+                    Ok(restore::store(view, run, start))
+                })
+            }
+        }
+    }
+
+    /// The copies are made at once. The transaction that records them may be delayed or lost like any other.
+    fn take_checkpoint(&mut self, host: HostId, view: &View) -> Option<Result<Txn, Refusal>> {
+        let now = self.wall(host);
+        let plan = checkpoint::plan(view, STACK, &[]).ok()??;
+        let mut captured = BTreeMap::new();
+        for (node, capture) in &plan.captures {
+            let holder = *self.nodes.get(node)?;
+            let copies = self.check.disks.copies(holder);
+            let mut entries = Vec::new();
+            for (name, current) in &capture.volumes {
+                current.check(copies.get(name).map(|copy| &copy.stamp)).ok()?;
+                let id = format!("copy{}", self.number());
+                let write = self.check.read_volume(name, holder);
+                self.check.trash.writes.insert((holder, id.clone()), write);
+                self.check.trash.images.insert(id.clone(), image_of(view, name)?);
+                entries.push(Entry {
+                    id,
+                    volume: name.clone(),
+                    reason: Reason::Checkpoint,
+                    time: now,
+                    size_bytes: None,
+                });
+            }
+            captured.insert(*node, Captured { entries, frozen: std::time::Duration::ZERO });
+        }
+        let taken = plan.checkpoint(CheckpointReason::Request, &captured);
+        let id = StackId(self.number().into());
+        Some(checkpoint::record(view, STACK, &taken, now, id).map_err(|refused| refused.refusal))
+    }
+}
+
+impl Checks {
+    /// A restore has left the step `Stopping`. `before` still has the code that ran on the data which it replaces.
+    pub fn promise_undo(&mut self, before: &View, stack: &StackRestore) {
+        for volume in &stack.volumes {
+            let trash = &mut self.trash;
+            trash.images.extend(image_of(before, &volume.name).map(|image| (volume.kept_as.clone(), image)));
+            trash.promised.remove(&volume.name);
+
+            let entry = &volume.source.snapshot;
+            if let Some(image) = trash.images.get(entry).filter(|_| volume.source.is_in_trash) {
+                let promise = Promise { since: before.index(), image: image.clone(), entry: entry.clone() };
+                trash.promised.insert(volume.name.clone(), promise);
+            }
+        }
+    }
+
+    /// Follows a user's entry. Whoever changes code or data, or cancels a restore, gets what they have asked for.
+    pub fn void_promises(&mut self, events: &[Event]) {
+        let overrides = |event: &Event| match (event, event.object()) {
+            (Event::Updated { old: Object::Service(old), .. }, Object::Service(new)) => {
+                old.spec.task.container.image != new.spec.task.container.image
+            }
+            (Event::Updated { old: Object::Cluster(old), .. }, Object::Cluster(new)) => old.held != new.held,
+            (_, object) => matches!(object, Object::Service(_) | Object::Volume(_)),
+        };
+        if events.iter().any(overrides) {
+            self.trash.promised.clear();
+        }
+    }
+
+    /// A container starts on `host` with the volume.
+    pub fn check_promise(&mut self, host: HostId, task: &Task, volume: &str) {
+        let is_later = |promise: &Promise| task.meta.created.index > promise.since;
+        if !self.trash.promised.get(volume).is_some_and(is_later) {
+            return;
+        }
+        let Some(Promise { image, entry, .. }) = self.trash.promised.remove(volume) else { return };
+        let running = &task.spec.container.image;
+        let found = self.trash.installed.get(&(host, volume.to_owned()));
+        if *running != image || found != Some(&entry) {
+            let detail = format!("task {} runs {running} on {found:?} of {volume}, not {image} on {entry}", task.id);
+            self.fail(UNDONE_WHOLE, detail);
+        }
+    }
+}
