@@ -135,7 +135,7 @@ test-all: ## run `make test`, then the kernel, cluster, dashboard and simulator 
 
 RELEASE_PARTS := test-all check-workflow test-upgrade test-lifecycle test-long test-log-drivers test-timers test-optimized \
   test-ageing test-fleet test-docker test-buildx test-compose test-proxy-comparison test-webapps test-projects test-move-in test-failover \
-  test-windows test-wan chaos fuzz test-vm-kernel test-vm-systemd test-vm-cluster test-vm-arm64
+  test-undo test-windows test-wan chaos fuzz test-vm-kernel test-vm-systemd test-vm-cluster test-vm-arm64
 # Has a file for each part that has passed, with the commit that it tested.
 PASSED := target/test-release/$(shell sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)
 test-release: ## run `make check test-all` and every long target; takes hours, and resumes; AGAIN="chaos fuzz" repeats parts
@@ -267,6 +267,13 @@ test-projects: ## take Compose projects of real software through a crash, good a
 	$(if $(BINARY),,$(CARGO) build --locked --workspace --bin swarm)
 	$(AS_ROOT) scripts/isolate.sh python3 -B tests/projects/main.py $(or $(BINARY),target/debug/swarm) $(ONLY)
 	$(AS_ROOT) scripts/isolate.sh python3 -B tests/projects/releases.py $(or $(BINARY),target/debug/swarm) $(ONLY)
+
+.PHONY: test-undo
+test-undo: ## take back a Django migration under kills, power cuts and a full disk; ONLY="plain disk node installing" selects some
+	scripts/setup.sh test-projects test-failover
+	tests/projects/setup.sh
+	$(if $(BINARY),,$(CARGO) build --locked --workspace --bin swarm)
+	$(AS_ROOT) scripts/isolate.sh python3 -B tests/projects/undo.py $(or $(BINARY),target/debug/swarm) $(ONLY)
 
 .PHONY: test-move-in
 test-move-in: ## move projects in from Docker 28, with interruptions; ONLY="wordpress stack" selects some, ONLY=benchmark times the copy

@@ -1003,6 +1003,7 @@ paths:
                   TTL: {type: integer, description: "Nanoseconds until the stack is [removed](deploy.md#previews)"}
                   Untouched: {type: array, items: {type: string}, description: "Services of the files that this deploy leaves out. `Prune` keeps them."}
                   Recreate: {type: array, items: {type: string}, description: Services whose tasks are replaced even if nothing has changed}
+                  DataFrom: {type: string, description: "The stack whose [data it gets](real-data.md#fill-a-staging-stack-or-a-preview)"}
                   Hostnames: {type: object, description: "The default hostnames of new services, by service name and slot"}
                   Source: {type: object, description: "What a project is deployed from: its repository, and the names of its files and variables. It is required once the project has been deployed with it."}
                   RegistryAuth:
@@ -1011,6 +1012,75 @@ paths:
                     additionalProperties: {type: string}
       responses:
         "200": {description: What was done, schema: {$ref: "#/definitions/Deployed"}}
+        default: {$ref: "#/responses/error"}
+  /stacks/{id}/trial:
+    post:
+      operationId: StackTrial
+      summary: Starts a [trial](real-data.md#rehearse-a-migration) of a deploy's migrations on a copy of the stack's data.
+      x-access: stack write
+      parameters:
+        - {$ref: "#/parameters/accept"}
+        - {$ref: "#/parameters/id"}
+        - {name: body, in: body, required: true, description: "That of the deploy, without `DataFrom`", schema: {type: object}}
+      responses:
+        "200":
+          description: The trial
+          schema:
+            type: object
+            properties:
+              Name: {type: string, x-nullable: true, description: Null if the deploy would run no migration}
+              Since: {type: integer, description: "For the `since` of its progress"}
+              Warnings: {type: array, items: {type: string}}
+              WarningCodes: {$ref: "#/definitions/WarningCodes"}
+        default: {$ref: "#/responses/error"}
+  /trials/{id}/progress:
+    get:
+      operationId: TrialProgress
+      summary: Says how far a trial is. The parameters are those of a stack's progress.
+      x-access: stack write
+      parameters: [{$ref: "#/parameters/id"}]
+      responses:
+        "200": {description: The verdict, schema: {$ref: "#/definitions/Progress"}}
+        default: {$ref: "#/responses/error"}
+  /trials/{id}/logs:
+    get:
+      operationId: TrialLogs
+      summary: Returns the logs of a trial. The parameters are those of a stack's logs.
+      x-access: stack write
+      produces: [application/vnd.docker.multiplexed-stream]
+      parameters: [{$ref: "#/parameters/id"}]
+      responses:
+        "200": {description: The records}
+        default: {$ref: "#/responses/error"}
+  /trials/{id}/renew:
+    post:
+      operationId: TrialRenew
+      summary: Keeps a trial for another minute, and returns the times of its migrations.
+      x-access: stack write
+      parameters: [{$ref: "#/parameters/id"}]
+      responses:
+        "200":
+          description: The migrations that run
+          schema:
+            type: object
+            properties:
+              Migrations:
+                type: array
+                items:
+                  type: object
+                  properties:
+                    Service: {type: string}
+                    Key: {type: string, description: Its name in the compose files}
+                    Took: {type: integer, x-nullable: true, description: "Nanoseconds, once it has completed"}
+        default: {$ref: "#/responses/error"}
+  /trials/{id}:
+    delete:
+      operationId: TrialDelete
+      summary: Ends a trial. The cluster then removes it with its data.
+      x-access: stack write
+      parameters: [{$ref: "#/parameters/id"}]
+      responses:
+        "204": {description: Ended}
         default: {$ref: "#/responses/error"}
   /stacks/{id}/fetch-images:
     post:
@@ -1106,7 +1176,7 @@ paths:
       x-access: stack read
       parameters: [{$ref: "#/parameters/id"}]
       responses:
-        "200": {description: The answer, schema: {type: object, properties: {HasDefaultTarget: {type: boolean}}}}
+        "200": {description: The answer, schema: {type: object, properties: {HasDefaultTarget: {type: boolean}, DataFrom: {type: string, description: The stack whose data it has a copy of}}}}
         default: {$ref: "#/responses/error"}
     post:
       operationId: StackBackup
@@ -1608,6 +1678,55 @@ paths:
         - {$ref: "#/parameters/node"}
       responses:
         "200": {description: What is being restored, schema: {type: array, items: {$ref: "#/definitions/VolumeRestore"}}}
+        default: {$ref: "#/responses/error"}
+  /cluster-volumes/{id}/files:
+    get:
+      operationId: VolumeFileList
+      summary: Lists a directory or a file of a volume's [checkpoint or backup](undo.md#get-single-files-back).
+      x-access: full
+      parameters:
+        - {$ref: "#/parameters/id"}
+        - {name: path, in: query, type: string, description: From the volume's root}
+        - {name: checkpoint, in: query, type: integer, description: The default is the newest checkpoint or backup.}
+        - {name: snapshot, in: query, type: string, description: The start of a snapshot's ID}
+        - {name: at, in: query, type: string, description: The last snapshot up to this time}
+        - {name: target, in: query, type: string}
+      responses:
+        "200":
+          description: What is at the path
+          schema:
+            type: object
+            properties:
+              Checkpoint: {type: integer, description: Either this or `Snapshot` says what was read.}
+              Snapshot: {type: string}
+              Time: {type: string, format: date-time}
+              Kind: {type: string, enum: [file, directory, symlink, other]}
+              IsTruncated: {type: boolean, description: "The directory has more than 100,000 files."}
+              Files:
+                type: array
+                items:
+                  type: object
+                  properties:
+                    Name: {type: string}
+                    Kind: {type: string}
+                    Size: {type: integer, format: int64}
+                    Modified: {type: string, format: date-time}
+        default: {$ref: "#/responses/error"}
+  /cluster-volumes/{id}/file:
+    get:
+      operationId: VolumeFileRead
+      summary: Returns a file of a volume's checkpoint or backup, or a directory as a tar archive.
+      x-access: full
+      produces: [application/octet-stream, application/x-tar]
+      parameters:
+        - {$ref: "#/parameters/id"}
+        - {name: path, in: query, type: string, description: From the volume's root}
+        - {name: checkpoint, in: query, type: integer, description: The default is the newest checkpoint or backup.}
+        - {name: snapshot, in: query, type: string, description: The start of a snapshot's ID}
+        - {name: at, in: query, type: string, description: The last snapshot up to this time}
+        - {name: target, in: query, type: string}
+      responses:
+        "200": {description: The content}
         default: {$ref: "#/responses/error"}
   /trash:
     get:
@@ -2382,6 +2501,7 @@ definitions:
       Since: {type: integer, description: "For the `since` of the stack's progress"}
       IsPartial: {type: boolean, description: The stack has services that are not among the objects}
       Checkpoint: {$ref: "#/definitions/TakenCheckpoint"}
+      Filled: {type: array, items: {type: string}, description: The volumes that get the data of `DataFrom`}
       ExpiresAt: {type: string, format: date-time}
       Objects:
         type: array
@@ -2985,9 +3105,9 @@ definitions:
             ID: {type: string}
             Volume: {type: string}
             Node: {type: string}
-            Reason: {type: string, enum: [removed, replaced, checkpoint]}
+            Reason: {type: string, enum: [removed, replaced, checkpoint, fill, given-up]}
             Time: {type: string, format: date-time}
-            Expires: {type: string, format: date-time}
+            Expires: {type: string, format: date-time, x-nullable: true}
             Size: {type: integer, format: int64}
       Warnings: {type: array, items: {type: string}}
       WarningCodes: {$ref: "#/definitions/WarningCodes"}

@@ -88,6 +88,9 @@ pub struct Unprotected {
 pub struct StackBackup {
     /// Whether a target backs up the volumes that have no policy, unless the stack is a preview.
     pub has_default_target: bool,
+    /// The stack whose data it has a copy of. It then has no backups and no standbys.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub data_from: Option<String>,
 }
 
 /// An entry of `GET /stacks/{name}/snapshots`: a complete backup of the stack, or a checkpoint.

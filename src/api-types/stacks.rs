@@ -26,8 +26,41 @@ pub struct Deployed {
     /// Taken before the deploy changed anything.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub checkpoint: Option<crate::backups::TakenCheckpoint>,
+    /// The volumes that get a copy of another stack's data.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub filled: Vec<String>,
     #[serde(flatten)]
     pub warnings: Warnings,
+}
+
+/// The response to `POST /stacks/{name}/trial`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct StartedTrial {
+    /// `None` if the deploy would run no migration.
+    pub name: Option<String>,
+    /// As [`Deployed::since`].
+    pub since: u64,
+    #[serde(flatten)]
+    pub warnings: Warnings,
+}
+
+/// The response to `POST /trials/{name}/renew`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Trial {
+    pub migrations: Vec<TriedMigration>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct TriedMigration {
+    /// Its name in the trial.
+    pub service: String,
+    /// Its name in the compose files.
+    pub key: String,
+    /// In nanoseconds, once it has completed.
+    pub took: Option<u64>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -5,6 +5,7 @@ use crate::warnings::Warnings;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use swarm_model::model::CopyState;
+use swarm_model::volume_files::FileKind;
 
 /// The response to `GET /cluster-volumes`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -147,6 +148,46 @@ pub struct TrashEntry {
     pub reason: swarm_model::trash::Reason,
     /// Both in RFC 3339.
     pub time: String,
-    pub expires: String,
+    /// `None` for data that was given up.
+    pub expires: Option<String>,
     pub size: u64,
+}
+
+/// The response to `GET /cluster-volumes/{name}/files`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct VolumeFiles {
+    #[serde(flatten)]
+    pub source: SavedCopy,
+    /// Of that copy.
+    pub time: String,
+    /// Of the path that was asked for.
+    pub kind: FileKind,
+    /// The content of a directory by name, or else the file itself.
+    pub files: Vec<VolumeFile>,
+    pub is_truncated: bool,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum SavedCopy {
+    Checkpoint(u64),
+    Snapshot(String),
+}
+
+impl std::fmt::Display for SavedCopy {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Checkpoint(number) => write!(f, "checkpoint {number}"),
+            Self::Snapshot(id) => write!(f, "snapshot {id:.8}"),
+        }
+    }
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct VolumeFile {
+    pub name: String,
+    pub kind: FileKind,
+    pub size: u64,
+    pub modified: String,
 }

@@ -302,14 +302,15 @@ enumeration!(Outcome => pb::Outcome { InProgress, Good, Failed, Superseded });
 message!(Release => pb::Release { outcome, since, ended, services, fallback, timeout, is_automatic, failure });
 message!(ReleaseFailure => pb::ReleaseFailure { service, task, rollback, consequences; reason });
 message!(Stack => pb::Stack {
-    id, name, revisions, expires, pasted, source, kept_guards, outcome_only_since, checkpoints; meta
+    id, name, revisions, expires, pasted, source, kept_guards, outcome_only_since, checkpoints, data_origin; meta
 });
+message!(DataOrigin => pb::DataOrigin { stack, is_trial });
 enumeration!(CheckpointReason => pb::CheckpointReason { Release, Restore, Request });
-message!(Checkpoint => pb::Checkpoint { number, reason, time, index, revision, release, completed, volumes });
+message!(Checkpoint => pb::Checkpoint { number, reason, time, index, revision, release, completed, volumes, data_origin });
 message!(CheckpointVolume => pb::CheckpointVolume { name, node, copy, size_bytes });
 message!(ProjectSource => pb::ProjectSource { origin, files, variables, env_files, shared_paths, internal_networks,
     variable_files });
-message!(RemovedProject => pb::RemovedProject { stack, source, services });
+message!(RemovedProject => pb::RemovedProject { stack, source, services, data_origin });
 message!(RemovedService => pb::RemovedService { name, routes; container });
 message!(GitOrigin => pb::GitOrigin { root_commit, remote, directory });
 message!(ComposeFile => pb::ComposeFile { path, is_named, is_local });
@@ -387,7 +388,7 @@ message!(Shrink => pb::Shrink { noticed, snapshot, size_bytes });
 message!(RestoreSource => pb::RestoreSource { target, volume, snapshot, standby, is_in_trash });
 enumeration!(RestoreScope => pb::RestoreScope { Stack, Lost, Cluster, Volumes });
 enumeration!(RestoreStep => pb::RestoreStep { Queued, Downloading, Stopping, Installing, Starting, Done, Failed });
-message!(RestoreOrder => pb::RestoreOrder { scope, stack, copy, target, at, from, checkpoint });
+message!(RestoreOrder => pb::RestoreOrder { scope, stack, copy, target, at, from, checkpoint, is_fill });
 message!(RestoreRun => pb::RestoreRun { id, started, ended, is_planned, images, stacks, warnings, errors; order });
 message!(ImageRestore => pb::ImageRestore { name, id, target, snapshot, has_ended });
 message!(StackRestore => pb::StackRestore {

@@ -18,6 +18,7 @@ mod conditions;
 mod contents;
 mod daemon_log;
 mod daily;
+mod data_copies;
 mod data_path;
 mod deploy;
 mod dev;

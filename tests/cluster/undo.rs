@@ -90,6 +90,7 @@ fn the_data_of_a_project_that_is_taken_down_comes_back_from_the_trash() {
     let removed = laptop.sh("V=1 swarm compose down -v --yes 2>&1");
     assert!(removed.contains("shop_data is in the trash for 7 days"), "{removed}");
     assert_eq!(entries(), "shop_data removed");
+    wait_until("it has left the list", SOON, || laptop.sh("swarm volume ls --cluster -q").is_empty());
     let deployed = laptop.sh("V=3 swarm deploy 2>&1");
     assert!(deployed.contains("\"swarm volume undelete shop_data\" brings that back"), "{deployed}");
 

@@ -246,6 +246,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
     (
         "backup",
         &[
+            "constraint",
             "control",
             "controller",
             "copies",
@@ -514,6 +515,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
     ("trust", &["feature", "spec", "store"]),
     ("units", &[]),
     ("volume", &["constraint", "database", "group", "pod", "spec", "store", "template"]),
+    ("volume_files", &[]),
     (
         "volume_move",
         &[
@@ -524,11 +526,14 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
             "dispatch",
             "distribution",
             "feature",
+            "hazard",
+            "image",
             "plan",
             "scheduler",
             "spec",
             "standby",
             "store",
+            "trash",
             "volume",
         ],
     ),

@@ -3,6 +3,7 @@
 use super::{Answer, Archive, Upload};
 use swarm_core::backup::{Location, Operation, Reply};
 use swarm_core::model::Availability;
+use swarm_core::volume_files::{FileKind, Listing};
 use swarm_core::{NodeId, Sensitive};
 
 /// Addresses are as in [`super::InitRequest`].
@@ -52,4 +53,16 @@ pub trait Backups: Send + Sync + 'static {
     fn save_file(&self, location: Location, content: FileContent, tags: Vec<String>) -> Answer<'_, String>;
 
     fn read_file(&self, location: Location, snapshot: String, name: &'static str) -> Answer<'_, Archive>;
+
+    /// What a volume's snapshot has at `path`.
+    fn list_files<'a>(&'a self, location: Location, snapshot: &'a str, path: &'a str) -> Answer<'a, Listing>;
+
+    /// A regular file of a volume's snapshot, or a directory as a tar archive. `kind` says which it is.
+    fn read_path<'a>(
+        &'a self,
+        location: Location,
+        snapshot: &'a str,
+        path: &'a str,
+        kind: FileKind,
+    ) -> Answer<'a, Archive>;
 }

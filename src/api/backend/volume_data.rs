@@ -66,4 +66,7 @@ pub trait Standbys: Send + Sync + 'static {
 /// One node's trash. Failures are as for [`VolumeData`].
 pub trait Trash: Send + Sync + 'static {
     fn operate(&self, operation: trash::Operation) -> Answer<'_, trash::Reply>;
+
+    /// A regular file of the entry `id`, or a directory as a tar archive.
+    fn read(&self, id: String, path: String) -> Answer<'_, Archive>;
 }

@@ -7,9 +7,11 @@
 //! With `?dryRun=1` nothing is written, and what would come of it is told.
 
 pub mod file;
+mod fill;
 pub mod host_paths;
 pub mod private_images;
 pub mod removal;
+pub mod trial;
 
 use crate::backend::SubmitError;
 use crate::handlers::backup::checkpoints::Taken;
@@ -90,6 +92,8 @@ struct Wish {
     hostnames: BTreeMap<String, BTreeMap<String, String>>,
     /// Only of a project.
     source: Option<SourceReport>,
+    /// The stack whose data it gets.
+    data_from: Option<String>,
 }
 
 impl Wish {
@@ -116,6 +120,7 @@ impl Wish {
             serde_json::from_value(body.take("Source")?).map_err(|error| ApiError::bad(format!("Source: {error}")))?;
         let wish = Self {
             source,
+            data_from: Some(body.string("DataFrom")?).filter(|name| !name.is_empty()),
             hostnames: hostnames.unwrap_or_default(),
             author: body.string("Author")?,
             expected: body.opt_u64("Version")?,
@@ -144,6 +149,13 @@ impl Wish {
         }
         deployment.untouched.extend(self.untouched.clone());
         deployment.recreated.extend(self.recreated.clone());
+        if let Some(from) = &self.data_from {
+            deployment.take_data_from(from, false)?;
+            // New versions make the fill a release, whose migrations run.
+            for mut service in services() {
+                deployment.recreated.insert(service.string("Name")?);
+            }
+        }
         for (service, by_slot) in &self.hostnames {
             deployment.adopt_hostnames(service, by_slot.clone())?;
         }
@@ -216,8 +228,8 @@ fn has_replicas(mut service: Object) -> bool {
 
 pub async fn deploy(mut call: Call, name: &str) -> Outcome {
     let wish = Wish::read(Object::root(call.value_within(STACK_BODY_BYTES_MAX).await?)?)?;
-    write(&call, name, wish.expected, wish.project(name), &|deployment, pins, id| wish.decide(deployment, pins, id))
-        .await
+    let terms = Terms { expected: wish.expected, project: wish.project(name), data_from: wish.data_from.as_deref() };
+    write(&call, name, &terms, &|deployment, pins, id| wish.decide(deployment, pins, id)).await
 }
 
 pub async fn rollback(mut call: Call, name: &str) -> Outcome {
@@ -226,12 +238,20 @@ pub async fn rollback(mut call: Call, name: &str) -> Outcome {
     body.finish()?;
     let to = crate::handlers::service_history::revision(&call)?;
     let guards = gate::rollback_guards(&call)?;
-    write(&call, name, expected, None, &|deployment, _, id| {
+    write(&call, name, &Terms { expected, ..Terms::default() }, &|deployment, _, id| {
         let deployed = deployment.restore(to, guards, &author, id)?;
         let notices = deployed.skipped_one_shots();
         Ok((deployed, notices))
     })
     .await
+}
+
+/// What a write needs to know beside its decision. The fields are as in [`Wish`].
+#[derive(Default)]
+struct Terms<'a> {
+    expected: Option<u64>,
+    project: Option<ProjectDeploy>,
+    data_from: Option<&'a str>,
 }
 
 /// What is to be written, and what to tell the user about it.
@@ -265,16 +285,10 @@ async fn decide_and_admit(
 
 /// Decides on a fresh snapshot and writes; when others wrote some of it in between, decides again. Whoever deployed the
 /// same stack in between comes first.
-async fn write(
-    call: &Call,
-    name: &str,
-    expected: Option<u64>,
-    project: Option<ProjectDeploy>,
-    decide: &Decide<'_>,
-) -> Outcome {
+async fn write(call: &Call, name: &str, terms: &Terms<'_>, decide: &Decide<'_>) -> Outcome {
     let mut begun = Begun::default();
     for _ in 0..WRITE_TRIES {
-        match attempt(call, name, expected, project.clone(), decide, &mut begun).await {
+        match attempt(call, name, terms, decide, &mut begun).await {
             Ok(Some(response)) => return Ok(response),
             Ok(None) => {}
             Err(error) => return Err(begun.tell(error)),
@@ -293,6 +307,8 @@ struct Begun {
     /// The store refused an earlier attempt.
     was_refused: bool,
     checkpoint: Option<Taken>,
+    /// Of the data that the stack gets.
+    copies: Option<Taken>,
 }
 
 impl Begun {
@@ -308,25 +324,35 @@ impl Begun {
 async fn attempt(
     call: &Call,
     name: &str,
-    expected: Option<u64>,
-    project: Option<ProjectDeploy>,
+    terms: &Terms<'_>,
     decide: &Decide<'_>,
     begun: &mut Begun,
 ) -> Result<Option<axum::response::Response>, ApiError> {
     let view = call.view().await?;
     swarm_core::backup::restore::undo::check_idle(&view, name)?;
     if !begun.is_written {
-        begun.before = Deployment::begin(&view, name, expected, call.ports.cluster.now())?.before().clone();
+        begun.before = Deployment::begin(&view, name, terms.expected, call.ports.cluster.now())?.before().clone();
     }
     let begin = || {
-        let mut deployment = Deployment::begin(&view, name, expected, call.ports.cluster.now())?;
+        let mut deployment = Deployment::begin(&view, name, terms.expected, call.ports.cluster.now())?;
         deployment.again_after(begun.before.clone());
         deployment.checkpoint = begun.checkpoint.as_ref().and_then(Taken::checkpoint);
         deployment.attribute(&call.audit.caller(), call.query.text("commit"))?;
         Ok(deployment)
     };
-    let (deployed, mut warnings, of_policy) = decide_and_admit(call, &view, begin, project, decide).await?;
-    let calls_for_checkpoint = deployed.restores.is_none() && checkpoint::is_called_for(&view, &deployed.txns);
+    let (mut deployed, mut warnings, mut of_policy) =
+        decide_and_admit(call, &view, begin, terms.project.clone(), decide).await?;
+    let fill = match terms.data_from {
+        Some(from) => Some(fill::plan(call, from, name, &mut deployed.txns).await?),
+        None => None,
+    };
+    if let Some(planned) = &fill {
+        // These are about volumes that start empty.
+        of_policy.retain(|warning| warning.code != WarningCode::Trash);
+        of_policy.extend(planned.fill.warnings.clone());
+    }
+    let calls_for_checkpoint =
+        fill.is_some() || deployed.restores.is_none() && checkpoint::is_called_for(&view, &deployed.txns);
     if dry_run::is_wanted(call) {
         let mut report = dry_run::requested_report(call, &view, &deployed.txns).await?;
         report.takes_checkpoint = calls_for_checkpoint && Taken::is_planned(call, name, &deployed.txns).await?;
@@ -341,10 +367,21 @@ async fn attempt(
             return Ok(None);
         }
     }
+    if let Some(planned) = &fill {
+        let Some(copies) = &begun.copies else {
+            begun.copies = Some(Taken::for_fill(call, &planned.view, &planned.fill).await?);
+            return Ok(None);
+        };
+        planned.start(call, copies, &mut deployed.txns)?;
+    }
     warnings.extend(of_policy);
     let last = deployed.txns.len().saturating_sub(1);
     for (at, txn) in deployed.txns.iter().enumerate() {
-        match call.try_submit(txn.clone()).await {
+        let submitted = match fill {
+            Some(_) => call.try_submit_unscoped(txn.clone()).await,
+            None => call.try_submit(txn.clone()).await,
+        };
+        match submitted {
             Ok(()) => begun.is_written |= at < last,
             // A retry does not help a caller that is not allowed, or a change that is too large for the store.
             Err(error @ SubmitError::Conflict(Conflict::Refused(Refusal::Forbidden(_) | Refusal::NotNow(_)))) => {
@@ -368,6 +405,7 @@ async fn attempt(
             None => response.warnings.0.extend(taken.notices()),
         }
     }
+    response.filled = fill.map(|planned| planned.fill.volumes.into_values().collect()).unwrap_or_default();
     ok(json!(response)).map(Some)
 }
 
@@ -398,6 +436,7 @@ fn write_deployed(deployed: &Deployed, view: &View, now: WallTime, warnings: Vec
         since: view.index(),
         is_partial: deployed.is_partial,
         checkpoint: None,
+        filled: Vec::new(),
         warnings: Warnings(warnings),
     }
 }

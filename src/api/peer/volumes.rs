@@ -42,6 +42,15 @@ pub async fn on_trash(ports: &Ports, node: NodeId, operation: trash::Operation) 
     peer.json(peer.request(Method::POST, "/trash".to_owned(), to_json(&operation)?.to_string().into()).await?).await
 }
 
+/// A file of an entry in a node's trash, or a directory as a tar archive.
+pub async fn read_trashed(ports: &Ports, node: NodeId, id: &str, path: &str) -> Result<Archive, Failure> {
+    if ports.cluster.status().node == Some(node) {
+        return ports.local.trash()?.read(id.to_owned(), path.to_owned()).await;
+    }
+    let route = format!("/trash?id={}&path={}", escape(id), escape(path));
+    Peer::new(ports, node, Elsewhere::volume_data).request(Method::GET, route, Body::empty()).await.map(download)
+}
+
 /// Has a node run restic; this one if `node` is `None`.
 pub async fn run_backup(ports: &Ports, node: Option<NodeId>, operation: Operation) -> Result<Reply, Failure> {
     let Some(node) = node.filter(|node| ports.cluster.status().node != Some(*node)) else {

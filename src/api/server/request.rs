@@ -214,7 +214,13 @@ impl Call {
 
     /// Commits a transaction together with its audit records. Handlers write to the store in no other way.
     pub async fn try_submit(&self, txn: Txn) -> Result<(), SubmitError> {
-        super::auth::commit::submit(self, txn).await
+        super::auth::commit::submit(self, &*self.ports.cluster, txn).await
+    }
+
+    /// As [`Self::try_submit`], for a transaction with the daemon's own work in it. The handler has checked the caller's part
+    /// against the scope.
+    pub async fn try_submit_unscoped(&self, txn: Txn) -> Result<(), SubmitError> {
+        super::auth::commit::submit(self, &*self.unscoped.cluster, txn).await
     }
 
     /// `X-Registry-Auth`, as sent; see [`credentials`].

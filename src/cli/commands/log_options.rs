@@ -103,6 +103,12 @@ impl TaskLogOptions {
         Self { log, ..Self::default() }
     }
 
+    /// All lines of these services, without a prefix. The names are as for [`Self::as_compose`].
+    pub(crate) fn raw(services: String) -> Self {
+        let log = LogOptions { tail: "all".to_owned(), ..LogOptions::default() };
+        Self { log, raw: true, services: Some(services), ..Self::default() }
+    }
+
     /// For these services of a stack, with commas between them. As under Compose, all lines go to standard output.
     pub(crate) fn as_compose(&self, services: String) -> Self {
         Self { no_task_ids: true, services: Some(services), ..self.clone() }

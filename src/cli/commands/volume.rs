@@ -3,6 +3,7 @@
 mod archive;
 mod backups;
 pub mod cluster;
+mod files;
 pub mod moving;
 mod standby;
 mod trash;
@@ -73,6 +74,8 @@ pub enum VolumeCommand {
     Backup(backups::RunArgs),
     /// List the backups of a volume
     Snapshots(backups::SnapshotsArgs),
+    /// List the files of a volume's checkpoint or backup, or copy one out
+    Files(files::FilesArgs),
     /// Restore volumes from their backups, keeping the copies that they replace
     Restore(super::backup::recover::VolumeArgs),
     /// Run a volume's verify command on its last backup now
@@ -145,6 +148,7 @@ pub async fn run(context: &Context, command: VolumeCommand) -> Result<()> {
         VolumeCommand::Prune(args) => prune(context, args).await,
         VolumeCommand::Ls(LsArgs { list, trash: true, .. }) => trash::ls(&context.client().await?, list).await,
         VolumeCommand::Undelete(args) => trash::undelete(&context.client().await?, args).await,
+        VolumeCommand::Files(args) => files::run(&context.client().await?, args).await,
         VolumeCommand::Ls(LsArgs { list, cluster: false, .. }) => ls(&context.client().await?, list).await,
         VolumeCommand::Ls(LsArgs { list, cluster: true, .. }) => cluster::ls(&context.client().await?, list).await,
         VolumeCommand::Move(args) => moving::run(&context.client().await?, args).await,

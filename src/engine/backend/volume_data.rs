@@ -11,9 +11,9 @@ use runtime::volumes::transfer::{TransferError, Transfers};
 use std::path::Path;
 use std::sync::Arc;
 use swarm_core::distribution::Need;
-use swarm_core::model::PullPolicy;
+use swarm_core::model::{CopyContent, PullPolicy};
 use swarm_core::trash::{Disposal, Entry};
-use swarm_core::volume_move::{Arrival, Expected, Inventory, NeededImage, Pass, Seal, VolumeCopy};
+use swarm_core::volume_move::{Arrival, Expected, ExpiredCopy, Inventory, NeededImage, Pass, Seal, VolumeCopy};
 use tokio::runtime::Handle;
 
 /// The content of this host's volumes.
@@ -37,6 +37,15 @@ impl BoundVolumeData {
     ) -> Answer<'static, T> {
         let transfers = Arc::clone(&self.transfers);
         Box::pin(on_own_thread("volume-transfer", move || work(&transfers).map_err(failure)))
+    }
+
+    async fn remove_expired(&self, name: &str, expired: ExpiredCopy) -> Result<(), Failure> {
+        let held = self.engine.volumes.copy(name).await.map_err(|error| internal(&error))?;
+        if held.is_some_and(|held| held.content != CopyContent::Removed && expired.applies_to(&held.stamp)) {
+            self.remove(name, expired.disposal).await?;
+            tracing::info!(volume = name, "removed a volume of an expired preview");
+        }
+        Ok(())
     }
 
     async fn copy(&self, volume: runtime::Volume, sizes: bool, is_one_of_all: bool) -> Result<VolumeCopy, Failure> {
@@ -84,6 +93,7 @@ pub(super) fn failure(error: TransferError) -> Failure {
     let message = node::error::chain(&error);
     match error {
         TransferError::Volume(VolumeError::NotFound(_) | VolumeError::NotInTrash(_))
+        | TransferError::NoSuchFile { .. }
         | TransferError::NoStandby { .. } => Failure::NotFound(message),
         TransferError::Volume(VolumeError::Name(_)) | TransferError::Archive { .. } => Failure::Invalid(message),
         TransferError::Volume(VolumeError::UsedMeanwhile(_) | VolumeError::BeingRestored(_))
@@ -115,7 +125,17 @@ impl VolumeData for BoundVolumeData {
     }
 
     fn expect(&self, expected: Expected) -> Answer<'_, ()> {
-        self.run(move |transfers| transfers.apply_list(expected))
+        Box::pin(async move {
+            let expired = expected.expired.clone();
+            self.run(move |transfers| transfers.apply_list(expected)).await?;
+            for (name, copy) in expired {
+                // The leader sends the list again for as long as the volume is there.
+                if let Err(error) = self.remove_expired(&name, copy).await {
+                    tracing::warn!(volume = name, %error, "failed to remove a volume of an expired preview");
+                }
+            }
+            Ok(())
+        })
     }
 
     fn fetch_image(&self, image: NeededImage) -> Answer<'_, ()> {

@@ -8,6 +8,7 @@ crate::codes! {
     /// has never seen.
     enum Code {
         DataLeftBehind = "data-left-behind",
+        DataReplaced = "data-replaced",
         DataShared = "data-shared",
         FileMissing = "file-missing",
         GuardRemoved = "guard-removed",
@@ -26,10 +27,10 @@ crate::codes! {
 }
 
 impl Code {
-    /// Whether a stack token may not accept it. A guard or a rotation may be an administrator's, and shared data is
-    /// another stack's.
+    /// Whether a stack token may not accept it. A guard or a rotation may be an administrator's, shared data is
+    /// another stack's, and a token can neither restore data nor end its backups.
     pub fn needs_administrator(self) -> bool {
-        matches!(self, Self::GuardRemoved | Self::SecretReverted | Self::DataShared)
+        matches!(self, Self::GuardRemoved | Self::SecretReverted | Self::DataShared | Self::DataReplaced)
     }
 }
 

@@ -13,4 +13,5 @@ pub mod restore;
 pub mod runbook;
 pub mod standby;
 pub mod trash;
+pub mod volume_files;
 pub mod volume_move;

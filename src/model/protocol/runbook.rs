@@ -34,6 +34,7 @@ pub const CODES: &[(Kind, &[&str])] = &[
             "audit-log",
             "route-certificates",
             "trash",
+            "given-up",
             "api-certificate",
             "configuration",
         ],

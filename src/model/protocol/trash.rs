@@ -1,14 +1,17 @@
 //! The trash: the copies of volumes that a node has set aside. This module has its rules, and the messages about it.
 //!
-//! An entry is a removed volume, a copy that a restore has replaced, or a part of a [`Checkpoint`].
-//! Entries must never fill a disk, so the node deletes them on its own, also while no manager is reachable.
+//! An entry is a removed volume, a copy that was replaced or given up, or a part of a [`Checkpoint`].
+//! Entries must not fill a disk, so the node deletes them on its own, also while no manager is reachable.
 
 use crate::WallTime;
 use crate::model::{Checkpoint, CurrentCopy};
+use crate::volume_files::Listing;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
 pub const RETENTION_DAYS: u64 = 7;
+/// A copy that no deploy has taken by then is left over from one that was interrupted.
+const FILL_RETENTION: Duration = Duration::from_secs(3600);
 /// The copies that checkpoints keep of one volume.
 const CHECKPOINTS_MAX: usize = 10;
 /// Without reflinks each of them takes the volume's full size, so those before the newest share this much space.
@@ -16,7 +19,7 @@ const EARLIER_CHECKPOINTS_BYTES_MAX: u64 = 1 << 30;
 const HEADROOM_BYTES_MIN: u64 = 256 << 20;
 const HEADROOM_BYTES_MAX: u64 = 4 << 30;
 
-/// When an entry from this time is deleted.
+/// When an ordinary entry from this time is deleted.
 pub fn expiry(time: WallTime) -> WallTime {
     time + Duration::from_secs(RETENTION_DAYS * 24 * 3600)
 }
@@ -45,16 +48,32 @@ pub struct Entry {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
+#[serde(rename_all = "kebab-case")]
 pub enum Reason {
     Removed,
     /// A restore, a move or a user has put another copy in its place.
     Replaced,
     Checkpoint,
+    /// It is about to become a volume of another stack.
+    Fill,
+    /// The cluster has gone on without it, as at a promotion. It may have writes that exist nowhere else, and no user has
+    /// chosen to lose them, so it neither expires nor is evicted.
+    GivenUp,
+}
+
+impl Entry {
+    /// `None` if only a user deletes it.
+    pub fn expiry(&self) -> Option<WallTime> {
+        match self.reason {
+            Reason::Removed | Reason::Replaced | Reason::Checkpoint => Some(expiry(self.time)),
+            Reason::Fill => Some(self.time + FILL_RETENTION),
+            Reason::GivenUp => None,
+        }
+    }
 }
 
 /// What becomes of the data of a volume that is removed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Disposal {
     /// A service's data goes into the trash. Any other volume is deleted, as in Docker.
     Trash,
@@ -87,10 +106,16 @@ pub enum Operation {
     List {
         sizes: bool,
     },
-    /// Copies the volumes at one instant, for a checkpoint. Each has the copy that the node must have.
+    /// Copies the volumes at one instant, for a checkpoint or a fill. Each has the copy that the node must have.
     Capture {
         volumes: Vec<(String, CurrentCopy)>,
         max_freeze: Duration,
+        reason: Reason,
+    },
+    /// Lists what is at `path` in the entry `id`.
+    Files {
+        id: String,
+        path: String,
     },
     /// These copies are now part of a recorded checkpoint, so [earlier ones](retired_by) may go.
     Retire {
@@ -114,6 +139,7 @@ pub enum Reply {
     /// Oldest first.
     Listed(Vec<Entry>),
     Captured(Captured),
+    Files(Listing),
     Staged {
         ticket: String,
     },

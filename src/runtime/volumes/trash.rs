@@ -3,13 +3,15 @@
 //! The entry's note, `trash.json`, is written into the volume's directory first, so one rename moves data and note together.
 //! A directory in `.trash` without a note is what a crash has left, and is deleted. All methods block.
 
+use super::transfer::write_synced;
+use super::watch::Watch;
 use super::{DATA, META, Result, Volume, VolumeError, Volumes, failed};
 use crate::image::tree::remove_path;
 use crate::shim::log::now_ns;
 use fsutil::if_present;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::io::{self, Write as _};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
@@ -51,6 +53,8 @@ pub struct Space {
 pub struct Sweep {
     /// The entries that were deleted before their time, because the disk is low.
     pub evicted: Vec<Entry>,
+    /// The entries that only a user can delete.
+    pub given_up: Vec<Entry>,
     /// A new entry calls for an earlier sweep. [`Volumes::changes`] reports it.
     pub next_in: Duration,
 }
@@ -83,9 +87,7 @@ pub(super) fn new_entry(volume: &str, reason: Reason) -> Entry {
 
 /// Durably says what the volume in `dir` will be once it is in the trash.
 pub(super) fn write_note(dir: &Path, entry: &Entry) -> io::Result<()> {
-    let mut file = File::create(dir.join(NOTE))?;
-    file.write_all(&serde_json::to_vec(entry)?)?;
-    file.sync_all()?;
+    write_synced(&dir.join(NOTE), &serde_json::to_vec(entry)?)?;
     File::open(dir)?.sync_all()
 }
 
@@ -101,6 +103,14 @@ impl Volumes {
         let total_bytes = stat.blocks().saturating_mul(stat.fragment_size());
         let free_bytes = stat.blocks_available().saturating_mul(stat.fragment_size());
         Ok(Space { free_bytes, headroom_bytes: trash::headroom_bytes(total_bytes) })
+    }
+
+    /// Fails once the disk is low.
+    pub(super) fn check_headroom(&self) -> io::Result<()> {
+        match self.space().map_err(io::Error::other)?.shortage(0) {
+            0 => Ok(()),
+            _ => Err(io::Error::new(io::ErrorKind::StorageFull, "the disk cannot spare the space")),
+        }
     }
 
     /// Deletes an entry, which needs no free space. Fails if a restore needs it.
@@ -123,24 +133,30 @@ impl Volumes {
         let (entries, debris) = self.read_trash()?;
         drop(lock);
         debris.iter().try_for_each(|dir| delete(dir))?;
+        let (given_up, entries): (Vec<Entry>, Vec<Entry>) =
+            entries.into_iter().map(|trashed| trashed.entry).partition(|entry| entry.expiry().is_none());
         if entries.is_empty() {
-            return Ok(Sweep { evicted: Vec::new(), next_in: SWEEP_INTERVAL_MAX });
+            return Ok(Sweep { evicted: Vec::new(), given_up, next_in: SWEEP_INTERVAL_MAX });
         }
 
+        let (expired, unexpired): (Vec<Entry>, Vec<Entry>) =
+            entries.into_iter().partition(|entry| entry.expiry() <= Some(now));
+        for entry in expired {
+            self.delete_unless_needed(&entry.id)?;
+        }
         let mut evicted = Vec::new();
-        for Trashed { entry, .. } in entries {
-            let has_expired = trash::expiry(entry.time) <= now;
-            if !has_expired && self.space()?.shortage(0) == 0 {
+        for entry in unexpired {
+            if self.space()?.shortage(0) == 0 {
                 break;
             }
-            if self.delete_unless_needed(&entry.id)? && !has_expired {
+            if self.delete_unless_needed(&entry.id)? {
                 evicted.push(entry);
             }
         }
         let space = self.space()?;
         let spare_bytes = space.free_bytes.saturating_sub(space.headroom_bytes);
         let time_to_fill = Duration::from_secs_f64(spare_bytes as f64 / WRITE_BYTES_PER_SECOND);
-        Ok(Sweep { evicted, next_in: time_to_fill.clamp(SWEEP_INTERVAL_MIN, SWEEP_INTERVAL_MAX) })
+        Ok(Sweep { evicted, given_up, next_in: time_to_fill.clamp(SWEEP_INTERVAL_MIN, SWEEP_INTERVAL_MAX) })
     }
 
     /// As [`Self::delete_from_trash`], for the node's own housekeeping. Returns whether it has deleted the entry.
@@ -154,11 +170,31 @@ impl Volumes {
 
     /// Atomically and durably makes the volume in `dir` an entry.
     pub(super) fn move_to_trash(&self, dir: &Path, entry: &Entry) -> io::Result<()> {
+        self.move_to_trash_by(dir, entry, |path| Some(fs::rename(dir, path))).map(drop)
+    }
+
+    /// As [`Self::move_to_trash`], for a copy of `volume` whose data is on the disk.
+    pub(super) fn keep_copy(&self, dir: &Path, volume: &Volume, entry: &Entry) -> io::Result<()> {
+        write_synced(&dir.join(META), &serde_json::to_vec(volume)?)?;
+        self.move_to_trash(dir, entry)
+    }
+
+    /// As [`Self::move_to_trash`], unless a container has been given the volume since `watch` began. Returns whether it has moved.
+    pub(super) fn move_unused_to_trash(&self, dir: &Path, entry: &Entry, watch: &Watch) -> io::Result<bool> {
+        self.move_to_trash_by(dir, entry, |path| self.watches.unless_used(watch, || fs::rename(dir, path)))
+    }
+
+    fn move_to_trash_by(
+        &self,
+        dir: &Path,
+        entry: &Entry,
+        rename: impl FnOnce(&Path) -> Option<io::Result<()>>,
+    ) -> io::Result<bool> {
         write_note(dir, entry)?;
         let _lock = self.lock_trash();
-        fs::rename(dir, self.new_trash_path()?)?;
+        let has_moved = rename(&self.new_trash_path()?).transpose()?.is_some();
         self.changed.send_replace(());
-        self.sync_trash()
+        self.sync_trash().map(|()| has_moved)
     }
 
     pub(super) fn pin(&self, id: &str) -> Result<Pinned> {

@@ -1648,6 +1648,16 @@ pub struct Stack {
     /// Feature level 5.
     #[prost(message, repeated, tag = "153")]
     pub checkpoints: ::prost::alloc::vec::Vec<Checkpoint>,
+    /// Feature level 5.
+    #[prost(message, optional, tag = "154")]
+    pub data_origin: ::core::option::Option<DataOrigin>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DataOrigin {
+    #[prost(string, tag = "1")]
+    pub stack: ::prost::alloc::string::String,
+    #[prost(bool, tag = "2")]
+    pub is_trial: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Checkpoint {
@@ -1667,6 +1677,8 @@ pub struct Checkpoint {
     pub volumes: ::prost::alloc::vec::Vec<CheckpointVolume>,
     #[prost(uint64, optional, tag = "8")]
     pub release: ::core::option::Option<u64>,
+    #[prost(message, optional, tag = "9")]
+    pub data_origin: ::core::option::Option<DataOrigin>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CheckpointVolume {
@@ -1704,6 +1716,8 @@ pub struct RemovedProject {
     pub source: ::core::option::Option<ProjectSource>,
     #[prost(message, repeated, tag = "3")]
     pub services: ::prost::alloc::vec::Vec<RemovedService>,
+    #[prost(message, optional, tag = "4")]
+    pub data_origin: ::core::option::Option<DataOrigin>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RemovedService {
@@ -2751,6 +2765,9 @@ pub struct RestoreOrder {
     /// Feature level 5.
     #[prost(uint64, optional, tag = "7")]
     pub checkpoint: ::core::option::Option<u64>,
+    /// Feature level 5.
+    #[prost(bool, tag = "8")]
+    pub is_fill: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RestoreRun {

@@ -409,6 +409,7 @@ fn stack(text: &str, service: &Service) -> Stack {
         kept_guards,
         outcome_only_since: Some(4),
         checkpoints: vec![checkpoint(text, CheckpointReason::Request)],
+        data_origin: Some(DataOrigin { stack: text.into(), is_trial: true }),
     }
 }
 
@@ -423,6 +424,7 @@ fn checkpoint(text: &str, reason: CheckpointReason) -> Checkpoint {
         release: Some(7),
         completed: vec![text.into()],
         volumes,
+        data_origin: Some(DataOrigin { stack: text.into(), is_trial: false }),
     }
 }
 
@@ -467,6 +469,7 @@ fn alerted(text: &str, number: u64) -> Cluster {
         restores: vec![Arc::new(restore_run(text, number))],
         held: vec![ServiceId(3)],
         removed_projects: vec![Arc::new(RemovedProject {
+            data_origin: Some(DataOrigin { stack: "shop".into(), is_trial: false }),
             stack: text.into(),
             source: Some(ProjectSource::default()),
             services: vec![RemovedService {
@@ -943,6 +946,7 @@ fn restore_run(text: &str, number: u64) -> RestoreRun {
         at: Some(time),
         from: word(),
         checkpoint: Some(number),
+        is_fill: true,
     };
     let images = vec![ImageRestore { name: word(), id: word(), target: word(), snapshot: word(), has_ended: true }];
     RestoreRun {

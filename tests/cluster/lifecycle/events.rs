@@ -12,7 +12,7 @@ use super::checker::{
     deploy_changes_nothing, each, keeps_tasks, migrations_in, outage_is_reported, serves_after, succeeds, waits,
 };
 use super::journal::{Check, lock};
-use super::mistakes;
+use super::mistakes::{self, PLAIN_DEPLOY};
 use super::project::Project;
 use super::site::{Caller, HOSTS, Site, TARGET};
 use super::traits::TRAITS;
@@ -46,6 +46,8 @@ pub const EVENTS: &[(&str, Act)] = &[
     ("restore-copy", Act::Project(restore_a_copy)),
     ("undo", Act::Project(undo_and_redo)),
     ("undelete", Act::Project(remove_and_undelete)),
+    ("rehearse", Act::Project(rehearse)),
+    ("data-from", Act::Project(fill_a_preview)),
     // Before the failing release, which gives every route a password.
     ("password-by-hand", Act::Project(mistakes::deploy_over_a_password)),
     ("failing-release", Act::Project(deploy_a_failing_release)),
@@ -279,6 +281,49 @@ fn remove_and_undelete(site: &Site, project: &mut Project, _: u64) {
     succeeds(site, &caller, &format!("volume rm --force --node {} {volume}", site.hostname(project.data_host)));
     succeeds(site, &caller, &format!("volume undelete {volume}"));
     waits(site, project, &caller, &format!("compose -p {} start", project.name));
+}
+
+/// It may be refused, as for a project without a migration. Either way the project must not notice.
+fn rehearse(site: &Site, project: &mut Project, _: u64) {
+    let (release, before) = (project.release, project.tasks(site));
+    project.edit_code();
+    project.commit(site);
+    let output = site.run(&project.developer, &format!("{} --rehearse", project.deploy_line(&project.developer)));
+    if !output.is_ok && !output.text.contains("cannot rehearse") {
+        site.journal.fail(&project.name, Check::Truth, format!("a good release fails on a copy: {}", output.text));
+    }
+    project.release = release;
+    project.commit(site);
+    serves_after(site, project, "deploy --rehearse");
+    keeps_tasks(site, project, &before, "deploy --rehearse");
+}
+
+/// A preview that would share a host directory or a port with the project is refused.
+fn fill_a_preview(site: &Site, project: &mut Project, _: u64) {
+    let (preview, before) = (format!("preview{}", &project.name[3..]), project.tasks(site));
+    let clone =
+        project.clone_with(&format!("echo PORT={} >> .env && echo DOMAIN={preview}.test >> .env", project.port + 3000));
+    let caller = Caller { checkout: Some(clone.path().into()), ..project.administrator() };
+    let rows = lock(&project.client).rows.clone();
+    let line = format!("{PLAIN_DEPLOY} -p {preview} --ttl 1h --data-from {}", project.name);
+    let output = site.run(&caller, &line);
+    if output.is_ok {
+        for store in project.checkout.stores.iter().filter(|store| store.volume.is_some()) {
+            let text =
+                succeeds(site, &caller, &format!("service exec {preview}_db cat {}", store.path)).unwrap_or_default();
+            let found: BTreeSet<_> = text.split_whitespace().filter_map(|row| row.parse().ok()).collect();
+            if rows.get(&store.path).is_some_and(|rows| !rows.is_subset(&found)) {
+                site.journal.fail(&project.name, Check::Rows, format!("{} of the preview lacks rows", store.path));
+            }
+        }
+        succeeds(site, &caller, &format!("{PLAIN_DEPLOY} -p {preview} --ttl 1s --detach"));
+        let is_gone = || !site.must(site.manager(), "volume ls --cluster --quiet").contains(&preview);
+        wait_until("the preview's volumes are gone", SOON * 2, is_gone);
+    } else if site.must(site.manager(), "stack ls").contains(&preview) {
+        site.journal.fail(&project.name, Check::Truth, format!("the preview does not start: {}", output.text));
+    }
+    serves_after(site, project, &line);
+    keeps_tasks(site, project, &before, "its preview");
 }
 
 /// A stack token's images may not be used in another stack.

@@ -8,7 +8,7 @@ use super::project::Project;
 use super::site::{Caller, HOSTS, HTPASSWD, Site, write};
 
 /// As [`Project::deploy_line`], but with the files that are found by their names.
-const PLAIN_DEPLOY: &str = "deploy --timeout 60s --with-registry-auth";
+pub const PLAIN_DEPLOY: &str = "deploy --timeout 60s --with-registry-auth";
 
 /// Runs a command that may be refused, and checks the project if it is not. Returns whether it has succeeded.
 fn tries(site: &Site, project: &mut Project, caller: &Caller, line: &str) -> bool {

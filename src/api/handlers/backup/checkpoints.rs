@@ -14,14 +14,15 @@ use serde_json::json;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use swarm_core::backup::checkpoint::{self, Availability, Capture, Plan};
+use swarm_core::backup::restore::fill::Fill;
 use swarm_core::backup::restore::{members, undo};
 use swarm_core::control::Refusal;
 use swarm_core::hazard::{Code, Evidence, Harm, Hazard};
 use swarm_core::model::{Checkpoint, CheckpointReason, RestoreRun};
 use swarm_core::store::{Txn, View};
-use swarm_core::trash::{Captured, Operation, Reply};
+use swarm_core::trash::{Captured, Operation, Reason, Reply};
 use swarm_core::warning::Warning;
-use swarm_core::{NodeId, StackId, feature};
+use swarm_core::{NodeId, StackId, WallTime, feature};
 
 /// Copies that the nodes have made for a checkpoint which is not recorded yet.
 pub struct Taken {
@@ -35,9 +36,30 @@ impl Taken {
     async fn new(call: &Call, view: &View, stack: &str, deploy: &[Txn]) -> Result<Option<Self>, String> {
         let Some(plan) = checkpoint::plan(view, stack, deploy)? else { return Ok(None) };
         let reason = if deploy.is_empty() { CheckpointReason::Request } else { CheckpointReason::Release };
+        Self::capture(call, view, plan, reason, Reason::Checkpoint).await.map(Some)
+    }
+
+    /// Has the nodes copy the volumes that a fill takes. They are never recorded, and expire soon unless it does.
+    pub async fn for_fill(call: &Call, view: &View, fill: &Fill) -> Result<Self, Failure> {
+        let taken = Self::capture(call, view, fill.source.clone(), CheckpointReason::Request, Reason::Fill).await;
+        taken.map_err(|why| Failure::Conflict(format!("cannot copy the data, so nothing was changed: {why}")))
+    }
+
+    /// As [`Fill::start`].
+    pub fn start_fill(&self, view: &View, fill: &Fill, deploy: Txn, now: WallTime) -> Result<Txn, Refusal> {
+        fill.start(view, &self.checkpoint, deploy, now)
+    }
+
+    async fn capture(
+        call: &Call,
+        view: &View,
+        plan: Plan,
+        reason: CheckpointReason,
+        kind: Reason,
+    ) -> Result<Self, String> {
         let captures = Vec::from_iter(plan.captures.clone());
         let responses =
-            fan_out::each(captures, |(node, capture)| async move { (node, copy(call, node, capture).await) });
+            fan_out::each(captures, |(node, capture)| async move { (node, copy(call, node, capture, kind).await) });
         let mut captured = BTreeMap::new();
         let mut error = None;
         for (node, response) in responses.await {
@@ -48,7 +70,7 @@ impl Taken {
         }
         let taken = Self { checkpoint: plan.checkpoint(reason, &captured), plan, captured };
         match error {
-            None => Ok(Some(taken)),
+            None => Ok(taken),
             Some(error) => {
                 taken.discard(call).await;
                 Err(error)
@@ -125,8 +147,13 @@ impl Taken {
     }
 }
 
-async fn copy(call: &Call, node: NodeId, Capture { volumes, max_freeze }: Capture) -> Result<Captured, Failure> {
-    match on_trash(&call.unscoped, node, Operation::Capture { volumes, max_freeze }).await? {
+async fn copy(
+    call: &Call,
+    node: NodeId,
+    Capture { volumes, max_freeze }: Capture,
+    reason: Reason,
+) -> Result<Captured, Failure> {
+    match on_trash(&call.unscoped, node, Operation::Capture { volumes, max_freeze, reason }).await? {
         Reply::Captured(captured) => Ok(captured),
         other => Err(Failure::Internal(format!("unexpected reply to a checkpoint: {other:?}"))),
     }

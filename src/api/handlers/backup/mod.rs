@@ -2,6 +2,7 @@
 //! encrypts. Neither is in the access table, so both need full access.
 
 pub mod checkpoints;
+pub mod files;
 pub mod passphrase;
 pub mod restore;
 pub mod runs;

@@ -38,12 +38,12 @@ fn conflict(message: String) -> ApiError {
     ApiError::new(StatusCode::CONFLICT, message)
 }
 
-fn moment(call: &Call) -> Result<Option<WallTime>, ApiError> {
+pub(super) fn moment(call: &Call) -> Result<Option<WallTime>, ApiError> {
     Ok(parse_moment_ns("at", call.query.text("at"), call.ports.cluster.now())?.map(|ns| WallTime(ns / 1_000_000)))
 }
 
 /// The target that the request names, else the one that the volume is backed up to, else the only one.
-fn target_of<'a>(call: &Call, view: &'a View, volume: &str) -> Result<&'a BackupTarget, ApiError> {
+pub(super) fn target_of<'a>(call: &Call, view: &'a View, volume: &str) -> Result<&'a BackupTarget, ApiError> {
     spec::volume_name(volume)?;
     let own: Vec<_> = subjects(view).into_values().filter(|it| it.volume == volume).map(|it| it.target).collect();
     let all: Vec<_> = view.backup_targets().map(|target| &**target).collect();
@@ -55,7 +55,7 @@ fn target_of<'a>(call: &Call, view: &'a View, volume: &str) -> Result<&'a Backup
     }
 }
 
-fn location(target: &BackupTarget, volume: &str) -> Location {
+pub(super) fn location(target: &BackupTarget, volume: &str) -> Location {
     Location::of_volume(&target.access, volume)
 }
 
@@ -117,7 +117,7 @@ pub async fn list_of_stack(call: Call, name: &str) -> Outcome {
 }
 
 /// The snapshot whose ID starts with `id`, whichever cluster wrote it.
-async fn by_id(call: &Call, target: &BackupTarget, volume: &str, id: &str) -> Result<Choice, ApiError> {
+pub(super) async fn by_id(call: &Call, target: &BackupTarget, volume: &str, id: &str) -> Result<Choice, ApiError> {
     let mut found = snapshots(&call.ports, location(target, volume)).await?;
     found.retain(|snapshot| snapshot.id.starts_with(id));
     match &found[..] {

@@ -62,7 +62,10 @@ async fn read_order(call: &mut Call, is_plan: bool) -> Result<(RestoreOrder, Out
         return Err(ApiError::bad("FromCluster: must be a cluster's ID, as \"swarm stack snapshots\" shows it"));
     }
     let at = parse_moment_ns("At", &at, call.ports.cluster.now())?.map(|ns| WallTime(ns / 1_000_000));
-    Ok((RestoreOrder { scope, stack, copy, target, at, from, checkpoint }, Outbound::allowed_if(allow_outbound)))
+    Ok((
+        RestoreOrder { scope, stack, copy, target, at, from, checkpoint, is_fill: false },
+        Outbound::allowed_if(allow_outbound),
+    ))
 }
 
 async fn list_repositories(call: &Call, order: &RestoreOrder) -> Result<Catalog, ApiError> {
@@ -202,7 +205,7 @@ fn write(view: &View, run: &RestoreRun, now: WallTime) -> Restore {
     };
     let errors: Vec<String> =
         run.errors.iter().chain(run.stacks.iter().flat_map(|stack| &stack.errors)).cloned().collect();
-    let RestoreOrder { scope, stack, copy, target, at, from, checkpoint } = run.order.clone();
+    let RestoreOrder { scope, stack, copy, target, at, from, checkpoint, is_fill: _ } = run.order.clone();
     Restore {
         id: run.id,
         request: RestoreRequest {

@@ -124,7 +124,8 @@ pub async fn of_stack(call: Call, name: &str) -> Outcome {
         return Err(call.scope.outside(&format!("stack {name}")).into());
     }
     let view = call.unscoped.cluster.read().await?;
-    ok(json!(StackBackup { has_default_target: default_target(&view).is_some() }))
+    let data_from = swarm_core::control::data_origin(&view, name).map(|origin| origin.stack);
+    ok(json!(StackBackup { has_default_target: default_target(&view).is_some(), data_from }))
 }
 
 /// `POST /stacks/{name}/backup`.

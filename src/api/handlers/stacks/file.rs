@@ -3,7 +3,7 @@
 //! The file becomes the same request as in the CLI. A plan returns a ticket with the image digests that it found and a
 //! fingerprint of the request and of the stack. Applying requires the same fingerprint, so no manager keeps any state.
 
-use super::{Decide, Wish, decide_and_admit, write, write_revision};
+use super::{Decide, Terms, Wish, decide_and_admit, write, write_revision};
 use crate::backend::RegistryAuth;
 use crate::handlers::{dry_run, images, registry};
 use crate::json::{Fields, Object, Pinned, stack_request};
@@ -258,15 +258,17 @@ pub async fn apply(mut call: Call, name: &str) -> Outcome {
     pin(&mut request, images);
     let fingerprint = Fingerprint::of(&request);
     let wish = Wish { author, ..Wish::read(Object::root(request)?)? };
-    let written = write(&call, name, None, wish.project(name), &|mut deployment, pins, id| {
-        if fingerprint.with(deployment.before()) != planned {
-            let message = format!("stack {name}, the file or its variables have changed since the plan; plan again");
-            return Err(ApiError::new(StatusCode::CONFLICT, message));
-        }
-        deployment.paste(&file, keep)?;
-        wish.decide(deployment, pins, id)
-    })
-    .await;
+    let written =
+        write(&call, name, &Terms { project: wish.project(name), ..Terms::default() }, &|mut deployment, pins, id| {
+            if fingerprint.with(deployment.before()) != planned {
+                let message =
+                    format!("stack {name}, the file or its variables have changed since the plan; plan again");
+                return Err(ApiError::new(StatusCode::CONFLICT, message));
+            }
+            deployment.paste(&file, keep)?;
+            wish.decide(deployment, pins, id)
+        })
+        .await;
     written.map_err(|error| match loaded.places.explain(&error.message) {
         Some(message) => ApiError { message, ..error },
         None => error,

@@ -72,15 +72,18 @@ pub fn write(view: &View, volume: &Volume) -> ClusterVolume {
 pub async fn list(call: Call) -> Outcome {
     let filters = Filters::read(&call.query, &["name"])?;
     let view = call.view().await?;
+    let listed = view.volumes().filter(|volume| swarm_core::copies::is_listed(&view, volume));
     let mut volumes: BTreeMap<String, ClusterVolume> =
-        view.volumes().map(|volume| (volume.name.clone(), write(&view, volume))).collect();
+        listed.map(|volume| (volume.name.clone(), write(&view, volume))).collect();
     let mut warnings = Vec::new();
     let inventories = match call.query.flag("copies") {
         true => Some(inventories(&call, &view, &mut warnings).await),
         false => None,
     };
     for name in inventories.iter().flatten().flat_map(|(_, inventory)| inventory.copies.keys()) {
-        volumes.entry(name.clone()).or_insert_with(|| ClusterVolume { name: name.clone(), ..ClusterVolume::default() });
+        let unrecorded = || ClusterVolume { name: name.clone(), ..ClusterVolume::default() };
+        let written = || view.volume_by_name(name).map_or_else(unrecorded, |volume| write(&view, volume));
+        volumes.entry(name.clone()).or_insert_with(written);
     }
     volumes.retain(|name, _| filters.any("name", |part| name.contains(part)));
     if let Some(inventories) = &inventories {

@@ -114,6 +114,11 @@ pub async fn trash(mut call: Call) -> Outcome {
     ok(to_json(&call.ports.local.trash()?.operate(operation).await?)?)
 }
 
+pub async fn read_trashed(call: Call) -> Outcome {
+    let (id, path) = (call.query.text("id").to_owned(), call.query.text("path").to_owned());
+    stream(call.ports.local.trash()?.read(id, path).await?)
+}
+
 pub async fn standby(mut call: Call) -> Outcome {
     let operation = from_json(call.value().await?)?;
     ok(to_json(&call.ports.local.standbys()?.operate(operation).await?)?)

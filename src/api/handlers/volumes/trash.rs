@@ -15,7 +15,7 @@ use std::time::Duration;
 use swarm_core::backup::checkpoint::Listings;
 use swarm_core::control::trash as control;
 use swarm_core::store::{Txn, View};
-use swarm_core::trash::{self, Entry, Operation, Reply};
+use swarm_core::trash::{Entry, Operation, Reply};
 use swarm_core::warning::{Warning, WarningCode};
 use swarm_core::{NodeId, copies, feature, spec};
 
@@ -73,7 +73,7 @@ pub async fn list(call: Call) -> Outcome {
         node: view.node_name(node),
         reason: entry.reason,
         time: rfc3339_ms(entry.time),
-        expires: rfc3339_ms(trash::expiry(entry.time)),
+        expires: entry.expiry().map(rfc3339_ms),
         size: entry.size_bytes.unwrap_or(0),
     };
     ok(json!(Trash { entries: found.into_iter().map(write).collect(), warnings: Warnings(unlisted(&view, &listings)) }))

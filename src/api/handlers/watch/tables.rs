@@ -99,7 +99,11 @@ impl Tables {
         let delta = self.last.as_ref().map(|_| Delta::between(&self.visible, view));
         // A task's reason for waiting may name any node or volume.
         let is_local = |delta: &Delta| {
-            !delta.cluster && delta.nodes.is_empty() && delta.volumes.is_empty() && delta.networks.is_empty()
+            !delta.cluster
+                && delta.nodes.is_empty()
+                && delta.volumes.is_empty()
+                && delta.disks.is_empty()
+                && delta.networks.is_empty()
         };
         let Some(delta) = delta.filter(|delta| is_local(delta) && !has_passed(REFRESH_INTERVAL, self.refreshed, now))
         else {
@@ -213,7 +217,7 @@ fn render_objects(view: &View, status: &SwarmStatus, scope: &Scope, group: &mut 
     for network in view.networks().filter(|network| !network.removing) {
         group.row("Networks", network.id.to_string(), &|fields| row::network(network, fields));
     }
-    for volume in view.volumes() {
+    for volume in view.volumes().filter(|volume| swarm_core::copies::is_listed(view, volume)) {
         let fields = Fields::from(serde_json::json!(volumes::cluster::write(view, volume))).set("ID", &volume.name);
         group.put("Volumes", volume.name.clone(), &fields);
     }

@@ -4,7 +4,7 @@
 //! write. Only the first commit is checked: a request that needs several transactions is not left half applied.
 
 use super::admit;
-use crate::backend::SubmitError;
+use crate::backend::{Cluster, SubmitError};
 use crate::server::request::Call;
 use std::sync::atomic::Ordering;
 use swarm_core::control::Refusal;
@@ -22,8 +22,8 @@ pub async fn verify(call: &Call) -> Result<Precondition, SubmitError> {
     Ok(Precondition::Version(ObjectRef::Cluster, view.cluster().map_or(0, |cluster| cluster.meta.version)))
 }
 
-pub async fn submit(call: &Call, txn: Txn) -> Result<(), SubmitError> {
-    let cluster = &*call.ports.cluster;
+/// `cluster` is one of the call's two.
+pub async fn submit(call: &Call, cluster: &dyn Cluster, txn: Txn) -> Result<(), SubmitError> {
     if call.identity.credentials.is_empty() || txn.changes.is_empty() || call.has_committed.load(Ordering::Relaxed) {
         return call.audit.submit(cluster, txn).await;
     }

@@ -70,7 +70,7 @@ pub struct ClusterArgs {
     pub access: AccessArgs,
 }
 
-pub(super) fn moment(at: Option<&str>) -> Result<Option<String>> {
+pub fn moment(at: Option<&str>) -> Result<Option<String>> {
     at.map(|text| parse_moment(text, OffsetDateTime::now_utc())).transpose()
 }
 

@@ -120,7 +120,7 @@ pub async fn snapshots(client: &Client, path: &str, query: Query<'_>, args: &For
 }
 
 /// An RFC 3339 time in UTC without its fraction.
-pub(super) fn seconds(time: &str) -> String {
+pub fn seconds(time: &str) -> String {
     time.split_once('.').map_or_else(|| time.to_owned(), |(whole, _)| format!("{whole}Z"))
 }
 

@@ -24,7 +24,7 @@ use crate::output::warnings::{show, show_all, warn};
 use api_types::dry_run::Report;
 use api_types::images::Fetched;
 use api_types::progress::ProgressQuery;
-use api_types::stacks::{Action, Deployed, DeployedObject, ObjectKind};
+use api_types::stacks::{Action, Deployed, DeployedObject, ObjectKind, StartedTrial};
 use clap::Args;
 use compose::{Canonical, Loaded, Places, Stack, StackService};
 use futures_util::future::try_join_all;
@@ -92,6 +92,8 @@ pub(super) struct Extras {
     pub hostnames: BTreeMap<String, BTreeMap<u64, String>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub source: Option<swarm_model::hazard::SourceReport>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub data_from: Option<String>,
 }
 
 #[derive(Debug, Args)]
@@ -221,6 +223,12 @@ impl Request<'_> {
     pub(super) async fn into_spec(mut self, client: &Client) -> Result<Value> {
         try_join_all(self.uploads.iter().map(|upload| cluster::publish(client, &upload.image))).await?;
         Ok(self.body["Services"][0].take())
+    }
+
+    /// Starts a trial of its migrations, in place of a deploy. What was built does not become the last build.
+    pub(super) async fn start_trial(&self, client: &Client, stack: &str) -> Result<StartedTrial> {
+        let started = client.post(&path(stack, "/trial"), &[], Some(&self.body)).await;
+        decode(started.map_err(|error| explained(self.places, error))?)
     }
 
     pub(super) async fn submit(&self, client: &Client) -> Result<Deployed> {

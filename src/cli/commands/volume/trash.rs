@@ -54,7 +54,7 @@ pub async fn ls(client: &Client, args: ListArgs) -> Result<()> {
             "Size": human_size(entry.size.cast_signed(), 4),
             "Reason": entry.reason,
             "Since": ago(&entry.time, OffsetDateTime::now_utc()),
-            "Expires": entry.expires,
+            "Expires": entry.expires.as_deref().unwrap_or("never"),
         })
     };
     ENTRIES.print(&trash.entries.iter().map(row).collect::<Vec<_>>(), &args.output())?;

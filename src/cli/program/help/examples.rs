@@ -101,8 +101,10 @@ pub const EXAMPLES: &[(&str, &str)] = &[
         "deploy",
         "swarm deploy --dry-run\n\
          swarm deploy -f compose.yaml -f production.yaml\n\
-         # A preview that removes itself\n\
-         swarm deploy -p shop-pr-12 --ttl 48h",
+         # Try the migrations on a copy of the data\n\
+         swarm deploy --rehearse\n\
+         # A preview with production's data, which removes itself\n\
+         swarm deploy -p shop-pr-12 --ttl 48h --data-from shop",
     ),
     ("port-forward", "swarm port-forward shop_db 15432:5432"),
     ("debug", "swarm debug shop_web\nswarm debug --image nicolaka/netshoot shop_web.2 ss -tlpn"),

@@ -152,6 +152,16 @@ pub(super) fn completed(view: &View, services: &[&Service]) -> Vec<String> {
 }
 
 impl Plan {
+    /// The names of its volumes, each with its node.
+    pub fn volumes(&self) -> impl Iterator<Item = (&String, NodeId)> {
+        self.captures.iter().flat_map(|(node, capture)| capture.volumes.iter().map(|(name, _)| (name, *node)))
+    }
+
+    pub(super) fn retain(&mut self, is_wanted: impl Fn(&str) -> bool) {
+        self.captures.values_mut().for_each(|capture| capture.volumes.retain(|(name, _)| is_wanted(name)));
+        self.captures.retain(|_, capture| !capture.volumes.is_empty());
+    }
+
     /// Whether its copies still stand for the stack: nobody has deployed it, or replaced a volume, since the plan was made.
     pub fn is_current(&self, view: &View) -> bool {
         let is_same = |node: NodeId, (name, copied): &(String, CurrentCopy)| {
@@ -162,7 +172,7 @@ impl Plan {
             && self.captures.iter().all(|(node, capture)| capture.volumes.iter().all(|volume| is_same(*node, volume)))
     }
 
-    /// The checkpoint that the nodes' copies make. It gets its number and its revision when it is recorded.
+    /// The checkpoint that the nodes' copies make. It gets its number, its revision and its origin when it is recorded.
     pub fn checkpoint(&self, reason: CheckpointReason, captured: &BTreeMap<NodeId, Captured>) -> Checkpoint {
         let entries = || captured.iter().flat_map(|(node, copies)| copies.entries.iter().map(|entry| (*node, entry)));
         let volume = |(node, entry): (NodeId, &Entry)| CheckpointVolume {
@@ -179,6 +189,7 @@ impl Plan {
             revision: 0,
             release: None,
             completed: self.completed.clone(),
+            data_origin: None,
             volumes: entries().map(volume).collect(),
         }
     }
@@ -194,7 +205,7 @@ pub(crate) fn with_new(view: &View, stack: &str, new: Checkpoint) -> Vec<Checkpo
     let now = new.time;
     let earlier = view.stack_by_name(stack).into_iter().flat_map(|record| &record.checkpoints);
     let unexpired = earlier.filter(|checkpoint| !checkpoint.has_expired(now)).cloned();
-    [Checkpoint { number: next_number(view, stack), ..new }]
+    [Checkpoint { number: next_number(view, stack), data_origin: view.data_origin(stack).cloned(), ..new }]
         .into_iter()
         .chain(unexpired)
         .take(CHECKPOINTS_MAX)
@@ -228,9 +239,18 @@ pub fn find<'a>(view: &'a View, stack: &str, number: u64) -> Result<&'a Checkpoi
     })
 }
 
+/// The checkpoints that have this volume and have not expired, each with its copy.
+pub fn of_volume<'a>(
+    view: &'a View,
+    volume: &str,
+    now: WallTime,
+) -> impl Iterator<Item = (&'a Checkpoint, &'a CheckpointVolume)> {
+    let unexpired = view.stacks().flat_map(|stack| &stack.checkpoints).filter(move |it| !it.has_expired(now));
+    unexpired.filter_map(move |checkpoint| Some((checkpoint, checkpoint.volume(volume)?)))
+}
+
 /// The checkpoint that `swarm undo` returns to: that of an undo which is under way or has left the stack incomplete, or else
-/// the newest.
-/// It never passes over one whose copies are gone, because the user would lose more than the last step.
+/// the newest. It never passes over one whose copies are gone, because the user would lose more than the last step.
 pub fn last(view: &View, stack: &str) -> Result<u64, Refusal> {
     if !members(view).contains_key(stack) {
         return Err(Refusal::NotFound(format!("no such stack: {stack}; \"swarm stack ls\" lists the stacks")));

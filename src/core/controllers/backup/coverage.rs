@@ -47,9 +47,9 @@ pub fn writes(service: &Service, source: &str) -> bool {
         .any(|mount| !mount.read_only && mount.source.volume_name() == Some(source))
 }
 
-/// Whether the service's data needs a backup without asking for one: it is in a stack that is no preview.
+/// Whether the service's data needs a backup without asking for one: it is in a stack that is not [disposable](View::is_disposable).
 pub fn expects_backups(view: &View, service: &Service) -> bool {
-    let is_lasting = stack_of(&service.spec.labels).is_some_and(|stack| !view.is_preview(stack));
+    let is_lasting = stack_of(&service.spec.labels).is_some_and(|stack| !view.is_disposable(stack));
     is_lasting && !service.removing && service.spec.task.one_off.is_none() && !service.spec.mode.is_global()
 }
 

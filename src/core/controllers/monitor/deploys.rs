@@ -12,7 +12,7 @@ pub(super) fn announce(record: &mut MonitorRecord, view: &View, now: WallTime) {
     // Each has the time at which it happened, until it is queued.
     let mut notices = Vec::new();
     let mut time = seen;
-    for stack in view.stacks() {
+    for stack in view.stacks().filter(|stack| !view.is_trial(&stack.name)) {
         let is_deploy =
             |revision: &&StackRevision| revision.release.as_ref().is_none_or(|release| !release.is_automatic);
         let newest = stack.revisions.first().filter(|_| stack.deployed_version() > index).filter(is_deploy);

@@ -142,7 +142,9 @@ impl Monitor {
         let Some(mut measured) = self.measured.clone() else { return };
         measured.certificates.extend(self.observer.certificates());
         let mut found = health::find(view, true, &measured, now.leader);
-        found.problems.extend(self.observer.problems(view, now.leader));
+        found
+            .problems
+            .extend(self.observer.problems(view, now.leader).into_iter().filter(|it| !view.is_trial(&it.stack)));
         found.problems.extend(self.checks.problems(view, now.leader));
         found.problems.iter().filter(|problem| problem.is_observed).for_each(crate::runbook::debug_check);
         let old = view.monitor().map_or_else(MonitorRecord::default, |record| (**record).clone());

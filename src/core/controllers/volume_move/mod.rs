@@ -2,6 +2,7 @@
 
 pub mod mover;
 pub mod plan;
+pub mod previews;
 pub mod reserver;
 #[cfg(test)]
 mod tests;

@@ -104,7 +104,7 @@ impl Move {
     }
 }
 
-/// The ID in the trash of the copy that a restore which started then replaces. A promotion keeps it as a volume of this name.
+/// The ID in the trash of the copy that a restore which started then replaces. A node of 0.4.0 keeps it as a volume of this name.
 pub fn kept_name(name: &str, started: WallTime) -> String {
     format!("{name}-replaced-{}", started.0)
 }
@@ -113,10 +113,11 @@ pub fn kept_name(name: &str, started: WallTime) -> String {
 pub(crate) fn note_replaced(view: &View, record: &mut Volume) {
     let Some(moving) = record.moving.as_ref().filter(|_| record.standby.is_some()) else { return };
     let found = view.copies(&record.name).find(|(node, _)| *node == moving.to);
+    let has_trash = view.node(moving.to).is_some_and(|node| crate::feature::supported_by(node) >= 5);
     let new = crate::model::ReplacedCopy {
         name: kept_name(&record.name, moving.started),
         lineage: found.map_or(0, |(_, copy)| copy.stamp.lineage),
-        by_promotion: record.promotion().is_some(),
+        by_promotion: record.promotion().is_some() && !has_trash,
     };
     record.replaced.retain(|it| copies::with_data(view, &it.name).next().is_some());
     record.replaced.push(new);

@@ -1,9 +1,9 @@
 //! The controller that sends each node its list of volumes: those that must not be pruned, and the staged copies that
-//! are still wanted. It also removes from the store the stale copies that no longer exist.
+//! are still wanted. It also removes from the store the stale copies that no longer exist, and ends expired [previews].
 //!
 //! A list that arrives late [releases nothing](super::Reservations).
 
-use super::{Expected, Inventory, plan};
+use super::{Expected, Inventory, plan, previews};
 use crate::control::volume::forget_stale;
 use crate::controller::{CallError, Controller, Effects, Input, Now, OpId};
 use crate::dispatch::overload_grace;
@@ -63,6 +63,7 @@ impl Controller for Reserver {
             Input::Wake => {
                 // A node that returns gets its list anew.
                 self.sent.retain(|node, _| view.node(*node).is_some_and(|node| node.status.state == NodeState::Ready));
+                previews::finished(view, now.leader).for_each(|txn| _ = effects.write(txn));
                 if !self.is_reading && !self.due(now, view, effects).is_empty() {
                     self.is_reading = true;
                     effects.read();
@@ -82,6 +83,7 @@ impl Controller for Reserver {
                 let previous = self.sent.get(&node).and_then(|sent| sent.list.as_ref());
                 // A move that has just ended may begin one more pass before it notices.
                 let mut repeat = previous.is_some_and(|list| !list.incoming.is_empty());
+                repeat |= call.list.as_ref().is_some_and(|list| !list.expired.is_empty());
                 match response {
                     Ok(inventory) => {
                         effects.succeeded();
@@ -110,6 +112,7 @@ impl Reserver {
     /// The lists to send now. Sets the timer for the others.
     fn due(&self, now: Now, view: &View, effects: &mut Effects<SendList>) -> Vec<(NodeId, Option<Expected>)> {
         let mut lists = plan::expected(view);
+        previews::add_expired(view, now.leader, &mut lists);
         let ready = view.nodes().filter(|node| node.status.state == NodeState::Ready);
         // After a recovery or a rejoin, a node keeps its earlier list until the store knows what it has.
         let is_known = |node: &Node| view.disk(node.id).is_some_and(|disk| !disk.is_outdated);

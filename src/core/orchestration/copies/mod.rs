@@ -319,6 +319,20 @@ pub fn is_removed(view: &View, record: &Volume) -> bool {
     copy.is_some_and(|copy| copy.content == CopyContent::Removed)
 }
 
+/// Whether a user has removed the volume, and no node has another copy. Its record only keeps a new volume of that name on
+/// the node whose trash has the old one.
+pub fn is_gone(view: &View, record: &Volume) -> bool {
+    is_removed(view, record)
+        && record.moving.is_none()
+        && record.forks.is_empty()
+        && view.copies(&record.name).all(|(_, copy)| copy.content == CopyContent::Removed)
+}
+
+/// Whether lists of volumes show the record.
+pub fn is_listed(view: &View, record: &Volume) -> bool {
+    !is_gone(view, record) || is_needed(view, record)
+}
+
 /// Whether a service may still need the volume.
 pub fn is_needed(view: &View, record: &Volume) -> bool {
     record.moving.is_some()

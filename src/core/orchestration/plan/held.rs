@@ -36,7 +36,13 @@ pub fn has_stopped(view: &View, service: &Service) -> bool {
 }
 
 pub(super) fn reason((run, stack): (&RestoreRun, &StackRestore)) -> String {
+    let from = &run.order.stack;
     match stack.step.has_ended() {
+        true if run.order.is_fill => format!(
+            "it stays stopped until a deploy with --data-from, because the copy of the data of {from} has failed: {}",
+            stack.errors.join("; ")
+        ),
+        false if run.order.is_fill => format!("waiting for a copy of the data of {from}"),
         true => format!("it stays stopped, because restore {} has left its data incomplete", run.id),
         false => format!("stopped while restore {} replaces its data", run.id),
     }

@@ -29,7 +29,7 @@ pub(super) fn advance(view: &View, service: &Service, now: WallTime, plan: &mut 
         }
     }
     // A preview's job would repeat production's work, such as its invoices, with the same keys.
-    if !schedule.in_previews && stack_of(&service.spec.labels).is_some_and(|stack| view.is_preview(stack)) {
+    if !schedule.in_previews && stack_of(&service.spec.labels).is_some_and(|stack| view.is_disposable(stack)) {
         edit.switch_off();
     } else if let Some(next) = (!view.is_drill()).then(|| edit.advance(schedule, now)).flatten() {
         plan.wake(next);

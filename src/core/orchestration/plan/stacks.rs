@@ -1,8 +1,9 @@
 //! Stacks of which nothing is left: docker's command line takes away what they are made of, and knows of nothing else.
 
 use super::Plan;
-use crate::model::{Labels, Network, Service, stack_of};
+use crate::model::{Labels, Network, Service, Stack, stack_of};
 use crate::store::{Change, Changed, Delta, View};
+use crate::volume_move::previews::has_leftovers;
 use crate::{WallTime, control};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -38,7 +39,8 @@ pub fn reap_stacks(view: &View, names: &mut BTreeSet<String>, now: WallTime) -> 
     let secrets = view.secrets().map(|secret| &secret.spec.labels);
     let configs = view.configs().map(|config| &config.spec.labels);
     let there: BTreeSet<&str> = services.chain(networks).chain(secrets).chain(configs).filter_map(stack_of).collect();
-    for stack in known.into_iter().filter(|stack| !there.contains(stack.name.as_str())) {
+    let is_empty = |stack: &&Arc<Stack>| !there.contains(stack.name.as_str()) && !has_leftovers(view, stack, now);
+    for stack in known.into_iter().filter(is_empty) {
         if plan.is_full() {
             names.insert(stack.name.clone());
         } else {

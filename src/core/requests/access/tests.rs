@@ -274,6 +274,7 @@ fn a_stack_keeps_the_backups_that_an_administrator_has_set() {
                 source: None,
                 kept_guards: Vec::new(),
                 checkpoints: Vec::new(),
+                data_origin: None,
             }
             .into(),
         )

@@ -116,6 +116,10 @@ pub fn remove_node(
     let mut changes = super::without_containers(view, id, &BTreeSet::new());
     changes.push(Change::Delete(object));
     let mut removal = txn(now, vec![Precondition::Version(object, node.meta.version)], changes);
+    // Only the node's report says that these were removed. Without it they would count as lost data.
+    for record in view.volumes().filter(|record| record.node == id && crate::copies::is_gone(view, record)) {
+        removal.append(super::volume::give_up(view, record, crate::model::GiveUpReason::Released, now));
+    }
     if let Some((precondition, rotation)) = begin_gossip_rotation(view, key) {
         removal.preconditions.push(precondition);
         removal.changes.push(rotation);

@@ -98,7 +98,7 @@ pub fn reminder(listings: &Listings, volume: &str) -> Option<Warning> {
 pub fn notice(Entry { id, volume, reason, .. }: &Entry) -> Warning {
     let (subject, key) = match reason {
         Reason::Removed => (volume.clone(), volume),
-        Reason::Replaced => (format!("the old copy of {volume}"), id),
+        Reason::Replaced | Reason::Fill | Reason::GivenUp => (format!("the old copy of {volume}"), id),
         Reason::Checkpoint => (format!("a copy of {volume} from before this deploy"), id),
     };
     WarningCode::Trash.with(format!(

@@ -42,6 +42,10 @@ pub enum Harm {
     VolumeRedefined {
         volume: String,
     },
+    /// The stack has data of its own, and would get a copy of that of `from`.
+    DataReplaced {
+        from: String,
+    },
     DataShared {
         data: Data,
         stack: String,
@@ -141,6 +145,7 @@ impl Harm {
             | Self::DatabaseSplit { .. }
             | Self::VolumeRedefined { .. }
             | Self::StackLeftBehind { .. } => Code::DataLeftBehind,
+            Self::DataReplaced { .. } => Code::DataReplaced,
             Self::DataShared { .. } => Code::DataShared,
             Self::FileMissing { .. } | Self::OtherVariableFiles { .. } => Code::FileMissing,
             Self::GuardRemoved(_)
@@ -194,6 +199,7 @@ impl Harm {
             Self::VolumeRedefined { .. } => {
                 "copy its data to the new place, and declare that as a volume with another name".to_owned()
             }
+            Self::DataReplaced { .. } => "name the stack that is to get the copy with -p".to_owned(),
             // A name that changed for both stacks would leave the other one's data behind.
             Self::DataShared { data: Data::Volume(name), .. } => format!(
                 "name it \"${{DATA_VOLUME:-{name}}}\" and set that variable for this stack, mount it with :ro, or share it \
@@ -302,6 +308,10 @@ impl fmt::Display for Harm {
                 )
             }
             Self::GuardBypassed { guard, through } => write!(f, "{through} would be open to everyone, without {guard}"),
+            Self::DataReplaced { from } => write!(
+                f,
+                "its own data would be replaced by a copy of that of {from}, and its backups, standbys and schedules would end"
+            ),
             Self::DataShared { data, stack } => {
                 write!(f, "it would write to {data}, which has the data of stack {stack}")
             }

@@ -279,7 +279,7 @@ fn of_removed_stack(proposal: &Proposal<'_>, deploy: &ProjectDeploy) -> Vec<Haza
     left.map(|volume| Hazard::of_stack(&deploy.stack, Harm::VolumeLeftBehind { volume: volume.clone() })).collect()
 }
 
-pub(super) fn volumes_with_data<'a>(view: &'a View, stack: &str) -> BTreeSet<&'a String> {
+pub(crate) fn volumes_with_data<'a>(view: &'a View, stack: &str) -> BTreeSet<&'a String> {
     // A copy that a restore has set aside has no record.
     let recorded = view.volumes().map(|record| &record.name);
     recorded.filter(|name| view.volume_owner(name) == Some(stack) && may_have_data(view, name)).collect()

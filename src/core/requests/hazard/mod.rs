@@ -14,7 +14,7 @@ mod standing;
 
 pub use data::{Data, data_of, unknown_volumes};
 pub use harm::{Harm, PathDoubt};
-pub(crate) use left_behind::of_update as left_behind;
+pub(crate) use left_behind::{of_update as left_behind, volumes_with_data};
 pub(crate) use source::last_source;
 pub use source::other_project;
 pub(crate) use standing::problems;

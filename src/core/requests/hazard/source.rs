@@ -89,7 +89,7 @@ pub fn other_project(view: &View, stack: &str, checkout: &Checkout) -> Option<Ha
 }
 
 /// Whether it is deployed from the same directory, or from one of the same repository with the same services, as after a
-/// move of the compose file. A preview is not where a project's data lives.
+/// move of the compose file. A preview or a copy is not where a project's data lives.
 fn runs_project(proposal: &Proposal<'_>, stack: &Stack, report: &SourceReport) -> bool {
     let recorded = stack.source.as_ref().and_then(|source| source.origin.as_ref());
     let Some((recorded, origin)) = recorded.zip(report.source.origin.as_ref()) else { return false };
@@ -98,6 +98,7 @@ fn runs_project(proposal: &Proposal<'_>, stack: &Stack, report: &SourceReport) -
         BTreeSet::from_iter(services_of(proposal.before, &stack.name).map(key)) == proposal.created().map(key).collect()
     };
     stack.expires.is_none()
+        && stack.data_origin.is_none()
         && recorded.is_same_repository(origin) == Some(true)
         && (recorded.directory == origin.directory || has_same_services())
 }

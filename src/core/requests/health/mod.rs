@@ -94,6 +94,7 @@ pub fn find(view: &View, confirmed: bool, measured: &Measurements, now: WallTime
         let is_complete = services::examine(view, service, now, &mut found);
         found.services_complete += usize::from(is_complete && !unknown.contains(&service.id));
     }
+    found.problems.retain(|problem| !view.is_trial(&problem.stack));
     found.problems.iter().chain(&found.progress).for_each(crate::runbook::debug_check);
     found
 }

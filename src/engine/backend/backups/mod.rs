@@ -20,7 +20,10 @@ use std::time::Duration;
 use swarm_core::backup::writer::Ancestry;
 use swarm_core::backup::{Location, Operation, Progress, Reply};
 use swarm_core::standby::space::RESERVE_BYTES;
+use swarm_core::volume_files::{FileKind, Listing};
 use tokio::sync::OwnedMutexGuard;
+
+const SPACE_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Clone)]
 pub struct BoundBackups {
@@ -111,6 +114,16 @@ impl BoundBackups {
         Err(Failure::Internal(format!("{what} needs {needed} MB of free space on its node, which has {free} MB")))
     }
 
+    /// For a download that reports no progress.
+    async fn until_disk_is_low(&self, what: &str) -> Failure {
+        loop {
+            if let Err(failure) = self.check_space(0, what) {
+                return failure;
+            }
+            tokio::time::sleep(SPACE_POLL_INTERVAL).await;
+        }
+    }
+
     async fn perform(&self, operation: Operation) -> Result<Reply, Failure> {
         match operation {
             Operation::Connect(access) => {
@@ -183,5 +196,19 @@ impl Backups for BoundBackups {
 
     fn read_file(&self, location: Location, snapshot: String, name: &'static str) -> Answer<'_, Archive> {
         Box::pin(self.fetch_file(location, snapshot, name))
+    }
+
+    fn list_files<'a>(&'a self, location: Location, snapshot: &'a str, path: &'a str) -> Answer<'a, Listing> {
+        Box::pin(async move { Restic::new(self, location).await?.list_files(snapshot, path).await })
+    }
+
+    fn read_path<'a>(
+        &'a self,
+        location: Location,
+        snapshot: &'a str,
+        path: &'a str,
+        kind: FileKind,
+    ) -> Answer<'a, Archive> {
+        Box::pin(async move { Restic::new(self, location).await?.read_path(snapshot, path, kind).await })
     }
 }

@@ -1,5 +1,6 @@
 //! Runs restic's commands on one repository, and turns their output into results and errors.
 
+mod files;
 mod keys;
 
 use super::helper::{self, Helper, bind};
@@ -19,6 +20,7 @@ use swarm_core::backup::snapshot::{Snapshot, allocated_tag, unneeded_images};
 use swarm_core::backup::writer::Ancestry;
 use swarm_core::backup::{Location, retention};
 use swarm_core::model::{Retention, TargetAccess};
+use swarm_core::volume_files::FileInfo;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
@@ -65,6 +67,8 @@ struct Report {
     /// The first error about a file, and the last one of any kind.
     file_error: String,
     error: String,
+    /// Of `ls`, each with its path in the snapshot.
+    files: Vec<(String, FileInfo)>,
     retries: usize,
     done_bytes: u64,
     total_bytes: u64,
@@ -80,6 +84,7 @@ impl Report {
                 self.retries = if done > self.done_bytes { 0 } else { self.retries };
                 (self.done_bytes, self.total_bytes) = (done, message["total_bytes"].as_u64().unwrap_or(0));
             }
+            (Some("node"), _) => files::collect(&mut self.files, &message),
             (Some("error"), _) if self.file_error.is_empty() => {
                 self.file_error =
                     message["error"]["message"].as_str().or(message["message"].as_str()).unwrap_or_default().to_owned();
@@ -122,7 +127,7 @@ fn credentials_file(access: &TargetAccess) -> String {
     lines.fold("[default]\n".to_owned(), |file, (key, value)| format!("{file}{key} = \"\"\"{value}\"\"\"\n"))
 }
 
-fn wall_time(time: OffsetDateTime) -> WallTime {
+pub(super) fn wall_time(time: OffsetDateTime) -> WallTime {
     WallTime(time.unix_timestamp() * 1000 + i64::from(time.millisecond()))
 }
 

@@ -2,16 +2,16 @@
 
 use super::BoundBackups;
 use super::freeze::FreezeError;
+use super::restic::wall_time;
 use crate::backend::{BoundLocal, usage};
-use api::backend::{Answer, Failure, Trash};
+use api::backend::{Answer, Archive, Failure, Trash};
 use runtime::volumes::transfer::Draft;
 use runtime::volumes::trash::Trashed;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
-use swarm_core::WallTime;
 use swarm_core::model::CurrentCopy;
-use swarm_core::trash::{Captured, Entry, Operation, Reply};
+use swarm_core::trash::{Captured, Entry, Operation, Reason, Reply};
 use time::OffsetDateTime;
 
 /// The deploy that needs a checkpoint may be the fix for a service that keeps crashing, which can spoil a freeze.
@@ -25,10 +25,6 @@ type Drafts = Arc<Mutex<Vec<Draft>>>;
 
 fn size_of(trashed: &Trashed) -> u64 {
     trashed.entry.size_bytes.unwrap_or_else(|| usage::bytes(&trashed.data()).unsigned_abs())
-}
-
-fn wall_time(time: OffsetDateTime) -> WallTime {
-    WallTime(time.unix_timestamp() * 1000 + i64::from(time.millisecond()))
 }
 
 impl BoundBackups {
@@ -45,11 +41,12 @@ impl BoundBackups {
         &self,
         volumes: &[(String, CurrentCopy)],
         max_freeze: Duration,
+        reason: Reason,
     ) -> Result<Captured, Failure> {
         let _turn = self.checkpoint_lock.lock().await;
         let directories = self.current_copies(volumes).await?;
         let size_bytes = self.size_of(directories.clone()).await?;
-        let evicted = self.on_disk(move |transfers| transfers.make_room_for_checkpoint(size_bytes)).await?;
+        let evicted = self.on_disk(move |transfers| transfers.make_room(reason, size_bytes)).await?;
         self.report_evictions(&evicted);
 
         let names: BTreeSet<String> = volumes.iter().map(|(name, _)| name.clone()).collect();
@@ -72,7 +69,7 @@ impl BoundBackups {
 
         let kept = self.on_disk(move |transfers| {
             let keep = |draft: &Draft| {
-                transfers.keep_draft(draft, wall_time(time), usage::bytes(&draft.data()).unsigned_abs())
+                transfers.keep_draft(draft, reason, wall_time(time), usage::bytes(&draft.data()).unsigned_abs())
             };
             drafts.lock().unwrap_or_else(PoisonError::into_inner).iter().map(keep).collect()
         });
@@ -98,8 +95,11 @@ impl BoundBackups {
     async fn operate_trash(&self, operation: Operation) -> Result<Reply, Failure> {
         match operation {
             Operation::List { sizes } => self.list_trash(sizes).await.map(Reply::Listed),
-            Operation::Capture { volumes, max_freeze } => {
-                self.capture_checkpoint(&volumes, max_freeze).await.map(Reply::Captured)
+            Operation::Capture { volumes, max_freeze, reason } => {
+                self.capture_checkpoint(&volumes, max_freeze, reason).await.map(Reply::Captured)
+            }
+            Operation::Files { id, path } => {
+                self.on_disk(move |transfers| transfers.list_trashed(&id, &path)).await.map(Reply::Files)
             }
             Operation::Retire { ids } => {
                 self.on_disk(move |transfers| transfers.retire_checkpoints(&ids)).await.map(|()| Reply::Done)
@@ -125,6 +125,19 @@ impl Trash for BoundBackups {
     fn operate(&self, operation: Operation) -> Answer<'_, Reply> {
         Box::pin(self.operate_trash(operation))
     }
+
+    fn read(&self, id: String, path: String) -> Answer<'_, Archive> {
+        Box::pin(self.on_disk(move |transfers| transfers.read_trashed(&id, &path)))
+    }
+}
+
+/// Such an entry never expires, so somebody has to know of it.
+fn report_given_up(entries: &[Entry]) {
+    let volumes = Vec::from_iter(BTreeSet::from_iter(entries.iter().map(|entry| entry.volume.as_str()))).join(", ");
+    let message = format!("its trash has given-up data of {volumes}, which may have writes that exist nowhere else");
+    let remedy = "find its ID with \"swarm volume ls --trash\"; \"swarm volume undelete --as NAME ID\" makes it a volume, and \
+                  \"swarm volume rm --now ID\" deletes its data";
+    api::faults::set("given-up", (!entries.is_empty()).then_some(message), remedy);
 }
 
 impl BoundLocal {
@@ -140,6 +153,7 @@ impl BoundLocal {
             match &swept {
                 Ok(sweep) => {
                     self.backups.report_evictions(&sweep.evicted);
+                    report_given_up(&sweep.given_up);
                     let latest = sweep.evicted.last().map(|entry| (Instant::now(), entry.volume.clone()));
                     last_eviction = latest.or(last_eviction).filter(|(at, _)| at.elapsed() < EVICTION_REPORT_TIME);
                 }

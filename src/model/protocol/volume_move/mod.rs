@@ -5,4 +5,4 @@ pub mod project_data;
 mod protocol;
 
 pub use guards::{Reservations, TicketError, TicketSlot};
-pub use protocol::{Arrival, Expected, Inventory, ListVersion, NeededImage, Pass, Seal, VolumeCopy};
+pub use protocol::{Arrival, Expected, ExpiredCopy, Inventory, ListVersion, NeededImage, Pass, Seal, VolumeCopy};

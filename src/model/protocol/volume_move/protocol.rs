@@ -3,6 +3,7 @@
 use super::project_data::Retentions;
 use crate::model::{CopyContent, CopyStamp, HeldCopy};
 use crate::store::View;
+use crate::trash::Disposal;
 use crate::{ClusterId, NodeId, Sensitive};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -51,9 +52,27 @@ pub struct Expected {
     /// Protected even after they have left the list. Nodes of earlier releases ignore it.
     #[serde(skip_serializing_if = "Retentions::is_empty")]
     pub project_data: Retentions,
+    /// The volumes of expired previews, which the node removes. From feature level 5.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub expired: BTreeMap<String, ExpiredCopy>,
     /// From feature level 3.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<ListVersion>,
+}
+
+/// A node's copy of a volume whose preview has expired.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ExpiredCopy {
+    pub lineage: u64,
+    pub generation: u64,
+    pub disposal: Disposal,
+}
+
+impl ExpiredCopy {
+    /// The list may arrive after the stack has been deployed again. Each start of a task raises the generation.
+    pub fn applies_to(&self, found: &CopyStamp) -> bool {
+        (found.lineage, found.generation) == (self.lineage, self.generation)
+    }
 }
 
 /// The state of the store that an [`Expected`] was read from.
@@ -108,8 +127,8 @@ pub struct Arrival {
     /// For the installed copy. `None` until the source is at rest, and for a record without a current copy.
     #[serde(default)]
     pub stamp: Option<CopyStamp>,
-    /// For a restore: any existing copy is replaced, and kept under this name: in the trash, or after a promotion as a
-    /// volume.
+    /// For a restore: any existing copy is replaced, and gets this ID in the trash. A node of 0.4.0 keeps it as a volume of
+    /// this name.
     #[serde(default)]
     pub keep_as: Option<String>,
 }

@@ -21,6 +21,8 @@ pub struct Checkpoint {
     /// The services that had completed, such as migrations. They do not run again on this data.
     pub completed: Vec<String>,
     pub volumes: Vec<CheckpointVolume>,
+    /// That of the stack at the time.
+    pub data_origin: Option<super::DataOrigin>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -47,6 +47,9 @@ pub struct RestoreOrder {
     /// The number of the stack's checkpoint that is taken in place of a backup. Feature level 5.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub checkpoint: Option<u64>,
+    /// It is part of a deploy of `copy`, and gives that the present data of `stack`. Feature level 5.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_fill: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

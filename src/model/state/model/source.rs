@@ -31,6 +31,8 @@ pub struct RemovedProject {
     pub source: Option<ProjectSource>,
     /// Those that had a protected route or a writable mount.
     pub services: Vec<RemovedService>,
+    /// It holds for as long as the stack's volumes do.
+    pub data_origin: Option<super::DataOrigin>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -158,6 +158,18 @@ pub struct Stack {
     /// Newest first. Feature level 5.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub checkpoints: Vec<super::Checkpoint>,
+    /// Feature level 5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub data_origin: Option<DataOrigin>,
+}
+
+/// Says that a stack's data is a copy of another's. Its jobs would repeat the original's work, such as its invoices, and its
+/// backups would spread the original's data, so it has neither, and no standbys.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DataOrigin {
+    pub stack: String,
+    /// The copy only exists to try that stack's next migration.
+    pub is_trial: bool,
 }
 
 /// The file that was last pasted for a stack, kept so that it can be edited.

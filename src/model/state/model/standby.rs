@@ -94,6 +94,7 @@ pub struct ReplacedCopy {
     pub name: String,
     /// From before the rename, or 0 if the node had reported no copy.
     pub lineage: u64,
-    /// No user chose to replace this data, so it is reported and never pruned.
+    /// A promotion on a node without a trash has kept it as a volume. No user chose to replace this data, so it is reported
+    /// and never pruned.
     pub by_promotion: bool,
 }

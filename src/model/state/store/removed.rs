@@ -23,6 +23,9 @@ pub(super) fn remember(view: &View, service: &Service) -> Option<Cluster> {
     let old = view.removed_project(stack).cloned().unwrap_or_default();
     let mut new = RemovedProject { stack: stack.to_owned(), ..old.clone() };
     new.source = view.stack_by_name(stack).and_then(|stack| stack.source.clone()).or(new.source);
+    if let Some(record) = view.stack_by_name(stack) {
+        new.data_origin.clone_from(&record.data_origin);
+    }
     let routes = &spec.endpoint.routes;
     // An address belongs to one service at a time, so what is remembered of another one there is outdated.
     let is_outdated = |earlier: &RemovedService| {
@@ -40,7 +43,7 @@ pub(super) fn remember(view: &View, service: &Service) -> Option<Cluster> {
     }
     // Sorted, so that the same services in another order cause no write.
     new.services.sort_by(|one, other| one.name.cmp(&other.name));
-    if (&new.source, &new.services) == (&old.source, &old.services) {
+    if (&new.source, &new.services, &new.data_origin) == (&old.source, &old.services, &old.data_origin) {
         return None;
     }
     let others = cluster.removed_projects.iter().filter(|other| other.stack != stack).cloned();

@@ -267,6 +267,20 @@ impl View {
         self.stack_by_name(stack).is_some_and(|stack| stack.expires.is_some())
     }
 
+    pub fn data_origin(&self, stack: &str) -> Option<&DataOrigin> {
+        self.stack_by_name(stack)?.data_origin.as_ref()
+    }
+
+    /// Whether the stack is a preview, or has a copy of another's data.
+    pub fn is_disposable(&self, stack: &str) -> bool {
+        self.is_preview(stack) || self.data_origin(stack).is_some()
+    }
+
+    /// See [`DataOrigin::is_trial`].
+    pub fn is_trial(&self, stack: &str) -> bool {
+        self.data_origin(stack).is_some_and(|origin| origin.is_trial)
+    }
+
     /// See [`Cluster::is_isolated`].
     pub fn is_isolated(&self) -> bool {
         self.cluster().is_some_and(|cluster| cluster.is_isolated)

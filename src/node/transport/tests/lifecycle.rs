@@ -125,12 +125,27 @@ async fn a_quiet_connection_is_reused_and_its_probe_reaches_no_handler() {
     assert_eq!(client.dialled(), 1);
 }
 
+/// Forwards datagrams between one client and the server.
+async fn relay(socket: tokio::net::UdpSocket, server: SocketAddr) {
+    let mut client = None;
+    let mut datagram = vec![0; 1 << 16];
+    loop {
+        let (length, from) = socket.recv_from(&mut datagram).await.unwrap();
+        let to = if from == server { client.unwrap() } else { server };
+        client.get_or_insert(from);
+        socket.send_to(&datagram[..length], to).await.unwrap();
+    }
+}
+
 #[test]
 fn a_session_notices_a_silent_peer_within_about_three_seconds() {
     let cluster = TestCluster::new(1);
     let server = Mortal::start(cluster.manager(10), any_port());
-    let address = server.address;
     let runtime = Runtime::new().unwrap();
+    // The server's endpoint has a thread of its own, which may still say goodbye when the server is killed.
+    let socket = runtime.block_on(tokio::net::UdpSocket::bind(any_port())).unwrap();
+    let address = socket.local_addr().unwrap();
+    let link = runtime.spawn(relay(socket, server.address));
     let (client, mut stream) = runtime.block_on(async {
         let client = bind(cluster.worker(11)).0;
         let (_, mut stream) = client.open(address, Expect::Manager, &DISPATCH, WITHIN).await.unwrap();
@@ -141,7 +156,7 @@ fn a_session_notices_a_silent_peer_within_about_three_seconds() {
     let quiet = DISPATCH.idle_timeout + Duration::from_secs(1);
     let silence = runtime.block_on(async { tokio::time::timeout(quiet, stream.receive()).await });
     assert!(silence.is_err(), "{silence:?}");
-    server.kill();
+    link.abort();
     let start = Instant::now();
     let end = runtime.block_on(stream.receive());
     assert!(matches!(end, Err(TransportError::Lost { .. })), "{end:?}");

@@ -4,9 +4,9 @@
 //! the volume's shadow copy itself, which a backup keeps locked for as long as it uploads.
 
 use super::error::{Result, TransferError, at};
-use super::shadow::{Stamps, mirror};
+use super::shadow::Stamps;
 use super::{Scratch, Transfers, staging};
-use crate::volumes::{META, Volume, VolumeError, failed, trash};
+use crate::volumes::{Volume, failed, trash};
 use nix::unistd::syncfs;
 use std::os::fd::AsRawFd;
 use swarm_model::WallTime;
@@ -32,40 +32,32 @@ impl Transfers {
         Ok(Draft { volume, scratch: self.scratch()?, stamps: Stamps::new() })
     }
 
-    /// Makes the copy equal to its volume. It is exact only if nothing writes to the volume meanwhile.
+    /// Makes the copy equal to its volume. It is exact only if nothing writes to the volume meanwhile. It fails
+    /// as soon as the disk is low, because the applications go on writing too.
     pub fn update_draft(&self, draft: &mut Draft) -> Result<()> {
-        let name = &draft.volume.name;
-        let (volume, source) = self.open_source(name)?;
-        let root = staging::open_data(draft.scratch.path())?;
-        draft.stamps = mirror(&source, &root, std::mem::take(&mut draft.stamps))?;
-        // A volume that is removed meanwhile would look like one whose files were all deleted.
-        if self.volumes.read(name)? != volume {
-            return Err(VolumeError::NotFound(name.clone()).into());
-        }
+        let old = std::mem::take(&mut draft.stamps);
+        let check_space = || self.volumes.check_headroom();
+        draft.stamps = self.mirror_volume(&draft.volume.name, draft.scratch.path(), old, &check_space)?;
         Ok(())
     }
 
     /// Syncs the copy, and puts it into the trash. `time` is the instant that it shows.
-    pub fn keep_draft(&self, draft: &Draft, time: WallTime, size_bytes: u64) -> Result<Entry> {
+    pub fn keep_draft(&self, draft: &Draft, reason: Reason, time: WallTime, size_bytes: u64) -> Result<Entry> {
         let dir = draft.scratch.path();
-        let record = serde_json::to_vec(&draft.volume).map_err(std::io::Error::from);
-        record.and_then(|record| std::fs::write(dir.join(META), record)).map_err(failed("write", dir))?;
         syncfs(staging::open_data(dir)?.as_raw_fd()).map_err(at(b""))?;
-        let entry =
-            Entry { time, size_bytes: Some(size_bytes), ..trash::new_entry(&draft.volume.name, Reason::Checkpoint) };
-        self.volumes.move_to_trash(dir, &entry).map_err(failed("keep", dir))?;
+        let entry = Entry { time, size_bytes: Some(size_bytes), ..trash::new_entry(&draft.volume.name, reason) };
+        self.volumes.keep_copy(dir, &draft.volume, &entry).map_err(failed("keep", dir))?;
         Ok(entry)
     }
 
     /// Makes room for copies of volumes of this size, and returns the entries that it has evicted. Only the copies of earlier
-    /// checkpoints give way, and only if that is enough: the rest of the trash may exist nowhere else.
-    pub fn make_room_for_checkpoint(&self, size_bytes: u64) -> Result<Vec<Entry>> {
-        let has_reflinks = self.volumes.space()?.shortage(0) == 0 && self.has_reflinks()?;
-        let needed_bytes = if has_reflinks { 0 } else { size_bytes };
+    /// checkpoints give way, only to a new one, and only if that is enough: the rest of the trash may exist nowhere else.
+    pub fn make_room(&self, reason: Reason, size_bytes: u64) -> Result<Vec<Entry>> {
+        let needed_bytes = if self.copies_are_free()? { 0 } else { size_bytes };
         let shortage = || self.volumes.space().map(|space| space.shortage(needed_bytes));
 
         let mut earlier: Vec<Entry> = self.volumes.trash()?.into_iter().map(|trashed| trashed.entry).collect();
-        earlier.retain(|entry| entry.reason == Reason::Checkpoint);
+        earlier.retain(|entry| entry.reason == Reason::Checkpoint && reason == Reason::Checkpoint);
         if earlier.iter().filter_map(|entry| entry.size_bytes).sum::<u64>() < shortage()? {
             earlier.clear();
         }
@@ -79,6 +71,11 @@ impl Transfers {
             0 => Ok(evicted),
             missing_bytes => Err(TransferError::NoRoom { missing_bytes }),
         }
+    }
+
+    /// Whether a copy shares the blocks of its source. Finding out takes space too, so a low disk is not asked.
+    pub(super) fn copies_are_free(&self) -> Result<bool> {
+        Ok(self.volumes.space()?.shortage(0) == 0 && self.has_reflinks()?)
     }
 
     /// Deletes the copies of earlier checkpoints that are [too many](retired_by) beside those with these IDs.

@@ -25,6 +25,8 @@ pub enum TransferError {
     NoStandby { name: String },
     #[error("the copy needs {} MB more than its disk can spare", missing_bytes.div_ceil(1_000_000))]
     NoRoom { missing_bytes: u64 },
+    #[error("it has no {path}")]
+    NoSuchFile { path: String },
     /// The staged copy changed after this pass was prepared. A new pass can succeed.
     #[error("the copy was superseded by a newer one")]
     Superseded,

@@ -25,12 +25,14 @@ mod staging;
 mod standby;
 #[cfg(test)]
 mod tests;
+mod trashed_files;
 mod walk;
 
 pub use checkpoint::Draft;
 pub use error::TransferError;
 pub use restore::{Restored, Scratch};
 pub use shadow::NewUsers;
+pub(super) use staging::write_synced;
 
 use super::trash::Pinned;
 use super::watch::Watch;

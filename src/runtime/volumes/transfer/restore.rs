@@ -80,20 +80,19 @@ impl Transfers {
 
     /// Makes the entry `id` of the trash the staged copy of the restore `move_id`. `size_of` measures an entry.
     ///
-    /// A removed volume leaves the trash. Any other entry may be part of a checkpoint, so it is copied and can be restored
-    /// again. If there is no room for that, a volume's own entry is used up rather than be of no use.
+    /// A removed volume and the copy for a fill leave the trash. Any other entry may be part of a checkpoint, so it is copied
+    /// and can be restored again. If there is no room for that, a volume's own entry is used up rather than be of no use.
     pub fn stage_trashed(&self, id: &str, name: &str, move_id: &str, size_of: impl Fn(&Trashed) -> u64) -> Result<()> {
         check(name)?;
         let source = self.volumes.pin(id)?;
-        if source.entry.reason != Reason::Removed {
-            let space = self.volumes.space()?;
-            // Finding out about reflinks takes space too.
-            let shares_blocks = space.shortage(0) == 0 && self.has_reflinks()?;
-            let missing_bytes = if shares_blocks { 0 } else { space.shortage(size_of(&source)) };
+        if !matches!(source.entry.reason, Reason::Removed | Reason::Fill) {
+            let missing_bytes =
+                if self.copies_are_free()? { 0 } else { self.volumes.space()?.shortage(size_of(&source)) };
             if missing_bytes == 0 {
                 let copy = self.scratch()?;
                 let data = open_host_dir(&source.data()).map_err(failed("open", &source.data()))?;
-                shadow::mirror(&data, &staging::open_data(&copy.path)?, shadow::Stamps::new())?;
+                let check_space = || self.volumes.check_headroom();
+                shadow::mirror(&data, &staging::open_data(&copy.path)?, shadow::Stamps::new(), &check_space)?;
                 return self.stage_restored(name, move_id, &copy);
             }
             if source.entry.volume != name {

@@ -23,7 +23,7 @@ use std::fs::File;
 use std::io;
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::os::unix::fs::FileExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 const BLOCK_BYTES: usize = 64 << 10;
@@ -38,9 +38,15 @@ pub(super) struct Shadow {
     round: Option<u64>,
 }
 
+/// Is called before each step that takes space. Its error ends the update.
+pub(super) type SpaceCheck<'a> = &'a dyn Fn() -> io::Result<()>;
+
+/// For a copy whose space its caller has checked.
+pub(super) const UNCHECKED: SpaceCheck<'static> = &|| Ok(());
+
 /// Makes the directory `root` equal to `source`, where `old` describes it.
-pub(super) fn mirror(source: &OwnedFd, root: &OwnedFd, old: Stamps) -> Result<Stamps> {
-    let mut update = Update { root, directories: Vec::new(), old, new: Stamps::new() };
+pub(super) fn mirror(source: &OwnedFd, root: &OwnedFd, old: Stamps, check_space: SpaceCheck<'_>) -> Result<Stamps> {
+    let mut update = Update { root, check_space, directories: Vec::new(), old, new: Stamps::new() };
     walk(source, |path, step| update.step(path, step).map_err(at(path)))?;
     Ok(update.new)
 }
@@ -75,16 +81,27 @@ impl Transfers {
 
     /// Makes the shadow copy equal to the volume. It is exact only if nothing writes to the volume meanwhile.
     pub fn update_shadow(&self, name: &str) -> Result<()> {
-        let (volume, source) = self.open_source(name)?;
         let old = lock(&self.shadows).remove(name).map(|shadow| shadow.stamps).unwrap_or_default();
-        let root = staging::open_data(&self.shadows_dir().join(name))?;
-        let stamps = mirror(&source, &root, old)?;
+        let stamps = self.mirror_volume(name, &self.shadows_dir().join(name), old, UNCHECKED)?;
+        lock(&self.shadows).insert(name.to_owned(), Shadow { stamps, round: None });
+        Ok(())
+    }
+
+    /// As [`mirror`], from a volume to the data directory in `dir`.
+    pub(super) fn mirror_volume(
+        &self,
+        name: &str,
+        dir: &Path,
+        old: Stamps,
+        check_space: SpaceCheck<'_>,
+    ) -> Result<Stamps> {
+        let (volume, source) = self.open_source(name)?;
+        let stamps = mirror(&source, &staging::open_data(dir)?, old, check_space)?;
         // A volume that is removed meanwhile would look like one whose files were all deleted.
         if self.volumes.read(name)? != volume {
             return Err(crate::volumes::VolumeError::NotFound(name.to_owned()).into());
         }
-        lock(&self.shadows).insert(name.to_owned(), Shadow { stamps, round: None });
-        Ok(())
+        Ok(stamps)
     }
 
     /// Whether the next update copies only what has changed.
@@ -146,6 +163,7 @@ impl Transfers {
 
 struct Update<'a> {
     root: &'a OwnedFd,
+    check_space: SpaceCheck<'a>,
     /// From the root down to the walk's position.
     directories: Vec<Directory>,
     old: Stamps,
@@ -189,7 +207,7 @@ impl Update<'_> {
                 let known = self.old.remove(&key).filter(|_| found.is_some_and(|it| it.kind() == SFlag::S_IFREG));
                 let stamp = match known {
                     Some(Some(known)) if known == stamp(source) => Some(known),
-                    _ => copy_file(source, parent, name, known.is_some())?,
+                    _ => copy_file(source, parent, name, known.is_some(), self.check_space)?,
                 };
                 self.new.insert(key, stamp);
             }
@@ -219,7 +237,14 @@ impl Update<'_> {
 }
 
 /// Returns the source's stamp if every later write will change it.
-fn copy_file(source: &Inode, parent: &OwnedFd, name: &[u8], exists: bool) -> io::Result<Option<u128>> {
+fn copy_file(
+    source: &Inode,
+    parent: &OwnedFd,
+    name: &[u8],
+    exists: bool,
+    check_space: SpaceCheck<'_>,
+) -> io::Result<Option<u128>> {
+    check_space()?;
     let from = source.reader()?;
     let stamp = (has_settled(source, SETTLE) && track_mapped_writes(&from)).then(|| stamp(source));
     if !exists {
@@ -235,7 +260,7 @@ fn copy_file(source: &Inode, parent: &OwnedFd, name: &[u8], exists: bool) -> io:
         if to.metadata()?.len() != source.size() {
             to.set_len(source.size())?;
         }
-        rewrite(&from, &copy.reader()?, &to, source.size())?;
+        rewrite(&from, &copy.reader()?, &to, source.size(), check_space)?;
     }
     Inode::open(parent, name)?.set_attributes(&source.attributes()?)?;
     Ok(stamp)
@@ -248,7 +273,7 @@ fn reflink(from: &File, to: &File) -> bool {
 }
 
 /// Writes the blocks in which `from` differs from `old`, which is `to` opened for reading. Holes stay holes.
-fn rewrite(from: &File, old: &File, to: &File, size: u64) -> io::Result<()> {
+fn rewrite(from: &File, old: &File, to: &File, size: u64, check_space: SpaceCheck<'_>) -> io::Result<()> {
     let next_data = |file: &File, offset: u64| match lseek(file.as_raw_fd(), offset.cast_signed(), Whence::SeekData) {
         Err(Errno::ENXIO) => Ok(size),
         found => found.map(i64::cast_unsigned),
@@ -264,6 +289,7 @@ fn rewrite(from: &File, old: &File, to: &File, size: u64) -> io::Result<()> {
         }
         old.read_exact_at(&mut present[..length], offset)?;
         if wanted[..length] != present[..length] {
+            check_space()?;
             to.write_all_at(&wanted[..length], offset)?;
         }
         offset += length as u64;

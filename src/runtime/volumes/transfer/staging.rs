@@ -9,7 +9,6 @@ use crate::image::tree::remove_path;
 use crate::volumes::watch::Watch;
 use crate::volumes::{DATA, META, Volume, Volumes, failed, stamps, trash};
 use nix::fcntl::{RenameFlags, renameat2};
-use std::collections::BTreeSet;
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, Write};
 use std::os::fd::OwnedFd;
@@ -17,7 +16,6 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use swarm_model::model::{CopyOrigin, CopyStamp};
 use swarm_model::trash::{Entry, Reason};
-use tokio::sync::OwnedMutexGuard;
 
 /// Not a valid volume name, so it cannot clash with one.
 const TRANSFER: &str = ".transfer";
@@ -118,12 +116,6 @@ impl Volumes {
         Ok(swapped)
     }
 
-    /// Locks a volume and the one that its copy is kept as, in the order of their names.
-    pub(super) fn lock_both(&self, name: &str, keep_as: Option<&str>) -> Vec<OwnedMutexGuard<()>> {
-        let names: BTreeSet<&str> = keep_as.into_iter().chain([name]).collect();
-        names.into_iter().map(|name| self.changing.of(name).blocking_lock_owned()).collect()
-    }
-
     /// Makes a swap durable.
     pub(super) fn sync_dir(&self) -> Result<()> {
         Ok(File::open(&self.dir).and_then(|dir| dir.sync_all()).map_err(failed("sync", &self.dir))?)
@@ -152,7 +144,7 @@ pub(super) fn open_data(staging: &Path) -> Result<OwnedFd> {
     Ok(created.and_then(|()| open_host_dir(&data)).map_err(failed("create", &data))?)
 }
 
-pub(super) fn write_synced(path: &Path, content: &[u8]) -> io::Result<()> {
+pub(in crate::volumes) fn write_synced(path: &Path, content: &[u8]) -> io::Result<()> {
     let mut file = File::create(path)?;
     file.write_all(content)?;
     file.sync_all()

@@ -8,7 +8,7 @@ use super::index::Index;
 use super::{Ready, Transfers, lock, read_json, receive, shadow, staging};
 use crate::image::layer::in_root::open_host_dir;
 use crate::pieces::Archive;
-use crate::volumes::{DATA, Volume, check, failed, stamps};
+use crate::volumes::{DATA, Volume, check, failed, trash};
 use fsutil::Fsync;
 use nix::fcntl::{RenameFlags, renameat2};
 use nix::unistd::syncfs;
@@ -22,6 +22,7 @@ use std::sync::{Arc, Mutex};
 use swarm_model::WallTime;
 use swarm_model::model::Promotion;
 use swarm_model::standby::{Generations, Listing, Manifest, Published};
+use swarm_model::trash::{Entry, Reason};
 use swarm_model::volume_move::Arrival;
 
 /// A quarter of a move's. A database changes scattered pages, and the spare generation lacks those of two rounds.
@@ -82,7 +83,7 @@ impl Transfers {
                 let root = staging::open_data(&dir)?;
                 // This only saves sending the whole volume a second time. The scan finds what is really there.
                 if let Some(published) = open_host_dir(&other).ok().filter(|_| is_new) {
-                    shadow::mirror(&published, &root, HashMap::new())?;
+                    shadow::mirror(&published, &root, HashMap::new(), shadow::UNCHECKED)?;
                 }
                 // Nothing has synced the new directories, or what an interrupted round wrote.
                 syncfs(root.as_raw_fd()).map_err(at(b""))?;
@@ -159,22 +160,22 @@ impl Transfers {
         let published = self.published(name)?.filter(|it| it.round == round).ok_or(TransferError::Superseded)?;
         let (generation, place) = (self.generation(name, published.generation), self.volumes.dir.join(name));
         let exists = || TransferError::Exists { name: name.clone() };
-        let changing = self.volumes.lock_both(name, arrival.keep_as.as_deref());
+        let changing = self.volumes.changing.of(name).blocking_lock_owned();
         if self.swappable(name)?.is_some() {
-            let aside = match generation.try_exists().map_err(failed("read", &generation))? {
-                true => self.volumes.dir.join(arrival.keep_as.as_ref().ok_or_else(exists)?),
-                false => generation.clone(),
+            let is_aside = if generation.try_exists().map_err(failed("read", &generation))? {
+                let id = arrival.keep_as.clone().ok_or_else(exists)?;
+                let entry = Entry { id, ..trash::new_entry(name, Reason::GivenUp) };
+                self.volumes.move_unused_to_trash(&place, &entry, &ready.watch).map_err(failed("move", &place))?
+            } else {
+                // A cancelled promotion has made the generation the volume.
+                let rename = || renameat2(None, &place, None, &generation, RenameFlags::RENAME_NOREPLACE);
+                let renamed = self.volumes.watches.unless_used(&ready.watch, rename).transpose();
+                renamed.map_err(io::Error::from).map_err(failed("move", &place))?.is_some()
             };
-            let rename = || renameat2(None, &place, None, &aside, RenameFlags::RENAME_NOREPLACE);
-            let renamed = self
-                .volumes
-                .watches
-                .unless_used(&ready.watch, rename)
-                .ok_or_else(|| TransferError::InUse { name: name.clone() })?;
-            renamed.map_err(io::Error::from).map_err(failed("create", &aside))?;
-            tracing::info!(volume = name, path = %aside.display(), "moved a copy aside for a standby");
-            // Its stamp describes it as a copy of the other volume.
-            let _ = fs::remove_file(aside.join(stamps::STAMP));
+            if !is_aside {
+                return Err(TransferError::InUse { name: name.clone() });
+            }
+            tracing::info!(volume = name, "moved a copy aside for a standby");
         }
         drop(changing);
         staging::write_synced(&generation.join(ROUND), round.to_string().as_bytes())
@@ -202,16 +203,14 @@ impl Transfers {
         let Some(published) = self.manifest()?.remove(name).filter(|it| orphaned.contains(&it.lineage)) else {
             return Ok(());
         };
-        let (generation, kept) =
-            (self.generation(name, published.generation), format!("{name}-standby-{}", published.time.0));
+        let generation = self.generation(name, published.generation);
         if !generation.try_exists().map_err(failed("read", &generation))? {
             return Ok(());
         }
-        tracing::info!(volume = name, kept, "keeping the standby of data that was given up as a volume");
-        let (watch, volume) =
-            (self.volumes.watches.watch(&kept), Volume { labels: published.labels, ..self.new_volume(&kept) });
-        let is_free = || self.swappable(&kept)?.map_or(Ok(None), |_| Err(TransferError::Exists { name: kept.clone() }));
-        self.volumes.swap_in(&generation, &volume, "", None, &watch, is_free)
+        let entry = Entry { time: published.time, ..trash::new_entry(name, Reason::GivenUp) };
+        tracing::info!(volume = name, id = entry.id, "keeping the standby of data that was given up in the trash");
+        let volume = Volume { labels: published.labels, ..self.new_volume(name) };
+        Ok(self.volumes.keep_copy(&generation, &volume, &entry).map_err(failed("keep", &generation))?)
     }
 
     fn begin_write(&self, name: &str, round: u64) -> Result<usize> {

@@ -24,6 +24,8 @@ pub struct Deployed {
     pub version: u64,
     /// A target backs up the stack's volumes that have no policy.
     pub has_default_target: bool,
+    /// The stack whose data it has a copy of.
+    pub data_from: Option<String>,
 }
 
 impl Deployed {
@@ -37,12 +39,14 @@ impl Deployed {
         let mut services: Vec<Service> = decode(services.into())?;
         services.retain(|service| !service.is_one_off());
         let volumes: Vec<StackVolume> = decode(volumes)?;
+        let StackBackup { has_default_target, data_from } = decode(backup)?;
         Ok(Self {
             services,
             volumes: volumes.into_iter().map(|volume| (volume.name, volume.has_data)).collect(),
             expires: record.as_ref().and_then(|record| crate::units::parse_time(record.expires_at.as_ref()?)),
             version: record.map_or(0, |record| record.version.index),
-            has_default_target: decode::<StackBackup>(backup)?.has_default_target,
+            has_default_target,
+            data_from,
         })
     }
 

@@ -20,6 +20,7 @@ mod rollout;
 mod source;
 mod summary;
 mod table;
+mod trial;
 mod urls;
 mod warnings;
 
@@ -55,6 +56,12 @@ pub struct ProjectArgs {
     /// Remove the stack after this time, such as 12h or 2d; each deploy sets it anew, and one without it ends the expiry
     #[arg(long, value_name = "DURATION", value_parser = lifetime)]
     ttl: Option<i64>,
+    /// Replace the stack's data by a copy of this other stack's; it then has no backups, standbys or schedules
+    #[arg(long, value_name = "STACK", value_parser = clap::builder::NonEmptyStringValueParser::new(), conflicts_with_all = ["from", "undo"])]
+    data_from: Option<String>,
+    /// Run the deploy's migrations on a copy of the stack's data, and change nothing
+    #[arg(long, conflicts_with_all = ["data_from", "dry_run", "detach", "from", "undo"])]
+    rehearse: bool,
     /// Send your registry credentials to the cluster so that nodes can pull the images
     #[arg(long)]
     with_registry_auth: bool,
@@ -81,7 +88,7 @@ pub async fn run(context: &Context, args: ProjectArgs) -> Result<()> {
     }
     let project = args.location.open()?.load()?;
     let defaults = project.files.options(args.build_options.pulls());
-    let options = DeployArgs {
+    let mut options = DeployArgs {
         build: !args.no_build,
         build_options: args.build_options,
         prune: args.prune,
@@ -92,6 +99,7 @@ pub async fn run(context: &Context, args: ProjectArgs) -> Result<()> {
         ttl: args.ttl,
         ..defaults
     };
+    options.extras.data_from = args.data_from;
     if !args.move_in.from.is_empty() {
         let client = &commands::announced(context, &project.stack.name).await?;
         let mut rollout = Rollout::new(client, &project, options).await?;
@@ -106,6 +114,9 @@ pub async fn run(context: &Context, args: ProjectArgs) -> Result<()> {
     }
     rollout.checkout.note_destination(client, args.ttl.is_some());
     rollout.adapt(!args.dry_run.dry_run)?;
+    if args.rehearse {
+        return Box::pin(trial::run(&rollout)).await;
+    }
     let mut revision = None;
     let result = interruptible(async {
         rollout.describe(args.verbose)?;

@@ -41,6 +41,7 @@ impl<'a> Rollout<'a> {
     pub async fn new(client: &'a Client, project: &'a Project, mut options: DeployArgs) -> Result<Self> {
         let mut deployed = Deployed::fetch(client, &project.stack.name).await?;
         deployed.has_default_target &= options.ttl.is_none();
+        deployed.data_from = options.extras.data_from.clone().or(deployed.data_from);
         let mut checkout = Checkout::new(project.files.sources.disk.root());
         checkout.work_tree.clone_from(&project.files.sources.disk.fallback);
         options.extras.source = Some(source::report(project, &checkout.repository)?);
@@ -91,7 +92,8 @@ impl<'a> Rollout<'a> {
                 format!("stack {} is a preview, and a deploy without --ttl makes it permanent", stack.name),
             );
         }
-        write_out(&summary::page(self.project.files.sources.disk.opened(), stack, plan, deployed, &orphans));
+        let files = self.project.files.sources.disk.opened();
+        write_out(&summary::page(files, stack, plan, deployed, &orphans, options.extras.data_from.is_some()));
         if verbose {
             write_out(&plan.table(stack)?);
         }
@@ -134,6 +136,9 @@ impl<'a> Rollout<'a> {
         let mut request = self.prepare(building).await?;
         write_out(&request.changes(self.client).await?);
         let response = request.submit(self.client).await?;
+        if let Some(from) = &self.options.extras.data_from {
+            write_out(&summary::section(&format!("From {from}"), response.filled.clone()));
+        }
         // The image that `compose down` has noted may be too old for the data from now on.
         let created = self.stack.services.iter().filter(|it| self.deployed.service(&it.spec.name).is_none());
         if let Err(error) = Remembered::forget(self.client, &self.stack.name, created) {

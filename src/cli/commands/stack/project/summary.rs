@@ -150,13 +150,14 @@ fn public_orphan(service: &services::Service) -> Option<String> {
     (!all.is_empty()).then(|| format!("{} ({}; not in the files)", service.spec.name, all.join(", ")))
 }
 
-/// `files` are those that were read.
+/// `files` are those that were read. `is_filled`: the deploy copies another stack's data into its volumes.
 pub fn page(
     files: Vec<String>,
     stack: &Stack,
     plan: &Plan,
     deployed: &Deployed,
     orphans: &[&services::Service],
+    is_filled: bool,
 ) -> String {
     let specs = || stack.services.iter().map(|service| &service.spec);
     let on_host = stack.services.iter().filter(|service| service.networks.iter().any(|it| it.network == "host"));
@@ -164,12 +165,16 @@ pub fn page(
     let orphans = orphans.iter().filter_map(|service| public_orphan(service));
     let containers = specs().map(|spec| &spec.task.container);
     let mounts = containers.flat_map(|it| it.mounts.iter().filter(|mount| it.files_at(&mount.target).is_none()));
+    let mounts = mounts.filter(|_| !is_filled);
+    let protection = match &deployed.data_from {
+        Some(from) => section("Data", [format!("a copy from {from}, so there are no backups, standbys or schedules")]),
+        None => section("No backup", unprotected(stack, deployed)) + &section("Standby", standbys(stack, deployed)),
+    };
     [
         section("Files", files),
         section("Public", specs().filter_map(|spec| public(spec, deployed)).chain(on_host).chain(orphans)),
         section("Starts empty", mounts.filter_map(|mount| new_volume(stack, mount, deployed)).collect::<BTreeSet<_>>()),
-        section("No backup", unprotected(stack, deployed)),
-        section("Standby", standbys(stack, deployed)),
+        protection,
         section("Left out", plan.left_out.clone()),
     ]
     .concat()

@@ -273,7 +273,7 @@ fn the_summary_names_what_is_public_new_and_left_out() {
     let ports = json!([{"PublishedPort": 82, "Protocol": "tcp"}, {"PublishedPort": 83, "HostIP": "127.0.0.1"}]);
     let orphan = serde_json::from_value(json!({"Spec": {"Name": "shop_old"}, "Endpoint": {"Ports": ports}})).unwrap();
     assert_eq!(
-        super::super::summary::page(vec!["compose.yaml".to_owned()], &stack, &plan, &deployed, &[&orphan]),
+        super::super::summary::page(vec!["compose.yaml".to_owned()], &stack, &plan, &deployed, &[&orphan], false),
         "Files:        compose.yaml\nPublic:       web (5432/tcp), shop_old (82/tcp; not in the files)\n\
          Starts empty: shop_dir-pg for ./pg, shop_rows\n\
          No backup:    far, shop_dir-pg, shop_old, shop_rows\nLeft out:     ./app/vendor\n"
@@ -287,7 +287,7 @@ fn the_summary_names_only_the_data_that_the_default_target_leaves_out() {
     let deployed = Deployed { has_default_target: true, ..Deployed::default() };
     let (mut stack, plan) = Project::with(&[]).plan(yaml, &deployed).unwrap();
     compose::defaults::complete(&mut stack).unwrap();
-    let page = super::super::summary::page(Vec::new(), &stack, &plan, &deployed, &[]);
+    let page = super::super::summary::page(Vec::new(), &stack, &plan, &deployed, &[], false);
     assert!(page.contains("No backup:    /srv, shop_cache\n"), "{page}");
 }
 

@@ -16,6 +16,8 @@ use std::sync::Arc;
 /// What a copy is made of.
 #[derive(Debug)]
 pub struct Original<'a> {
+    /// The state that has its networks, secrets and configs.
+    pub view: &'a View,
     pub name: &'a str,
     /// `None`: the stack as it is now.
     pub revision: Option<&'a StackRevision>,
@@ -100,7 +102,8 @@ pub fn plan(
     }
     let sources: BTreeMap<String, String> = mounted(view, &services).into_values().flatten().collect();
     let restored: BTreeSet<String> = chosen.keys().filter_map(|name| sources.get(name)).cloned().collect();
-    let original = Original { name: &from, revision, services: &services, restored: &restored, skipped: &skipped };
+    let original =
+        Original { view, name: &from, revision, services: &services, restored: &restored, skipped: &skipped };
     let txns = deployment.copy(&original, outbound, &mut run.warnings, id)?.txns;
     let checkpoint = run.order.checkpoint.map(|number| checkpoint::find(view, &from, number)).transpose()?;
     if checkpoint.is_some() {

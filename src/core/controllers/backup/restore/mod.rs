@@ -6,10 +6,12 @@
 
 pub mod advance;
 pub mod copy;
+pub mod fill;
 pub mod plan;
 pub mod restorer;
 mod revision;
 mod services;
+pub mod trial;
 pub mod undo;
 
 pub(super) use services::has_completed;

@@ -21,8 +21,7 @@ use std::sync::Arc;
 pub(super) fn plan(view: &View, run: &mut RestoreRun, number: u64) -> Result<(), Refusal> {
     let name = &run.order.stack;
     let checkpoint = checkpoint::find(view, name, number)?;
-    let mut volumes = volumes(view, &chosen(view, name, checkpoint), |_| checkpoint.volumes.first().map(|it| it.node))?;
-    locate(&mut volumes, checkpoint);
+    let volumes = restores_of(view, name, checkpoint)?;
     let mut stack =
         StackRestore { name: name.clone(), volumes, checkpoint: Some(checkpoint.clone()), ..StackRestore::default() };
     hold_running(view, &mut stack);
@@ -32,6 +31,14 @@ pub(super) fn plan(view: &View, run: &mut RestoreRun, number: u64) -> Result<(),
     run.warnings.dedup();
     run.stacks.push(stack);
     Ok(())
+}
+
+/// The restores that put each of the checkpoint's copies back.
+pub(super) fn restores_of(view: &View, stack: &str, checkpoint: &Checkpoint) -> Result<Vec<VolumeRestore>, Refusal> {
+    let mut volumes =
+        volumes(view, &chosen(view, stack, checkpoint), |_| checkpoint.volumes.first().map(|it| it.node))?;
+    locate(&mut volumes, checkpoint);
+    Ok(volumes)
 }
 
 /// The checkpoint's copies, described as snapshots so that the rules for backups apply to them.
@@ -129,6 +136,7 @@ pub(super) fn kept(view: &View, stack: &StackRestore, now: WallTime) -> Option<C
         index: view.index(),
         revision: 0,
         release: None,
+        data_origin: None,
         completed: checkpoint::completed(view, &members(view).remove(stack.name.as_str())?),
         volumes: stack.volumes.iter().map(replaced).collect::<Option<_>>()?,
     })
@@ -150,6 +158,7 @@ pub fn switch(view: &View, stack: &mut StackRestore, now: WallTime) -> Result<Tx
 
     let mut deployment = Deployment::begin(view, &stack.name, None, now)?;
     deployment.checkpoint.clone_from(&stack.kept);
+    deployment.data_origin.clone_from(&checkpoint.data_origin);
     let mut txns = deployment.restore(Some(checkpoint.revision), RollbackGuards::Keep, "", &mut || rng.random())?.txns;
     let mut txn = txns.pop().unwrap_or_default();
     if !txns.is_empty() {
@@ -188,15 +197,16 @@ pub fn check_untouched(view: &View, txns: &[Txn]) -> Result<(), Refusal> {
     written_services(txns).try_for_each(|service| check_idle(view, unit_of(service)))
 }
 
-/// Fails while the stack is returning to a checkpoint.
+/// Fails while the stack is returning to a checkpoint, or is being filled.
 pub fn check_idle(view: &View, name: &str) -> Result<(), Refusal> {
-    let is_undone =
-        |stack: &StackRestore| stack.name == name && stack.checkpoint.is_some() && stack.step < RestoreStep::Starting;
-    match view.restores().iter().find(|run| run.stacks.iter().any(is_undone)) {
-        None => Ok(()),
-        Some(run) => Err(Refusal::NotNow(format!(
-            "stack {name} is returning to a checkpoint; wait, or run \"swarm backup cancel {}\"",
-            run.id
-        ))),
+    for run in view.restores() {
+        let at_work = run.stacks.iter().find(|stack| stack.name == name && stack.step < RestoreStep::Starting);
+        let work = match at_work {
+            Some(stack) if stack.checkpoint.is_some() => "is returning to a checkpoint".to_owned(),
+            Some(_) if run.order.is_fill => format!("is getting the data of {}", run.order.stack),
+            _ => continue,
+        };
+        return Err(Refusal::NotNow(format!("stack {name} {work}; wait, or run \"swarm backup cancel {}\"", run.id)));
     }
+    Ok(())
 }

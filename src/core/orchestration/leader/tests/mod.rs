@@ -9,6 +9,7 @@ mod coverage;
 mod depends;
 mod driver;
 mod feature;
+mod fill;
 mod gate;
 mod golden;
 mod groups;

@@ -40,7 +40,7 @@ impl Deployment {
     /// Deploys the original without its routes, ports, scheduled jobs, backups and shared networks.
     pub fn copy(
         mut self,
-        &Original { name: from, revision, services, restored, skipped }: &Original<'_>,
+        &Original { view, name: from, revision, services, restored, skipped }: &Original<'_>,
         outbound: Outbound,
         warnings: &mut Vec<String>,
         id: &mut dyn FnMut() -> u128,
@@ -48,8 +48,7 @@ impl Deployment {
         if !self.before.services.is_empty() {
             return Err(Refusal::Exists(format!("stack {} exists; choose another name for --as", self.name)).into());
         }
-        let view = self.start.clone();
-        let original = revision.cloned().unwrap_or_else(|| history::present(&view, from));
+        let original = revision.cloned().unwrap_or_else(|| history::present(view, from));
         let of_stack = services.iter().copied().filter(|service| stack_of(&service.spec.labels) == Some(from));
         let (jobs, services): (Vec<_>, Vec<_>) = of_stack.partition(|service| service.spec.schedule.is_some());
         if services.is_empty() {
@@ -69,10 +68,10 @@ impl Deployment {
             outbound,
             warnings,
         };
-        self.copy_parts(&view, &original, &mut copier, id)?;
+        self.copy_parts(view, &original, &mut copier, id)?;
         let mut specs: Vec<ServiceSpec> = services.iter().map(|service| copier.service(service)).collect();
         for spec in &mut specs {
-            spec.no_backup.extend((feature::level(&view) >= 5).then(|| ServiceSpec::ALL_DATA.to_owned()));
+            spec.no_backup.extend((feature::level(view) >= 5).then(|| ServiceSpec::ALL_DATA.to_owned()));
             if outbound == Outbound::Blocked && spec.task.networks.is_empty() && spec.task.network_of.is_empty() {
                 spec.task.networks.extend(self.fallback_network(id)?.map(NetworkTarget::on));
             }

@@ -190,6 +190,7 @@ pub(super) fn write(
         kept_guards: protection.kept_guards.iter().filter(|_| crate::feature::level(view) >= 5).cloned().collect(),
         outcome_only_since: None,
         checkpoints,
+        data_origin: deployment.data_origin.clone(),
     };
     match old {
         Some(old) if Stack { outcome_only_since: None, ..Stack::clone(old) } == stack => (revision, None),

@@ -6,6 +6,7 @@
 //! written before it, when all of it was found good.
 
 mod copy;
+mod data_origin;
 mod handover;
 mod history;
 mod host_paths;
@@ -18,6 +19,7 @@ mod restore;
 mod revert;
 
 pub use copy::copied_name;
+pub use data_origin::of_stack as data_origin;
 pub(crate) use history::present_revision;
 pub use history::{find_stack, has_recovered};
 pub use host_paths::{PathContent, PathContents};
@@ -110,6 +112,8 @@ pub struct Deployment {
     pub recreated: BTreeSet<String>,
     /// Of the stack as it was before. It is recorded with the deployment.
     pub checkpoint: Option<Checkpoint>,
+    /// See [`Stack::data_origin`].
+    pub data_origin: Option<DataOrigin>,
     /// See [`Self::adopt_hostnames`].
     hostnames: BTreeMap<String, BTreeMap<String, String>>,
     caller: String,
@@ -152,6 +156,7 @@ impl Deployment {
             untouched: BTreeSet::new(),
             recreated: BTreeSet::new(),
             checkpoint: None,
+            data_origin: data_origin::of_stack(view, name),
             hostnames: BTreeMap::new(),
             caller: String::new(),
             commit: String::new(),
@@ -382,6 +387,7 @@ impl Deployment {
 
     /// Makes or changes services. One may take what another gives up, such as a port: their order does not matter.
     pub fn services(&mut self, mut wanted: Vec<ServiceSpec>, id: &mut dyn FnMut() -> u128) -> Result<(), Refused> {
+        wanted.iter_mut().for_each(|spec| self.confine_copy(spec));
         self.inherit_backups(wanted.iter_mut().collect());
         wanted.iter_mut().for_each(|spec| self.protect(spec));
         let view = self.view();

@@ -72,6 +72,7 @@ impl Deployment {
                 false => self.free_replicas.push(spec.name.clone()),
             }
         }
+        specs.iter_mut().for_each(|spec| self.confine_copy(Arc::make_mut(spec)));
         if !self.inherited_backups.is_empty() {
             // The revision's policies may be ones that an administrator has replaced since.
             specs.iter_mut().for_each(|spec| Arc::make_mut(spec).backups.clear());

@@ -38,10 +38,11 @@ pub(super) fn of(view: &View, service: &Service, slots: &Slots, state: State) ->
         (task.status.state == TaskState::Starting || is_running_job)
             && task.node.is_some_and(|node| !view.is_node_lost(node))
     };
+    let is_being_filled = state == State::Working && view.holder(service.id).is_some();
     Advance {
         mark: Advance::mark_of([(of_tasks, of_service)]),
         allowance_ms: u64::try_from(allowance.as_millis()).unwrap_or(u64::MAX),
-        is_busy: first_attempts().any(|task| is_working(task)) || plan::is_pulling(view, service),
+        is_busy: first_attempts().any(|task| is_working(task)) || plan::is_pulling(view, service) || is_being_filled,
         is_trying: state == State::Watching || slots.open.iter().any(|task| is_working(task)),
     }
 }

@@ -94,8 +94,14 @@ fn judge(
 
 /// The states in which the cluster starts no task now.
 fn halted(view: &View, service: &Service, slots: &Slots, now: WallTime) -> Option<(State, Option<Reason>)> {
-    let (state, reason) = if view.holder(service.id).is_some() {
-        (State::Blocked, Cause::Restore.with(service_reason(view, service)?))
+    let (state, reason) = if let Some((run, stack)) = view.holder(service.id) {
+        // A fill is a step of the service's own deploy.
+        let state = match (run.order.is_fill, stack.step.has_ended()) {
+            (false, _) => State::Blocked,
+            (true, false) => State::Working,
+            (true, true) => State::Failed,
+        };
+        (state, Cause::Restore.with(service_reason(view, service)?))
     } else if service.stopped.is_some() {
         (State::Stopped, Cause::Stopped.with("the service is stopped, so the change is not running"))
     } else if service.paused.is_some() && (slots.is_complete() || service.spec.mode.is_job()) {

@@ -52,6 +52,13 @@ fn promote(target: &Host, name: &str, move_id: &str) -> Result<String> {
     Ok(fs::read_to_string(target.data(name).join("rows")).unwrap())
 }
 
+/// The rows of the entries that the trash keeps for ever.
+fn given_up(host: &Host) -> Vec<String> {
+    host.volumes.sweep_trash(WallTime(i64::MAX)).unwrap();
+    let trash = host.volumes.trash().unwrap();
+    trash.iter().map(|trashed| fs::read_to_string(trashed.data().join("rows")).unwrap()).collect()
+}
+
 fn with_standby() -> (Host, Host) {
     let (source, target) = (Host::new(), Host::new());
     write(&source, "first");
@@ -70,7 +77,7 @@ fn a_promoted_standby_is_exact_and_keeps_the_copy_that_it_replaces() {
     assert_filled(&target.data("data"), outside.path());
     assert_eq!(describe(&target.data("data")), describe(&source.data("data")));
     assert_eq!(target.volumes.read("data").unwrap().labels["team"], "shop");
-    assert_eq!(fs::read_to_string(target.data("data-kept").join("rows")).unwrap(), "the old host's");
+    assert_eq!(given_up(&target), ["the old host's"]);
 }
 
 #[test]
@@ -132,7 +139,7 @@ fn neither_a_late_discard_nor_a_release_deletes_a_standby() {
     whole_round(&source, &target);
     target.transfers.discard_standby("data", earlier.as_ref(), &[]).unwrap_err();
     target.transfers.discard_standby("data", listed("data").as_ref(), &[LINEAGE]).unwrap();
-    assert_eq!(fs::read_to_string(target.data("data-standby-5").join("rows")).unwrap(), "second");
     target.transfers.discard_standby("wal", listed("wal").as_ref(), &[]).unwrap();
-    assert!(target.transfers.list_standbys().unwrap().is_empty() && target.volumes.read("wal-standby-5").is_err());
+    assert!(target.transfers.list_standbys().unwrap().is_empty());
+    assert_eq!(given_up(&target), ["second"]);
 }

@@ -5,6 +5,7 @@ use crate::volumes::trash::Trashed;
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use swarm_model::model::CopyContent;
 use swarm_model::trash::{Disposal, Entry, Reason, expiry};
+use swarm_model::volume_files::FileKind;
 
 const MIB: usize = 1 << 20;
 
@@ -22,10 +23,14 @@ impl Host {
     }
 
     fn checkpoint(&self, name: &str, time: i64) -> Entry {
+        self.capture(name, Reason::Checkpoint, time)
+    }
+
+    fn capture(&self, name: &str, reason: Reason, time: i64) -> Entry {
         let mut draft = self.transfers.draft(name).unwrap();
         self.transfers.update_draft(&mut draft).unwrap();
         let size_bytes = fs::metadata(draft.data().join("row")).unwrap().len();
-        self.transfers.keep_draft(&draft, WallTime(time), size_bytes).unwrap()
+        self.transfers.keep_draft(&draft, reason, WallTime(time), size_bytes).unwrap()
     }
 
     fn stage(&self, id: &str, name: &str, move_id: &str) -> Result<u128> {
@@ -185,9 +190,10 @@ fn a_new_checkpoint_evicts_earlier_ones_only_if_that_makes_room_and_never_a_remo
     host.used("db", &"x".repeat(4 * MIB));
     let earlier = host.checkpoint("db", 1);
 
-    let refused = host.transfers.make_room_for_checkpoint(8 * MIB as u64);
+    let refused = host.transfers.make_room(Reason::Checkpoint, 8 * MIB as u64);
     assert!(matches!(refused, Err(TransferError::NoRoom { .. })) && host.ids().len() == 2, "{refused:?}");
-    assert_eq!(host.transfers.make_room_for_checkpoint(4 * MIB as u64).unwrap(), [earlier]);
+    host.transfers.make_room(Reason::Fill, 4 * MIB as u64).unwrap_err();
+    assert_eq!(host.transfers.make_room(Reason::Checkpoint, 4 * MIB as u64).unwrap(), [earlier]);
     assert_eq!(host.ids(), [removed.id]);
 }
 
@@ -222,4 +228,62 @@ fn a_recorded_checkpoint_retires_the_earliest_of_its_volume() {
     host.transfers.retire_checkpoints(&ids[10..]).unwrap();
     assert_eq!(host.ids(), ids[1..]);
     assert!(host.volumes.trash().unwrap().iter().all(|trashed| trashed.entry.reason == Reason::Checkpoint));
+}
+
+#[test]
+fn a_copy_that_reaches_the_headroom_fails_there() {
+    let SmallHost(host) = &SmallHost::with_spare(12);
+    host.used("db", &"x".repeat(8 * MIB));
+    let mut draft = host.transfers.draft("db").unwrap();
+    host.transfers.update_draft(&mut draft).unwrap_err();
+    assert!(host.volumes.space().unwrap().shortage(0) < MIB as u64);
+}
+
+#[test]
+fn given_up_data_outlives_a_low_disk() {
+    let SmallHost(host) = &SmallHost::with_spare(10);
+    let data = host.used("db", "rows");
+    let given_up = host.capture("db", Reason::GivenUp, 1);
+    let checkpoint = host.checkpoint("db", 2);
+    fs::write(data.join("more"), vec![1; 20 * MIB]).unwrap();
+    let sweep = host.volumes.sweep_trash(WallTime(3)).unwrap();
+    assert_eq!((sweep.evicted, sweep.given_up), (vec![checkpoint], vec![given_up]));
+}
+
+#[test]
+fn a_fill_takes_its_copy_out_of_the_trash_and_an_unused_one_expires_within_an_hour() {
+    let host = Host::new();
+    host.used("db", "rows");
+    let checkpoint = host.checkpoint("db", 1);
+    let [taken, _unused] = [2, 3].map(|time| host.capture("db", Reason::Fill, time));
+    host.restore(&taken.id, "staging", "fill");
+    assert_eq!((host.row("staging").as_str(), host.ids().len()), ("rows", 2));
+    host.volumes.sweep_trash(WallTime(3 + 3_600_000)).unwrap();
+    assert_eq!(host.ids(), [checkpoint.id]);
+}
+
+#[test]
+fn the_files_of_an_entry_are_read_without_leaving_it() {
+    let host = Host::new();
+    let outside = tempfile::tempdir().unwrap();
+    fs::write(outside.path().join("key"), "secret").unwrap();
+    let data = host.used("db", "rows");
+    fs::create_dir(data.join("photos")).unwrap();
+    fs::write(data.join("photos/a b"), "photo").unwrap();
+    std::os::unix::fs::symlink(outside.path(), data.join("link")).unwrap();
+    let id = host.checkpoint("db", 1).id;
+    let list = |path: &str| {
+        let mut files = host.transfers.list_trashed(&id, path)?.files;
+        files.sort_by(|one, other| one.name.cmp(&other.name));
+        Result::Ok(Vec::from_iter(files.into_iter().map(|file| (file.name, file.kind, file.size_bytes))))
+    };
+
+    let kinds = Vec::from_iter(list("/").unwrap().into_iter().map(|(_, kind, _)| kind));
+    assert_eq!(kinds, [FileKind::Symlink, FileKind::Directory, FileKind::File]);
+    assert_eq!(list("/photos").unwrap(), [("a b".to_owned(), FileKind::File, 5)]);
+    assert_eq!(list("/photos/a b").unwrap(), list("/photos").unwrap());
+    assert_eq!(host.collect(host.transfers.read_trashed(&id, "/photos/a b").unwrap()), b"photo");
+    for path in ["/link/key", "/row/below", "/missing"] {
+        assert!(matches!(list(path), Err(TransferError::NoSuchFile { .. })), "{path}");
+    }
 }
