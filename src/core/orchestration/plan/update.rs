@@ -11,7 +11,7 @@ use super::sidecars::{self, Pods};
 use super::slots::{Slot, SlotKey};
 use super::task::{create, desire, fresh};
 use super::version::{is_current, same_container};
-use super::{Plan, canary, moves};
+use super::{Plan, canary, moves, once};
 use crate::dependency::release;
 use crate::model::*;
 use crate::store::{Change, View};
@@ -253,6 +253,15 @@ impl<'a> Progress<'a> {
             && self.outdated.iter().any(|task| task.is_container_up()) && view.can_overlap(service)
     }
 
+    /// It has only a prepared task of an at-most-one version, which cannot start beside the present version's replicas.
+    fn is_locked_out(&self, view: &View, service: &Service) -> bool {
+        let cannot_start = |task: &&Arc<Task>| {
+            task.desired < TaskState::Running
+                && once::not_over(view, service, task).is_some_and(|other| other.is_wanted() && other.slot != task.slot)
+        };
+        service.spec.task.at_most_one.is_none() && !self.outdated.is_empty() && self.outdated.iter().all(cannot_start)
+    }
+
     fn is_pair(&self) -> bool {
         !self.current.is_empty() && !self.outdated.is_empty()
     }
@@ -439,6 +448,12 @@ fn advance<R: RngCore>(
     // What a canary excludes is left alone until it is promoted.
     let held = service.canaries().is_some();
     progress.retain(|slot| slot.is_waiting && !(slot.is_leaving && held));
+    // Such a slot runs nothing and would wait for its turn, which a stuck slot can hold up for ever. Filling it stops nothing.
+    for slot in progress.extract_if(.., |slot| !held && slot.is_locked_out(view, service)) {
+        let mut changes: Vec<Change> = slot.outdated.iter().map(|task| desire(task, TaskState::Shutdown)).collect();
+        changes.push(create(fresh(service, slot.key, TaskOrigin::Scale, TaskState::Ready, rng)));
+        plan.add(changes);
+    }
     progress.sort_by_cached_key(|slot| (sidecars::serving_main(view, slot.key).is_some(), slot.turn()));
     let budget = usize::try_from(budget).unwrap_or(usize::MAX);
     let is_free = |slot: &&Progress| slot.outdated.iter().all(|old| preflight::blocker(view, service, old).is_none());

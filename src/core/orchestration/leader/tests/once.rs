@@ -181,3 +181,20 @@ fn a_node_that_takes_tasks_again_while_one_stops_does_not_get_a_second_beside_it
         assert_eq!(world.running(web).len(), 1);
     }
 }
+
+#[test]
+fn a_slot_with_a_prepared_task_of_an_abandoned_version_does_not_wait_behind_a_stuck_one() {
+    let mut world = world(2);
+    let id = world.create(replicated("db", "db:1", 2));
+    world.settle();
+    world.update(id, |spec| *spec = single());
+    world.lead();
+    assert!(world.tasks(id).iter().any(|task| task.spec.at_most_one.is_some()));
+    world.fate("db:1", Fate::NeverHealthy);
+    world.rollback(id);
+    world.lead();
+    world.pass(600 * SECOND);
+    let wanted = world.tasks(id).into_iter().filter(|task| task.is_wanted());
+    let wanted = Vec::from_iter(wanted.map(|task| (task.spec.at_most_one, task.desired)));
+    assert_eq!(wanted, [(None, TaskState::Running); 2]);
+}
