@@ -4,6 +4,7 @@ usage: scripts/isolate.sh python3 -B tests/projects/undo.py SWARM_BINARY [plain 
 Run it as root, after tests/projects/setup.sh.
 """
 
+import json
 import shutil
 import subprocess
 import sys
@@ -12,7 +13,7 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from functools import partial
-from http.client import HTTPException
+from http.client import HTTPConnection, HTTPException
 from itertools import product
 from threading import Event
 
@@ -131,7 +132,7 @@ class Site:
         return next(node["Hostname"] for node in self.cluster.rows("node", "ls") if node["ManagerStatus"] == "Leader")
 
     def detector(self, phase: str) -> Callable[[], bool]:
-        """What tells that the phase has begun. It runs no command, because most phases are short."""
+        """What tells that the phase has begun. It must be quick, because most phases are short."""
         machine = self.cluster.machines[self.node]
         if phase in ("checkpoint", "downloading"):
             copies = partial(machine.data.glob, "volumes/.transfer/scratch/*/_data/base")
@@ -140,9 +141,16 @@ class Site:
         if phase == "migration":
             containers = self.deployment.containers()
             return lambda: bool(self.deployment.containers() - containers)
-        log = self.cluster.machines[self.leader()].log.open("rb")
-        log.seek(0, 2)
-        return lambda: f"step={phase.capitalize()}".encode() in log.read()
+        leader = self.cluster.machines[self.leader()]
+
+        def has_step() -> bool:
+            client = HTTPConnection("swarm")
+            with leader.connect() as client.sock:
+                client.request("GET", "/restores")
+                restores = json.load(client.getresponse())
+            return any(stack["Step"] == phase for restore in restores for stack in restore["Stacks"])
+
+        return has_step
 
     def interrupt(self, command: tuple[str, ...], party: str, phase: str) -> None:
         """Runs the command through the leader. In the phase, kills it or cuts the power of a host for a moment."""
