@@ -392,7 +392,7 @@ message!(RestoreOrder => pb::RestoreOrder { scope, stack, copy, target, at, from
 message!(RestoreRun => pb::RestoreRun { id, started, ended, is_planned, images, stacks, warnings, errors; order });
 message!(ImageRestore => pb::ImageRestore { name, id, target, snapshot, has_ended });
 message!(StackRestore => pb::StackRestore {
-    name, step, volumes, images, held, reruns, is_holding, is_incomplete, errors, checkpoint, kept
+    name, step, volumes, images, held, reruns, is_holding, is_incomplete, errors, checkpoint, kept, caller
 });
 message!(VolumeRestore => pb::VolumeRestore { name, node, time, size_bytes, lineage, kept_as, kept_on, is_downloaded; source });
 

@@ -60,6 +60,7 @@ fn an_undo_takes_back_a_migration_with_its_code_and_can_be_undone_although_the_d
     let undone = laptop.sh("echo y | swarm undo");
     assert!(undone.contains("The present data is kept as checkpoint 2"), "{undone}");
     assert_eq!(state(&laptop, "shop"), "1 / 1 / saved");
+    assert!(laptop.sh("swarm stack history --format '{{.By}}: {{.Changes}}'").starts_with("root: back to 2"));
 
     laptop.sh("swarm undo --yes --detach");
     ["1", "2"].into_iter().for_each(|host| cluster.dev(&["kill", host]));

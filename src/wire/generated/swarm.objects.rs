@@ -2829,6 +2829,9 @@ pub struct StackRestore {
     /// Feature level 5.
     #[prost(message, optional, tag = "11")]
     pub kept: ::core::option::Option<Checkpoint>,
+    /// Feature level 5.
+    #[prost(string, tag = "12")]
+    pub caller: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct VolumeRestore {

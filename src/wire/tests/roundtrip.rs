@@ -936,6 +936,7 @@ fn restore_run(text: &str, number: u64) -> RestoreRun {
         is_incomplete: true,
         checkpoint: Some(checkpoint(text, CheckpointReason::Release)),
         kept: Some(checkpoint(text, CheckpointReason::Restore)),
+        caller: word(),
         errors: words(),
     };
     let order = RestoreOrder {

@@ -89,6 +89,9 @@ fn decide(
         plan::check(view, order)?;
     } else if order.copy.is_empty() {
         plan::plan(view, &mut run, listed)?;
+        for undone in run.stacks.iter_mut().filter(|stack| stack.checkpoint.is_some()) {
+            undone.caller = call.audit.caller();
+        }
     } else {
         txns = copy::plan(view, &mut run, listed, outbound, &mut || call.ports.cluster.random())?;
     }

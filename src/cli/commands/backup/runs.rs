@@ -5,6 +5,7 @@ use super::scheduled::seconds;
 use super::target::FormatArgs;
 use super::watch::Watch;
 use crate::client::{Client, decode, segment};
+use crate::commands::build::process::interruptible;
 use crate::commands::common::tell;
 use crate::error::{CliError, Result};
 use crate::output::table::{Table, write_out};
@@ -106,7 +107,17 @@ impl Mode {
             write_out(&format!("Restore {} has started; \"swarm backup restores\" shows how it ends.\n", restore.id));
             return Ok(());
         }
-        follow(client, restore.id, is_shown).await
+        let mut has_ended = false;
+        let result = interruptible(async {
+            let result = follow(client, restore.id, is_shown).await;
+            has_ended = true;
+            result
+        })
+        .await;
+        if !has_ended {
+            eprintln!("\nStopped waiting. Restore {} goes on; \"swarm backup restores\" shows how it ends.", restore.id);
+        }
+        result
     }
 }
 

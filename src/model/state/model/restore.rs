@@ -114,6 +114,9 @@ pub struct StackRestore {
     /// The checkpoint that the replaced copies become. It is recorded when the step `Installing` begins. Feature level 5.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kept: Option<Checkpoint>,
+    /// Who has asked for the return to `checkpoint`, for the revision that it writes. Feature level 5.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub caller: String,
     pub errors: Vec<String>,
 }
 

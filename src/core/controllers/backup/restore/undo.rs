@@ -157,6 +157,7 @@ pub fn switch(view: &View, stack: &mut StackRestore, now: WallTime) -> Result<Tx
     };
 
     let mut deployment = Deployment::begin(view, &stack.name, None, now)?;
+    deployment.attribute(&stack.caller, "")?;
     deployment.checkpoint.clone_from(&stack.kept);
     deployment.data_origin.clone_from(&checkpoint.data_origin);
     let mut txns = deployment.restore(Some(checkpoint.revision), RollbackGuards::Keep, "", &mut || rng.random())?.txns;
