@@ -119,7 +119,7 @@ publish: ## upload target/dist as a draft GitHub release; TAG=vVERSION
 
 demo: ## start a three-host cluster on this machine and deploy a demo stack
 	scripts/setup.sh demo
-	@if command -v npm >/dev/null; then $(MAKE) ui; else echo "demo: npm not found, so the dashboard is left out" >&2; fi
+	@if scripts/setup.sh ui; then $(MAKE) ui; else echo "demo: the dashboard is left out" >&2; fi
 	$(CARGO) build --profile demo --locked -p swarm
 	$(AS_ROOT) scripts/demo.sh up $(DEMO_SWARM) $(NAME) $(NODES)
 
@@ -475,7 +475,7 @@ bench-restore: $(if $(BINARY),,build) ## measure how long the restore of a stack
 .PHONY: bench-dashboard
 bench-dashboard: $(if $(BINARY),,build) ## measure the dashboard in Chromium with 1,000 services and 10,000 tasks
 	scripts/setup.sh ui bench-dashboard
-	cd src/ui && $(AS_ROOT) "$$(command -v node)" scripts/run.mjs bench/overview.ts $(abspath $(or $(BINARY),$(SWARM)))
+	cd src/ui && $(AS_ROOT) "$$(command -v node)" bench/overview.ts $(abspath $(or $(BINARY),$(SWARM)))
 
 # The lightweight nodes are built without LTO, which would take longer than the benchmark.
 .PHONY: bench-scale

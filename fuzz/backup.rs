@@ -16,8 +16,9 @@ use wire::Backup;
 
 /// The seed `file` and its key. The key is derived once, since that is slow by design.
 const SEED: &[u8] = include_bytes!("seeds/backup/file");
-static KEY: LazyLock<FileKey> =
-    LazyLock::new(|| FileKey::derive(b"passphrase of the seed", envelope::salt_of(SEED).unwrap()).unwrap());
+static KEY: LazyLock<FileKey> = LazyLock::new(|| {
+    FileKey::derive(b"passphrase of the seed", envelope::salt_of(SEED).expect("the seed has a salt")).expect("a key")
+});
 
 fuzz_target!(|bytes: &[u8]| {
     assert_eq!(KEY.open(bytes.to_vec()).is_ok(), bytes == SEED, "only the unchanged file decrypts");

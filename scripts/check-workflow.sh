@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs the set-up of each job of the GitHub workflow in a bare Debian root, so that no job relies on a program that only a
-# developer's machine has. The root gets Rust, make, git and curl, and micromamba if the job installs it.
+# developer's machine has. The root gets Rust, make, git and curl, and micromamba and Node.js if the job installs them.
 # usage: scripts/check-workflow.sh [JOB]...    as root
 set -euo pipefail
 shopt -s inherit_errexit
@@ -28,7 +28,7 @@ in_bare_root() {
     local root=$1/root file
     mkdir "$1"/{root,upper,work}
     mount -t overlay -o "lowerdir=$base,upperdir=$1/upper,workdir=$1/work" overlay "$root"
-    mkdir -p "$root"/{opt/rust,checkout}
+    mkdir -p "$root"/{opt/rust,opt/node,checkout}
     mount --bind -o ro "$(rustc --print sysroot)" "$root/opt/rust"
     mount --rbind /dev "$root/dev"
     mount -t proc proc "$root/proc"
@@ -39,7 +39,8 @@ in_bare_root() {
     done
     printf '#!/bin/sh\nexit 101\n' | install /dev/stdin "$root/usr/sbin/policy-rc.d"
     [[ $(job_text "$2") != *setup-micromamba* ]] || cp "$(command -v micromamba)" "$root/usr/local/bin"
-    chroot "$root" /usr/bin/env CI=true PATH=/opt/rust/bin:/usr/local/bin:/usr/sbin:/usr/bin /checkout/scripts/setup.sh "${@:3}"
+    [[ $(job_text "$2") != *setup-node* ]] || mount --bind -o ro "$(node --print 'path.resolve(process.execPath, "../..")')" "$root/opt/node"
+    chroot "$root" /usr/bin/env CI=true PATH=/opt/rust/bin:/opt/node/bin:/usr/local/bin:/usr/sbin:/usr/bin /checkout/scripts/setup.sh "${@:3}"
 }
 
 if [ "${1-}" = --inside ]; then in_bare_root "${@:2}"; exit; fi

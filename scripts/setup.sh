@@ -330,8 +330,11 @@ take_wheels() {
 # The dashboard's locked dependencies in src/ui/node_modules, installed again when the lockfile changes.
 take_npm() {
     local ui=$top/src/ui
-    node -e 'const [major, minor] = process.versions.node.split("."); process.exit(major * 1000 + +minor < 18018 ? 1 : 0)' \
-        || die "the dashboard needs Node.js 18.18 or later, and PATH has $(node --version)"
+    local version
+    version=$(node --version 2>/dev/null) || version=none
+    # Debian 12 and Ubuntu 24.04 package only version 18.
+    [[ $version =~ ^v([0-9]+) ]] && ((BASH_REMATCH[1] >= 26)) \
+        || die "the dashboard needs Node.js 26 or later, and PATH has $version; install it first: https://nodejs.org/en/download"
     cmp -s "$ui/package-lock.json" "$ui/node_modules/.pins" && return
     say "installing npm packages into src/ui/node_modules"
     npm --prefix "$ui" ci --include=dev --ignore-scripts --no-audit --no-fund --no-update-notifier --loglevel=error >&2
@@ -348,7 +351,7 @@ command -v cargo >/dev/null || die "no cargo in PATH; install Rust first: https:
 for part in "$@"; do
     case $part in
         build) packages cc=gcc ;;
-        ui) packages node=nodejs npm=npm; take_npm ;;
+        ui) take_npm ;;
         demo) packages cc=gcc nft=nftables busybox=busybox-static redis-check-rdb=redis-tools ;;
         test) packages cc=gcc nft=nftables ip=iproute2 iptables=iptables busybox=busybox-static redis-check-rdb=redis-tools \
                 ethtool=ethtool sysctl=procps python3=python3 pip3=python3-pip runc=runc curl=curl musl-gcc=musl-tools buildah=buildah

@@ -34,6 +34,9 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 26
       - name: Free disk space
         run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet
       - uses: Swatinem/rust-cache@v2
@@ -45,7 +48,7 @@ jobs:
     if: github.event_name == 'push'
     runs-on: ubuntu-24.04
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # For building the root file systems.
       options: --privileged
     timeout-minutes: 120
@@ -62,6 +65,9 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 26
       - run: make ${{ matrix.target }}
 
   release:
@@ -69,7 +75,7 @@ jobs:
     needs: [test, vm]
     runs-on: ubuntu-24.04
     # The binary requires the glibc symbols of the system it is built on. Debian 12 gives 2.34.
-    container: rust:1.95-bookworm
+    container: rust:1.100-bookworm
     timeout-minutes: 120
     permissions:
       contents: write
@@ -77,6 +83,9 @@ jobs:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 26
       # Also the clients.
       - run: make dist ARCH=x86_64
       - run: make dist ARCH=aarch64 CLIENTS= NATIVE_BINARY=target/release/swarm

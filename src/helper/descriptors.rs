@@ -67,7 +67,7 @@ mod tests {
         let mut buffer = [7; 2];
         let (length, mut received) = receive(receiver.as_raw_fd(), &mut buffer, 1).unwrap();
         assert_eq!(buffer[..length], [0]);
-        assert_eq!(fcntl(received[0].as_raw_fd(), FcntlArg::F_GETFD), Ok(libc::FD_CLOEXEC));
+        assert_eq!(fcntl(&received[0], FcntlArg::F_GETFD), Ok(libc::FD_CLOEXEC));
         UnixStream::from(received.remove(0)).write_all(b"hi").unwrap();
         far.read_exact(&mut buffer).unwrap();
         assert_eq!(&buffer, b"hi");

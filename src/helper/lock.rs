@@ -6,7 +6,6 @@ use nix::fcntl::{FcntlArg, fcntl};
 use nix::unistd::Pid;
 use std::fs::File;
 use std::io;
-use std::os::fd::AsRawFd;
 use std::path::Path;
 
 /// Holds a write lock until the returned file is dropped. Fails if another process has any lock.
@@ -23,7 +22,7 @@ pub fn shared(path: &Path) -> io::Result<File> {
 /// One of the other processes that hold a lock of either kind.
 pub fn holder(path: &Path) -> Option<Pid> {
     let (file, mut lock) = (File::open(path).ok()?, whole_file(libc::F_WRLCK));
-    fcntl(file.as_raw_fd(), FcntlArg::F_GETLK(&mut lock)).ok()?;
+    fcntl(&file, FcntlArg::F_GETLK(&mut lock)).ok()?;
     // Other values would make kill(2) signal a whole group.
     (lock.l_pid > 0).then(|| Pid::from_raw(lock.l_pid))
 }
@@ -33,7 +32,7 @@ fn create(path: &Path) -> io::Result<File> {
 }
 
 fn acquire(file: File, kind: libc::c_int) -> io::Result<File> {
-    fcntl(file.as_raw_fd(), FcntlArg::F_SETLK(&whole_file(kind)))?;
+    fcntl(&file, FcntlArg::F_SETLK(&whole_file(kind)))?;
     Ok(file)
 }
 
@@ -70,7 +69,7 @@ mod tests {
     fn a_lock_without_a_process_id_has_no_holder() {
         let file = tempfile::NamedTempFile::new().unwrap();
         // The kernel reports -1 for these.
-        fcntl(file.as_raw_fd(), FcntlArg::F_OFD_SETLK(&whole_file(libc::F_WRLCK))).unwrap();
+        fcntl(&file, FcntlArg::F_OFD_SETLK(&whole_file(libc::F_WRLCK))).unwrap();
         assert_eq!(holder(file.path()), None);
     }
 }

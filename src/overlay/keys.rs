@@ -66,10 +66,10 @@ pub fn public_key(private: &Sensitive<[u8; 32]>) -> [u8; 32] {
 
 /// A new private key from the system's random source.
 pub fn generate() -> Sensitive<[u8; 32]> {
-    use rand::TryRngCore;
+    use rand::TryRng;
     let mut bytes = [0u8; 32];
     // The system's source fails only before the kernel has seeded it, which is before any daemon runs.
-    if let Err(error) = rand::rngs::OsRng.try_fill_bytes(&mut bytes) {
+    if let Err(error) = rand::rngs::SysRng.try_fill_bytes(&mut bytes) {
         panic!("the system's random number generator failed: {error}");
     }
     Sensitive::new(StaticSecret::from(bytes).to_bytes())

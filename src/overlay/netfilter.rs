@@ -28,7 +28,7 @@ pub(crate) struct Netfilter {
 impl Netfilter {
     pub fn open(place: &Netns) -> Result<Self> {
         let socket = place.enter(nfnetlink::open)?.and_then(|socket| {
-            socket.set_non_blocking(true)?;
+            socket.set_nonblocking(true)?;
             // Errors do not repeat the request.
             socket.set_cap_ack(true)?;
             Ok(socket)

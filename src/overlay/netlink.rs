@@ -5,19 +5,21 @@
 
 use crate::error::{FabricError, Result};
 use crate::netns::Netns;
-use futures_util::{StreamExt, TryStreamExt};
+use futures_util::{Stream, TryStreamExt};
 use ipnet::IpNet;
-use rtnetlink::packet_core::{NLM_F_ACK, NLM_F_CREATE, NLM_F_REPLACE, NLM_F_REQUEST, NetlinkMessage, NetlinkPayload};
+use rtnetlink::packet_core::{NLM_F_REQUEST, NetlinkMessage, NetlinkPayload};
 use rtnetlink::packet_route::address::{AddressAttribute, AddressFlags, AddressHeaderFlags};
 use rtnetlink::packet_route::link::{
-    InfoData, InfoIpVlan, InfoKind, InfoVeth, IpVlanMode, LinkAttribute, LinkInfo, MacVlanMode,
+    InfoData, InfoIpVlan, InfoKind, InfoVeth, IpVlanMode, LinkAttribute, LinkInfo, LinkMessage, MacVlanMode,
 };
-use rtnetlink::packet_route::route::{RouteAddress, RouteAttribute, RouteMessage, RouteMetric, RouteScope, RouteType};
-use rtnetlink::packet_route::rule::{RuleAction, RuleAttribute};
+use rtnetlink::packet_route::route::{
+    RouteAddress, RouteAttribute, RouteMessage, RouteMetric, RouteMetricLock, RouteScope, RouteType,
+};
+use rtnetlink::packet_route::rule::RuleAction;
 use rtnetlink::packet_route::tc::{TcAttribute, TcHandle, TcMessage};
 use rtnetlink::packet_route::{AddressFamily, IpProtocol, RouteNetlinkMessage};
 use rtnetlink::{
-    Error, Handle, LinkMacVlan, LinkMessageBuilder, LinkUnspec, LinkVeth, RouteMessageBuilder, RuleAddRequest,
+    Error, Handle, LinkMacVlan, LinkMessageBuilder, LinkUnspec, LinkVeth, RouteMessageBuilder, RuleMessageBuilder,
 };
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -28,8 +30,8 @@ use swarm_model::model::Family;
 /// Behind every route that others make: what people and other daemons leave to the kernel is 0, and what network
 /// managers and DHCP clients choose is below 2^16.
 const OFFERED_METRIC: u32 = 1 << 16;
-/// From include/uapi/linux/rtnetlink.h.
-const RTAX_MTU: u32 = 2;
+/// How often a dump is read before a namespace that keeps changing is an error.
+const DUMP_ATTEMPTS: usize = 20;
 
 /// `to` is on `link`, or behind a neighbour there.
 #[derive(Clone, Copy, Debug)]
@@ -72,7 +74,8 @@ impl<'a> Route<'a> {
         route.attributes.extend(self.via.map(|via| RouteAttribute::Gateway(via.into())));
         route.attributes.extend(self.source.map(|source| RouteAttribute::PrefSource(source.into())));
         route.attributes.extend(self.metric.map(RouteAttribute::Priority));
-        let locked = |mtu| RouteAttribute::Metrics(vec![RouteMetric::Lock(1 << RTAX_MTU), RouteMetric::Mtu(mtu)]);
+        let locked =
+            |mtu| RouteAttribute::Metrics(vec![RouteMetric::Lock(RouteMetricLock::Mtu), RouteMetric::Mtu(mtu)]);
         route.attributes.extend(self.mtu.map(locked));
         route
     }
@@ -88,12 +91,33 @@ fn address_family(family: Family) -> AddressFamily {
 }
 
 fn towards(to: IpNet) -> RouteMessageBuilder<IpAddr> {
-    let mut route = RouteMessageBuilder::<IpAddr>::new();
+    let mut route = RouteMessageBuilder::<IpAddr>::new_static();
     let message = route.get_mut();
     message.header.address_family = address_family(Family::of(to.addr()));
     message.header.destination_prefix_length = to.prefix_len();
     message.attributes.push(RouteAttribute::Destination(to.network().into()));
     route
+}
+
+fn rule(family: Family, table: u32) -> RuleMessageBuilder<IpAddr> {
+    ranked_rule(family, table, 100)
+}
+
+fn ranked_rule(family: Family, table: u32, priority: u32) -> RuleMessageBuilder<IpAddr> {
+    let mut rule = RuleMessageBuilder::<IpAddr>::new().table_id(table).priority(priority).action(RuleAction::ToTable);
+    rule.get_mut().header.family = address_family(family);
+    rule
+}
+
+/// All entries of a dump. The kernel marks one as incomplete if its table changed meanwhile, and expects it to be read again.
+async fn dump<T, S: Stream<Item = Result<T, Error>>>(request: impl Fn() -> S) -> Result<Vec<T>, Error> {
+    for _ in 0..DUMP_ATTEMPTS {
+        match request().try_collect().await {
+            Err(Error::IncompleteDump) => {}
+            result => return result,
+        }
+    }
+    Err(Error::IncompleteDump)
 }
 
 /// A link that is made in another namespace.
@@ -133,7 +157,7 @@ pub(crate) struct Netlink {
 
 fn errno(error: &Error) -> i32 {
     match error {
-        Error::NetlinkError(message) => -message.raw_code(),
+        Error::NetlinkError(message) => -message.code,
         _ => 0,
     }
 }
@@ -160,7 +184,7 @@ impl Netlink {
         Ok(Self { handle, place: format!("network namespace {}", place.text()) })
     }
 
-    fn link_of(message: &rtnetlink::packet_route::link::LinkMessage) -> Link {
+    fn link_of(message: &LinkMessage) -> Link {
         let mut link =
             Link { index: message.header.index, name: String::new(), mtu: 0, bridge: false, group: 0, gso_max: None };
         for attribute in &message.attributes {
@@ -181,13 +205,26 @@ impl Netlink {
     /// All links of the namespace.
     pub async fn links(&self) -> Result<Vec<Link>> {
         let wrap = |source| FabricError::Netlink { what: format!("list the interfaces in {}", self.place), source };
-        self.handle.link().get().execute().map_ok(|m| Self::link_of(&m)).try_collect().await.map_err(wrap)
+        let all = dump(|| self.handle.link().dump().execute()).await.map_err(wrap)?;
+        Ok(all.iter().map(Self::link_of).collect())
     }
 
     /// The link `name`, if there.
     pub async fn find(&self, name: &str) -> Result<Option<Link>> {
-        match self.handle.link().get().match_name(name.into()).execute().try_next().await {
-            Ok(found) => Ok(found.map(|m| Self::link_of(&m))),
+        // The library's own lookup drops a link that was found by an alternative name.
+        let mut message = LinkMessage::default();
+        message.attributes.push(LinkAttribute::IfName(name.to_owned()));
+        let mut request = NetlinkMessage::from(RouteNetlinkMessage::GetLink(message));
+        request.header.flags = NLM_F_REQUEST;
+        let found = async {
+            match self.handle.request(request)?.try_next().await?.map(|answer| answer.payload) {
+                Some(NetlinkPayload::InnerMessage(RouteNetlinkMessage::NewLink(link))) => Ok(Self::link_of(&link)),
+                Some(NetlinkPayload::Error(error)) => Err(Error::NetlinkError(error)),
+                Some(_) | None => Err(Error::RequestFailed),
+            }
+        };
+        match found.await {
+            Ok(link) => Ok(Some(link)),
             Err(e) if errno(&e) == libc::ENODEV => Ok(None),
             Err(source) => Err(FabricError::Netlink { what: format!("look up interface {name}"), source }),
         }
@@ -216,31 +253,31 @@ impl Netlink {
     }
 
     pub async fn rename(&self, link: &Link, name: &str) -> Result<()> {
-        let message = LinkUnspec::new_with_index(link.index).name(name.into()).build();
+        let message = LinkUnspec::new_with_ifindex(link.index).name(name).build();
         unless(self.handle.link().set(message).execute().await, &[], || format!("rename interface {}", link.name))
     }
 
     /// Makes a pair of links: `name` here, and `peer`.
     pub async fn add_veth(&self, name: &str, peer: &FarEnd<'_>, mtu: u32) -> Result<()> {
-        let mut other = LinkMessageBuilder::<LinkUnspec>::new().name(peer.name.into()).mtu(mtu).build();
+        let mut other = LinkMessageBuilder::<LinkUnspec>::new().name(peer.name).mtu(mtu).build();
         other.attributes.extend(peer.attributes());
         let message = LinkMessageBuilder::<LinkVeth>::new_with_info_kind(InfoKind::Veth)
-            .name(name.into())
+            .name(name)
             .mtu(mtu)
-            .set_info_data(InfoData::Veth(InfoVeth::Peer(other)))
+            .set_info_data(InfoData::Veth(vec![InfoVeth::Peer(other)]))
             .build();
         unless(self.handle.link().add(message).execute().await, &[], || format!("create interface {name}"))
     }
 
     /// Sets `link` up, with `mtu` bytes.
     pub async fn set_up(&self, link: &Link, mtu: u32) -> Result<()> {
-        let message = LinkUnspec::new_with_index(link.index).mtu(mtu).up().build();
+        let message = LinkUnspec::new_with_ifindex(link.index).mtu(mtu).up().build();
         unless(self.handle.link().set(message).execute().await, &[], || format!("bring up interface {}", link.name))
     }
 
     /// Sets `link` up as one that asks for no neighbour's address.
     pub async fn set_up_without_arp(&self, link: &Link) -> Result<()> {
-        let message = LinkUnspec::new_with_index(link.index).arp(false).up().build();
+        let message = LinkUnspec::new_with_ifindex(link.index).arp(false).up().build();
         unless(self.handle.link().set(message).execute().await, &[], || format!("bring up interface {}", link.name))
     }
 
@@ -254,15 +291,9 @@ impl Netlink {
         let mut message = TcMessage::with_index(link.index.cast_signed());
         message.header.parent = TcHandle::ROOT;
         message.attributes.push(TcAttribute::Kind("noqueue".into()));
-        let mut request = NetlinkMessage::from(RouteNetlinkMessage::NewQueueDiscipline(message));
-        request.header.flags = NLM_F_REQUEST | NLM_F_ACK | NLM_F_CREATE | NLM_F_REPLACE;
-        let answered = async {
-            match self.handle.clone().request(request)?.next().await.map(|answer| answer.payload) {
-                Some(NetlinkPayload::Error(error)) if error.code.is_some() => Err(Error::NetlinkError(error)),
-                Some(_) | None => Ok(()),
-            }
-        };
-        unless(answered.await, &[], || format!("remove the queueing discipline of {}", link.name))
+        unless(self.handle.qdisc().replace(message).execute().await, &[], || {
+            format!("remove the queueing discipline of {}", link.name)
+        })
     }
 
     /// Packets up to so many bytes leave by `link` uncut, which must know BIG TCP.
@@ -287,7 +318,7 @@ impl Netlink {
     }
 
     async fn set(&self, link: &Link, attributes: impl IntoIterator<Item = LinkAttribute>, what: &str) -> Result<()> {
-        let mut message = LinkUnspec::new_with_index(link.index).build();
+        let mut message = LinkUnspec::new_with_ifindex(link.index).build();
         message.attributes.extend(attributes);
         unless(self.handle.link().set(message).execute().await, &[], || format!("set {what} of {}", link.name))
     }
@@ -295,7 +326,7 @@ impl Netlink {
     /// Removes the link `name`; none is fine.
     pub async fn remove(&self, name: &str) -> Result<()> {
         let Some(link) = self.find(name).await? else { return Ok(()) };
-        unless(self.handle.link().del(link.index).execute().await, &[libc::ENODEV], || {
+        unless(self.handle.link().del_ifindex(link.index).execute().await, &[libc::ENODEV], || {
             format!("remove interface {name}")
         })
     }
@@ -303,16 +334,16 @@ impl Netlink {
     /// Gives `link` an address, for use at once: that nobody else has it is for the allocator to know.
     pub async fn add_address(&self, link: &Link, addr: impl Into<IpNet>) -> Result<()> {
         let addr = addr.into();
-        let mut request = self.handle.address().add(link.index, addr.addr(), addr.prefix_len());
-        request.message_mut().header.flags.set(AddressHeaderFlags::Nodad, addr.addr().is_ipv6());
+        let mut request = self.handle.address().add_ip(link.index, addr.addr(), addr.prefix_len());
+        request.message_mut().header.flags.set(AddressHeaderFlags::NoDad, addr.addr().is_ipv6());
         unless(request.execute().await, &[libc::EEXIST], || format!("configure {} with address {addr}", link.name))
     }
 
     /// The same without the on-link route that the kernel would add for the prefix.
     pub async fn add_unrouted_address(&self, link: &Link, addr: IpNet) -> Result<()> {
-        let mut request = self.handle.address().add(link.index, addr.addr(), addr.prefix_len());
-        let mut flags = AddressFlags::Noprefixroute;
-        flags.set(AddressFlags::Nodad, addr.addr().is_ipv6());
+        let mut request = self.handle.address().add_ip(link.index, addr.addr(), addr.prefix_len());
+        let mut flags = AddressFlags::NoPrefixRoute;
+        flags.set(AddressFlags::NoDad, addr.addr().is_ipv6());
         request.message_mut().attributes.push(AddressAttribute::Flags(flags));
         unless(request.execute().await, &[libc::EEXIST], || format!("configure {} with address {addr}", link.name))
     }
@@ -320,15 +351,7 @@ impl Netlink {
     /// The first IPv4 address of `link`.
     pub async fn address(&self, link: &Link) -> Result<Option<Ipv4Addr>> {
         let wrap = |source| FabricError::Netlink { what: format!("list the addresses of {}", link.name), source };
-        let found: Vec<_> = self
-            .handle
-            .address()
-            .get()
-            .set_link_index_filter(link.index)
-            .execute()
-            .try_collect()
-            .await
-            .map_err(wrap)?;
+        let found = dump(|| self.handle.address().dump().match_ifindex(link.index).execute()).await.map_err(wrap)?;
         Ok(found.iter().flat_map(|m| &m.attributes).find_map(|a| match a {
             AddressAttribute::Local(IpAddr::V4(addr)) => Some(*addr),
             _ => None,
@@ -337,7 +360,7 @@ impl Netlink {
 
     /// In place of one to the same destination.
     pub async fn route(&self, route: Route<'_>) -> Result<()> {
-        let added = self.handle.route().add(route.message()).replace().execute().await;
+        let added = self.handle.route().replace(route.message()).execute().await;
         unless(added, &[], || format!("route {} to {}", route.to, route.link.name))
     }
 
@@ -357,16 +380,14 @@ impl Netlink {
 
     /// Removes the route through `link`, whatever its gateway and metric; none is fine.
     pub async fn unroute_through(&self, to: IpNet, link: &Link) -> Result<()> {
-        let route = towards(to).output_interface(link.index).scope(RouteScope::NoWhere).build();
+        let route = towards(to).output_interface(link.index).scope(RouteScope::Nowhere).build();
         unless(self.handle.route().del(route).execute().await, &[libc::ESRCH], || format!("remove the route to {to}"))
     }
 
     /// The routes to single addresses in `table` that have a metric, with that.
     pub async fn marked_routes(&self, family: Family, table: u32) -> Result<Vec<(IpAddr, u32)>> {
         let wrap = |source| FabricError::Netlink { what: format!("list the routes in {}", self.place), source };
-        let mut request = RouteMessage::default();
-        request.header.address_family = address_family(family);
-        let all: Vec<RouteMessage> = self.handle.route().get(request).execute().try_collect().await.map_err(wrap)?;
+        let all = self.routes(family).await.map_err(wrap)?;
         let marked = |route: &RouteMessage| {
             let (mut addr, mut metric) = (None, None);
             for attribute in &route.attributes {
@@ -388,13 +409,13 @@ impl Netlink {
 
     /// Removes one of those; none is fine.
     pub async fn unroute_marked(&self, addr: IpAddr, table: u32, metric: u32) -> Result<()> {
-        let route = towards(addr.into()).table_id(table).priority(metric).scope(RouteScope::NoWhere).build();
+        let route = towards(addr.into()).table_id(table).priority(metric).scope(RouteScope::Nowhere).build();
         unless(self.handle.route().del(route).execute().await, &[libc::ESRCH], || format!("remove the route to {addr}"))
     }
 
     /// The link that `addr` is on, if no router is between.
     pub async fn link_of_neighbour(&self, addr: IpAddr) -> Result<Option<Link>> {
-        let Ok(Some(route)) = self.handle.route().get(towards(addr.into()).build()).execute().try_next().await else {
+        let Some(route) = self.route_to(addr).await else {
             return Ok(None);
         };
         let has_router =
@@ -407,57 +428,54 @@ impl Netlink {
 
     /// All packets are first routed by `table`.
     pub async fn rule_all(&self, family: Family, table: u32) -> Result<()> {
-        unless(self.rule(family, table).execute().await, &[libc::EEXIST], || {
+        unless(self.handle.rule().add(rule(family, table).build()).execute().await, &[libc::EEXIST], || {
             format!("add a routing rule to table {table}")
         })
     }
 
     pub async fn unrule_all(&self, family: Family, table: u32) -> Result<()> {
-        let removed = self.handle.rule().del(self.rule(family, table).message_mut().clone()).execute().await;
+        let removed = self.handle.rule().del(rule(family, table).build()).execute().await;
         unless(removed, &[libc::ENOENT], || format!("remove the routing rule to table {table}"))
     }
 
     /// TCP packets with `mark` are routed by `table`, ahead of [`Self::rule_mark`].
     pub async fn rule_tcp_mark(&self, family: Family, mark: u32, table: u32) -> Result<()> {
-        let mut rule = self.handle.rule().add().table_id(table).priority(99).action(RuleAction::ToTable).fw_mark(mark);
-        rule.message_mut().header.family = address_family(family);
-        rule.message_mut().attributes.push(RuleAttribute::IpProtocol(IpProtocol::Tcp));
-        unless(rule.execute().await, &[libc::EEXIST], || format!("add a routing rule for TCP to table {table}"))
+        let rule = ranked_rule(family, table, 99).fw_mark(mark).ip_protocol(IpProtocol::Tcp).build();
+        unless(self.handle.rule().add(rule).execute().await, &[libc::EEXIST], || {
+            format!("add a routing rule for TCP to table {table}")
+        })
     }
 
     /// Packets with `mark` are routed by `table`.
     pub async fn rule_mark(&self, family: Family, mark: u32, table: u32) -> Result<()> {
-        let rule = self.rule(family, table).fw_mark(mark);
-        unless(rule.execute().await, &[libc::EEXIST], || format!("add a routing rule for mark {mark} to table {table}"))
+        let rule = rule(family, table).fw_mark(mark).build();
+        unless(self.handle.rule().add(rule).execute().await, &[libc::EEXIST], || {
+            format!("add a routing rule for mark {mark} to table {table}")
+        })
     }
 
     /// And those from `source`.
     pub async fn rule_source(&self, source: IpAddr, table: u32) -> Result<()> {
-        let mut rule = self.rule(Family::of(source), table);
-        rule.message_mut().header.src_len = IpNet::from(source).prefix_len();
-        rule.message_mut().attributes.push(RuleAttribute::Source(source));
-        unless(rule.execute().await, &[libc::EEXIST], || {
+        let rule = rule(Family::of(source), table).source_prefix(source, IpNet::from(source).prefix_len()).build();
+        unless(self.handle.rule().add(rule).execute().await, &[libc::EEXIST], || {
             format!("add a routing rule for source {source} to table {table}")
         })
     }
 
-    fn rule(&self, family: Family, table: u32) -> RuleAddRequest {
-        let mut rule = self.handle.rule().add().table_id(table).priority(100).action(RuleAction::ToTable);
-        rule.message_mut().header.family = address_family(family);
-        rule
+    async fn routes(&self, family: Family) -> Result<Vec<RouteMessage>, Error> {
+        dump(|| self.handle.route().dump().match_family(address_family(family)).execute()).await
+    }
+
+    /// The route that a packet to `addr` would take.
+    async fn route_to(&self, addr: IpAddr) -> Option<RouteMessage> {
+        let request = RouteMessageBuilder::<IpAddr>::new().destination_prefix(addr, IpNet::from(addr).prefix_len());
+        self.handle.route().lookup(request.build()).ok()?.execute().try_next().await.ok()?
     }
 
     /// All IPv4 addresses with a /32 route of their own in the main table, or that are local.
     pub async fn host_routes(&self) -> Result<BTreeSet<Ipv4Addr>> {
         let wrap = |source| FabricError::Netlink { what: format!("list the routes in {}", self.place), source };
-        let all: Vec<RouteMessage> = self
-            .handle
-            .route()
-            .get(RouteMessageBuilder::<Ipv4Addr>::new().build())
-            .execute()
-            .try_collect()
-            .await
-            .map_err(wrap)?;
+        let all = self.routes(Family::V4).await.map_err(wrap)?;
         Ok(all
             .iter()
             .filter(|m| m.header.destination_prefix_length == 32 && m.header.kind != RouteType::Broadcast)
@@ -473,8 +491,7 @@ impl Netlink {
     pub async fn links_towards(&self, destinations: impl Iterator<Item = IpAddr>) -> Result<Vec<Link>> {
         let (mut indexes, mut links) = (std::collections::BTreeSet::new(), Vec::new());
         for dst in destinations {
-            let request = towards(dst.into()).build();
-            let Ok(Some(route)) = self.handle.route().get(request).execute().try_next().await else { continue };
+            let Some(route) = self.route_to(dst).await else { continue };
             indexes.extend(route.attributes.iter().find_map(|a| match a {
                 RouteAttribute::Oif(index) => Some(*index),
                 _ => None,
@@ -482,7 +499,7 @@ impl Netlink {
         }
         for index in indexes {
             let wrap = |source| FabricError::Netlink { what: format!("look up interface {index}"), source };
-            let link = self.handle.link().get().match_index(index).execute().try_next().await.map_err(wrap)?;
+            let link = self.handle.link().dump().match_ifindex(index).execute().try_next().await.map_err(wrap)?;
             links.extend(link.map(|m| Self::link_of(&m)));
         }
         Ok(links)

@@ -1,6 +1,5 @@
 //! Messages to and from netfilter (include/uapi/linux/netfilter/nfnetlink.h in the kernel).
 
-use rtnetlink::sys::protocols::NETLINK_NETFILTER;
 use rtnetlink::sys::{Socket, SocketAddr};
 use std::io;
 
@@ -17,7 +16,7 @@ const MESSAGES_MAX: usize = 4 << 20;
 
 /// Must run in the namespace that it is for.
 pub(crate) fn open() -> io::Result<Socket> {
-    let mut socket = Socket::new(NETLINK_NETFILTER)?;
+    let socket = Socket::new(libc::NETLINK_NETFILTER)?;
     socket.bind_auto()?;
     socket.connect(&SocketAddr::new(0, 0))?;
     Ok(socket)

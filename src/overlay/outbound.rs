@@ -36,7 +36,7 @@ impl Outbound {
         ];
         let bound = place.enter(nfnetlink::open)?.and_then(|socket| {
             exchange(&socket, &message(CONFIG, libc::NLM_F_ACK, libc::AF_UNSPEC, &settings.concat()), |_, _| {})?;
-            socket.set_non_blocking(true)?;
+            socket.set_nonblocking(true)?;
             // SAFETY: the socket owns its descriptor, and is never replaced.
             Ok(unsafe { AsyncFd::register(socket) }?)
         });

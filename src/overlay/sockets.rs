@@ -3,7 +3,7 @@
 use crate::error::{FabricError, Result};
 use crate::netns::Netns;
 use crate::nfnetlink::{exchange, find, message};
-use rtnetlink::sys::{Socket, SocketAddr, protocols::NETLINK_SOCK_DIAG};
+use rtnetlink::sys::{Socket, SocketAddr};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::IpAddr;
@@ -93,7 +93,7 @@ fn dump(socket: &Socket, protocol: libc::c_int, states: &[u8]) -> io::Result<Vec
 }
 
 fn open() -> io::Result<Socket> {
-    let mut socket = Socket::new(NETLINK_SOCK_DIAG)?;
+    let socket = Socket::new(libc::NETLINK_SOCK_DIAG)?;
     socket.bind_auto()?;
     socket.connect(&SocketAddr::new(0, 0))?;
     Ok(socket)

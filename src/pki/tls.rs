@@ -24,6 +24,10 @@ pub type FailureSlot = Arc<OnceLock<PeerError>>;
 
 /// The one crypto provider of this program.
 #[must_use]
+#[expect(
+    deprecated,
+    reason = "ring lacks post-quantum key exchange, but boringtun needs it and it cross-compiles without CMake"
+)]
 pub fn provider() -> Arc<CryptoProvider> {
     static PROVIDER: OnceLock<Arc<CryptoProvider>> = OnceLock::new();
     Arc::clone(PROVIDER.get_or_init(|| Arc::new(rustls::crypto::ring::default_provider())))

@@ -281,7 +281,7 @@ struct Hold {
 impl Hold {
     fn new(state: &State, service: &Arc<Service>, wakes: bool) -> Result<Self, Rejection> {
         let join = |held| (held < state.limits.held).then_some(held + 1);
-        service.held.fetch_update(Relaxed, Relaxed, join).map_err(|_| Rejection::TooManyHeld)?;
+        service.held.try_update(Relaxed, Relaxed, join).map_err(|_| Rejection::TooManyHeld)?;
         if wakes && service.waking.fetch_add(1, Relaxed) == 0 {
             state.waiting.send_replace(());
         }

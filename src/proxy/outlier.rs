@@ -36,7 +36,7 @@ impl History {
     /// Whether an ejected task gets this request.
     pub fn take_trial(&self, now: u64) -> bool {
         let take = |due| (1..=now).contains(&due).then_some(now + TRIAL_INTERVAL_MS);
-        self.next_trial.fetch_update(Relaxed, Relaxed, take).is_ok()
+        self.next_trial.try_update(Relaxed, Relaxed, take).is_ok()
     }
 
     pub fn succeeded(&self, now: u64) {

@@ -62,6 +62,7 @@ impl Certificates {
     }
 }
 
+#[expect(deprecated, reason = "the ring provider, as in pki::tls")]
 fn parse(certificate: &Certificate) -> Result<Arc<CertifiedKey>, String> {
     // PEM errors quote their input, so they are not passed on.
     let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(certificate.chain.as_bytes()).collect();
@@ -102,6 +103,7 @@ fn placeholder() -> Result<Certificate, rcgen::Error> {
     Ok(Certificate { names: Vec::new(), chain: certificate.pem(), key: key.serialize_pem() })
 }
 
+#[expect(deprecated, reason = "the ring provider, as in pki::tls")]
 pub(crate) fn config(certificates: watch::Receiver<Certificates>) -> io::Result<Arc<rustls::ServerConfig>> {
     let placeholder = parse(&placeholder().map_err(io::Error::other)?).map_err(io::Error::other)?;
     let resolver = Resolver { certificates, placeholder };

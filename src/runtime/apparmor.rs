@@ -4,7 +4,6 @@
 
 use std::fs::File;
 use std::io::{self, Write};
-use std::os::fd::{AsRawFd, FromRawFd};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
@@ -142,9 +141,7 @@ fn open_in_proc(proc: &Path, path: &str) -> io::Result<File> {
         return Err(io::Error::other("/proc is not a proc file system"));
     }
     let how = OpenHow::new().flags(OFlag::O_WRONLY | OFlag::O_CLOEXEC).resolve(ResolveFlag::RESOLVE_NO_XDEV);
-    let fd = openat2(proc.as_raw_fd(), path, how)?;
-    // SAFETY: the kernel returned this new descriptor to us alone.
-    Ok(unsafe { File::from_raw_fd(fd) })
+    Ok(openat2(&proc, path, how)?.into())
 }
 
 #[cfg(test)]

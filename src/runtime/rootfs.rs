@@ -3,7 +3,7 @@
 
 use std::ffi::{OsStr, OsString};
 use std::io;
-use std::os::fd::{AsRawFd, OwnedFd};
+use std::os::fd::OwnedFd;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
@@ -35,7 +35,7 @@ pub(crate) fn initialize(rootfs: &Path) -> io::Result<()> {
         }
     }
     if !remove_unless(&etc, b"mtab", &[libc::S_IFDIR])? {
-        nix::unistd::symlinkat("/proc/mounts", Some(etc.as_raw_fd()), "mtab")?;
+        nix::unistd::symlinkat("/proc/mounts", &etc, "mtab")?;
     }
     Ok(())
 }
@@ -80,7 +80,7 @@ pub(crate) fn lookup(base: &Path, path: &Path) -> Option<std::fs::File> {
 }
 
 pub(crate) fn read_link(link: &std::fs::File) -> Option<PathBuf> {
-    readlinkat(Some(link.as_raw_fd()), "").ok().map(PathBuf::from)
+    readlinkat(link, "").ok().map(PathBuf::from)
 }
 
 /// The absolute path that `path` leads to, whether it exists or not. `None`: too many symlinks.

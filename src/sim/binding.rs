@@ -1,6 +1,6 @@
 //! An external scheduler that proposes nodes at random, and the rule that its groups are placed whole or not at all.
 
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::IteratorRandom;
 use std::collections::BTreeMap;
@@ -21,7 +21,7 @@ pub fn hand_over(rng: &mut StdRng, spec: &mut ServiceSpec) {
 
 pub fn propose(rng: &mut StdRng, view: &View, now: WallTime) -> Option<Result<Txn, Refusal>> {
     let size = rng.random_range(1..=4);
-    let tasks = view.tasks().filter(|task| control::awaits_binding(task, SCHEDULER)).choose_multiple(rng, size);
+    let tasks = view.tasks().filter(|task| control::awaits_binding(task, SCHEDULER)).sample(rng, size);
     let bindings: BTreeMap<_, _> =
         tasks.into_iter().filter_map(|task| Some((task.id, view.nodes().choose(rng)?.id))).collect();
     (!bindings.is_empty()).then(|| control::propose_bindings(view, SCHEDULER, &bindings, rng.random(), now))

@@ -2,7 +2,7 @@
 
 use crate::net::HostId;
 use crate::world::World;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use swarm_core::control::{self, KeyRotation, Refusal};
 use swarm_core::model::ClusterCa;

@@ -5,7 +5,7 @@ use crate::settings::{MS, SECOND};
 use crate::table::Source;
 use crate::world::{Event, World};
 use bytes::Bytes;
-use rand::Rng;
+use rand::RngExt;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use swarm_core::NodeId;

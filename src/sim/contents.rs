@@ -5,7 +5,7 @@ use crate::check::{CONTENTS_THERE, FILLED_IN, NEED_TO_KNOW};
 use crate::host::description;
 use crate::net::HostId;
 use crate::world::World;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, IteratorRandom};
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,7 +25,7 @@ const LOOKUPS: [&str; 4] = ["{{env \"N\"}}", "{{env \"SLOT\"}}", "{{config \"con
 
 /// A template for a field of a container.
 pub fn field(rng: &mut StdRng) -> String {
-    FIELDS.choose_multiple(rng, 2).copied().collect::<Vec<_>>().join("-")
+    FIELDS.sample(rng, 2).copied().collect::<Vec<_>>().join("-")
 }
 
 /// A content, and whether it is a template.
@@ -34,7 +34,7 @@ pub fn content(rng: &mut StdRng, templates: bool) -> (Vec<u8>, bool) {
     let mut text = format!("content {} ", rng.random_range(0..1000));
     if templated {
         let count = rng.random_range(1..=2);
-        text.extend(FIELDS.iter().choose_multiple(rng, count).into_iter().copied());
+        text.extend(FIELDS.iter().sample(rng, count).into_iter().copied());
         // What a service does not have can not be filled in.
         text.extend(LOOKUPS.iter().choose(rng).filter(|_| rng.random_bool(0.3)).copied());
     }

@@ -5,7 +5,7 @@ use crate::check::Checks;
 use crate::controllers::backups;
 use crate::user::Action;
 use crate::volumes::mount;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use std::time::Duration;
 use swarm_core::WallTime;

@@ -6,7 +6,7 @@ use crate::net::HostId;
 use crate::settings::Settings;
 use crate::table::Source;
 use crate::world::World;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::IteratorRandom;
 use std::time::Duration;

@@ -4,7 +4,7 @@ use crate::manager::ManagerWake;
 use crate::net::HostId;
 use crate::settings::{MS, SECOND, Trouble};
 use crate::world::{Event, Wake, World};
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::IndexedRandom;
 
 /// One thing that is broken until it is mended.

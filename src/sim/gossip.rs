@@ -11,7 +11,7 @@ use crate::net::HostId;
 use crate::settings::{MS, REAL_GOSSIP_NODES_MAX, SECOND};
 use crate::world::{Wake, World};
 use bytes::Bytes;
-use rand::Rng;
+use rand::RngExt;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;

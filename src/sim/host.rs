@@ -16,7 +16,7 @@ use crate::role::Role;
 use crate::settings::{Asks, MS, SECOND};
 use crate::table::Source;
 use crate::world::{Event, Wake, World};
-use rand::Rng;
+use rand::RngExt;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;

@@ -10,7 +10,7 @@ use crate::settings::SECOND;
 use crate::submit::{For, LEADER_WAIT_US};
 use crate::table::Source;
 use crate::world::{Event, World};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::IteratorRandom;
 use std::collections::BTreeMap;
@@ -55,7 +55,7 @@ pub fn spec(timeout_s: u64) -> MaintenanceSpec {
 pub fn wish(rng: &mut StdRng, view: &View, now: WallTime) -> Result<Txn, Refusal> {
     match (active(view), rng.random_range(0..10)) {
         (None, _) => {
-            let nodes = view.nodes().map(|node| node.id).choose_multiple(rng, NODES_MAX);
+            let nodes = view.nodes().map(|node| node.id).sample(rng, NODES_MAX);
             let (id, mut spec) = (rng.random::<u64>(), MaintenanceSpec { force: rng.random_bool(0.8), ..spec(30) });
             if rng.random_bool(0.25) {
                 // Each run has its own binary, whose checksum is the run's ID.

@@ -8,7 +8,7 @@ use crate::submit::READ_US;
 use crate::table::Entry;
 use crate::world::World;
 use bytes::Bytes;
-use rand::Rng;
+use rand::RngExt;
 use std::collections::BTreeMap;
 use swarm_core::NodeId;
 use swarm_core::consensus::limits::TICK_MS;

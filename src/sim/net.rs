@@ -4,7 +4,7 @@
 //! connections that repair that (QUIC): they are delayed, and break when nothing comes through for long.
 
 use crate::settings::{MS, SECOND, Settings};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use std::collections::BTreeMap;
 

@@ -2,7 +2,7 @@
 //! synced: when the power goes, the newest may be gone, be older than they were, or not parse.
 
 use crate::settings::SECOND;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use std::collections::BTreeMap;
 use std::sync::Arc;

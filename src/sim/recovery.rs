@@ -13,7 +13,7 @@ use crate::settings::{SECOND, Trouble};
 use crate::submit::For;
 use crate::table::Source;
 use crate::world::World;
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::{IndexedRandom, IteratorRandom};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -8,7 +8,7 @@ use crate::net::HostId;
 use crate::stream::{Frame, Side};
 use crate::table::Source;
 use crate::world::{Wake, World};
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::IteratorRandom;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

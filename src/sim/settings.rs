@@ -3,7 +3,7 @@
 use crate::mutate::Mutation;
 use crate::scenarios::{Scenario, controllers, secrets};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::time::Duration;
 use swarm_core::dispatch::Pacing;
 

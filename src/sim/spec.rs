@@ -4,7 +4,7 @@ use crate::contents;
 use crate::engine::Fate;
 use crate::settings::Asks;
 use crate::volumes;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, IteratorRandom};
 use std::collections::BTreeMap;
@@ -198,7 +198,7 @@ fn change(rng: &mut StdRng, asks: Asks, view: &View, spec: &mut ServiceSpec, par
             let own = view.networks().filter(|network| network.spec.name.starts_with("net") && !network.removing);
             let count = rng.random_range(0..3);
             let target = |network: &std::sync::Arc<Network>| NetworkTarget::on(network.id);
-            spec.task.networks = own.choose_multiple(rng, count).into_iter().map(target).collect();
+            spec.task.networks = own.sample(rng, count).into_iter().map(target).collect();
         }
         Part::Ports => spec.endpoint = endpoint(rng),
         Part::Contents => references(rng, view, container),
@@ -442,7 +442,7 @@ fn endpoint(rng: &mut StdRng) -> EndpointSpec {
 fn references(rng: &mut StdRng, view: &View, container: &mut ContainerSpec) {
     let file = |name: &str| FileTarget { name: name.to_owned(), uid: "0".into(), gid: "0".into(), mode: 0o444 };
     let count = rng.random_range(0..3);
-    let secrets = view.secrets().choose_multiple(rng, count);
+    let secrets = view.secrets().sample(rng, count);
     let secret = |s: &std::sync::Arc<Secret>| SecretReference {
         id: s.id,
         name: s.spec.name.clone(),
@@ -451,7 +451,7 @@ fn references(rng: &mut StdRng, view: &View, container: &mut ContainerSpec) {
     };
     container.secrets = secrets.into_iter().map(secret).collect();
     let count = rng.random_range(0..2);
-    let configs = view.configs().choose_multiple(rng, count);
+    let configs = view.configs().sample(rng, count);
     let config = |c: &std::sync::Arc<Config>| ConfigReference {
         id: c.id,
         name: c.spec.name.clone(),

@@ -7,7 +7,7 @@ use crate::spec;
 use crate::submit::{For, LEADER_WAIT_US, WriteError};
 use crate::table::Source;
 use crate::world::{Event, World};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, IteratorRandom};
 use std::collections::BTreeMap;

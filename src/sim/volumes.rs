@@ -6,7 +6,7 @@
 use crate::check::{Checks, DATA_FOLLOWS, ONE_WRITER};
 use crate::net::HostId;
 use crate::world::World;
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::IteratorRandom;
 use std::collections::{BTreeMap, BTreeSet};
 use swarm_core::control::{self, Refusal};

@@ -23,7 +23,7 @@ use crate::submit::{ReadStep, Submission};
 use crate::table::Tables;
 use crate::user::Users;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::collections::{BTreeMap, BinaryHeap};
 use swarm_core::{Mono, NodeId, ServiceId, WallTime};
 

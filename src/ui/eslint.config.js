@@ -1,5 +1,6 @@
 import js from "@eslint/js";
 import hooks from "eslint-plugin-react-hooks";
+import { defineConfig } from "eslint/config";
 import ts from "typescript-eslint";
 
 // Logs, labels and errors come from containers and users, so nothing may parse a string as HTML or code.
@@ -7,7 +8,7 @@ const htmlSinks =
   "/^(innerHTML|outerHTML|insertAdjacentHTML|setHTMLUnsafe|parseHTMLUnsafe|createContextualFragment|dangerouslySetInnerHTML|srcdoc|srcDoc|DOMParser)$/";
 const asText = "Render text with JSX or textContent.";
 
-export default ts.config(
+export default defineConfig(
   { ignores: ["dist"] },
   js.configs.recommended,
   {

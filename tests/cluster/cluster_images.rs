@@ -45,7 +45,7 @@ impl Test {
     /// Writes the archive of an image that has `page` in the file `/page`, and returns its path.
     fn archive(&self, name: &str, page: &str) -> String {
         let top = tar(&[("page", page.as_bytes())]);
-        let diff_ids = [&self.base, &top].map(|layer| format!("sha256:{:x}", Sha256::digest(layer)));
+        let diff_ids = [&self.base, &top].map(|layer| format!("sha256:{}", hex::encode(Sha256::digest(layer))));
         let config = json!({
             "os": "linux",
             "architecture": runtime::image::Platform::host().architecture,

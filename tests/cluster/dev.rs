@@ -72,11 +72,8 @@ fn what_the_caller_of_up_left_open_is_closed_when_up_ends() {
     let dev = |verb| Command::new(SWARM).args(["dev", verb, "--name", &name]).output().expect("the binary runs");
     // Ends of this pipe are inherited by every program started meanwhile: a shell's lock is like that.
     let (mut read, write) = nix::unistd::pipe().map(|(r, w)| (std::fs::File::from(r), w)).expect("a pipe");
-    nix::fcntl::fcntl(
-        std::os::fd::AsRawFd::as_raw_fd(&read),
-        nix::fcntl::FcntlArg::F_SETFL(nix::fcntl::OFlag::O_NONBLOCK),
-    )
-    .expect("a pipe does not have to block");
+    nix::fcntl::fcntl(&read, nix::fcntl::FcntlArg::F_SETFL(nix::fcntl::OFlag::O_NONBLOCK))
+        .expect("a pipe does not have to block");
     let up = dev("up");
     drop(write);
     // With every writing end closed there is the end of the file; with one left, nothing to read yet.

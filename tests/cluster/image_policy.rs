@@ -126,7 +126,7 @@ impl World {
 
     fn digest(&self, tag: &str) -> String {
         use sha2::Digest as _;
-        format!("sha256:{:x}", sha2::Sha256::digest(self.manifest(tag)))
+        format!("sha256:{}", hex::encode(sha2::Sha256::digest(self.manifest(tag))))
     }
 
     /// Pushes an image whose `/www/index.html` is its tag, and removes it from the host. Returns its digest.

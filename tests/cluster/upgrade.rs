@@ -286,7 +286,7 @@ mod long {
         command.arg("--data-dir").arg(&host.data).arg("--run-dir").arg(host.socket.parent().unwrap());
         command.env("NOTIFY_SOCKET", &notify).env("WATCHDOG_USEC", "4000000").env("LISTEN_FDS", "1");
         // SAFETY: the closure makes one system call.
-        unsafe { command.pre_exec(move || Ok(nix::unistd::dup2(socket, 0).map(drop)?)) };
+        unsafe { command.pre_exec(move || Ok(nix::errno::Errno::result(libc::dup2(socket, 0)).map(drop)?)) };
         let mut daemon = cluster.within(1, || command.spawn().unwrap());
         let received = std::thread::spawn(move || {
             let receive = || {

@@ -43,7 +43,7 @@ build_programs() {
     mv "$work/programs" node
 }
 
-conda=(nodejs=22.22.3 oauth2-proxy=7.15.1)
+conda=(nodejs=26.10.0 oauth2-proxy=7.15.1)
 debian=(haproxy knot lego pebble)
 step conda "${conda[*]}" from_conda "${conda[@]}"
 step debian "${debian[*]}" from_debian "${debian[@]}"

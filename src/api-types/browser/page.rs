@@ -21,7 +21,7 @@ pub struct Page(pub &'static [(&'static str, &'static [u8])]);
 impl Page {
     /// What a build without the files says in their place.
     pub const MISSING: &str = "This build of swarm does not include the dashboard.\n\
-        To get it, install a release package, or install Node.js 18.18 or later with npm and run \"make build\" in the \
+        To get it, install a release package, or install Node.js 26 or later with npm and run \"make build\" in the \
         source directory.\nFor \"cargo install\", run \"make ui\" first.\n";
 
     pub fn is_included(self) -> bool {

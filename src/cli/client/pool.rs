@@ -155,7 +155,7 @@ mod tests {
         let log = Arc::new(Mutex::new(Vec::<String>::new()));
         let seen = log.clone();
         tokio::spawn(async move {
-            for number in 1.. {
+            for number in 1..u32::MAX {
                 let mut lines = BufReader::new(listener.accept().await.unwrap().0).lines();
                 while let Ok(Some(line)) = lines.next_line().await {
                     while !lines.next_line().await.unwrap().unwrap().is_empty() {}

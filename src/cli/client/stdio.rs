@@ -151,7 +151,7 @@ async fn follow_size(client: &Client, path: &str) -> Infallible {
         }
         tokio::time::sleep(RESIZE_PAUSE).await;
     }
-    let Ok(mut changes) = changes else { return std::future::pending().await };
+    let Ok(mut changes) = changes else { std::future::pending().await };
     loop {
         changes.next().await;
         // The next change tries again.

@@ -1,6 +1,7 @@
 //! Names of containers.
 
 use super::Refused;
+use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
 
 const HOW: [&str; 32] = [

@@ -56,7 +56,7 @@ macro_rules! id {
 
         impl $name {
             /// The id drawn from `rng`.
-            pub fn random(rng: &mut impl rand::RngCore) -> Self {
+            pub fn random(rng: &mut impl rand::Rng) -> Self {
                 let mut bytes = [0u8; 16];
                 rng.fill_bytes(&mut bytes);
                 Self(u128::from_be_bytes(bytes))
@@ -108,42 +108,72 @@ macro_rules! id {
     };
 }
 
-id!(/// The cluster itself.
-    ClusterId);
-id!(/// A host that joined; kept over restarts and changes of address.
-    NodeId);
-id!(/// A service.
-    ServiceId);
-id!(/// One attempt to run one slot of a service.
-    TaskId);
-id!(/// A network of the cluster.
-    NetworkId);
-id!(/// A secret.
-    SecretId);
-id!(/// A config.
-    ConfigId);
-id!(/// A stack.
-    StackId);
-id!(/// The name of a cluster image.
-    ImageNameId);
-id!(/// The directory in which a host keeps its volumes. It outlives the host's nodes.
-    DiskId);
-id!(/// A backup target.
-    TargetId);
-id!(/// A repository in a backup target.
-    RepositoryId);
-id!(/// A local named volume.
-    VolumeId);
-id!(/// The certificate of a route's host name.
-    CertificateId);
-id!(/// An access token of the API.
-    AccessId);
+id!(
+    /// The cluster itself.
+    ClusterId
+);
+id!(
+    /// A host that joined; kept over restarts and changes of address.
+    NodeId
+);
+id!(
+    /// A service.
+    ServiceId
+);
+id!(
+    /// One attempt to run one slot of a service.
+    TaskId
+);
+id!(
+    /// A network of the cluster.
+    NetworkId
+);
+id!(
+    /// A secret.
+    SecretId
+);
+id!(
+    /// A config.
+    ConfigId
+);
+id!(
+    /// A stack.
+    StackId
+);
+id!(
+    /// The name of a cluster image.
+    ImageNameId
+);
+id!(
+    /// The directory in which a host keeps its volumes. It outlives the host's nodes.
+    DiskId
+);
+id!(
+    /// A backup target.
+    TargetId
+);
+id!(
+    /// A repository in a backup target.
+    RepositoryId
+);
+id!(
+    /// A local named volume.
+    VolumeId
+);
+id!(
+    /// The certificate of a route's host name.
+    CertificateId
+);
+id!(
+    /// An access token of the API.
+    AccessId
+);
 
 impl TaskId {
     /// The ID of the task's container: 64 hexadecimal digits.
     pub fn container_id(self) -> String {
         use sha2::{Digest, Sha256};
-        let mut id = format!("{:x}", Sha256::digest(format!("swarm task {self}")));
+        let mut id = hex::encode(Sha256::digest(format!("swarm task {self}")));
         // The first twelve are its hostname, and resolvers take a name without a letter for an address.
         if id.bytes().take(12).all(|digit| digit.is_ascii_digit()) {
             id.replace_range(..1, "a");

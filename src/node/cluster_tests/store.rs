@@ -1,7 +1,7 @@
 //! Snapshot transfer, removals of large objects, and which managers replicate.
 
 use super::*;
-use rand::RngCore as _;
+use rand::Rng as _;
 use std::collections::BTreeSet;
 use swarm_core::{ConfigId, control};
 

@@ -29,7 +29,7 @@ impl Controllers {
         let controllers = Self { tasks, registered, system_tasks };
         controllers.add(Coordinator::default, |parts, request| super::maintenance::execute(parts.clone(), request));
         controllers.add(Issuer::default, |parts, request| super::certificates::execute(parts.clone(), request));
-        controllers.add(swarm_core::releases::Releases::default, |_, request| std::future::ready(request));
+        controllers.add(swarm_core::releases::Releases::default, |_, never| async move { match never {} });
         controllers
     }
 

@@ -38,7 +38,7 @@ use ask::{ask_leader, unexpected};
 use authorities::described;
 use gossip::Gossip;
 use pki::{TrustError, UnlockKey};
-use rand::Rng;
+use rand::RngExt;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;

@@ -220,7 +220,7 @@ async fn a_lost_leader_is_replaced_within_three_seconds_and_no_acknowledged_writ
     for writer in 0..8 {
         let (handles, acknowledged) = (cluster.wires.clone(), acknowledged.clone());
         writers.spawn(async move {
-            'writes: for number in 0.. {
+            'writes: for number in 0..u32::MAX {
                 let text = format!("{writer}/{number}");
                 // Any manager may lead; the writer asks them all in turn, as a client would.
                 let all: Vec<_> = handles.lock().unwrap().handles.values().cloned().collect();

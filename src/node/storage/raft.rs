@@ -56,7 +56,7 @@ fn open_file(path: &Path, new: bool) -> Result<(Database, Reserve), StorageError
     let reserved = OpenOptions::new().write(true).open(path).map_err(|e| StorageError::io(path, action, e))?;
     let mut builder = Database::builder();
     builder.set_cache_size(CACHE_BYTES);
-    let db = builder.create_file(file).map_err(|error| match error {
+    let db = builder.create_with_backend(redb::backends::FileBackend::new(file)).map_err(|error| match error {
         redb::DatabaseError::Storage(redb::StorageError::Io(e)) if e.kind() == std::io::ErrorKind::InvalidData => {
             StorageError::Foreign { path: path.to_owned() }
         }

@@ -6,7 +6,6 @@
 
 use nix::fcntl::{FallocateFlags, fallocate};
 use std::fs::File;
-use std::os::fd::AsRawFd as _;
 
 /// Allocated after the end of the file: thousands of ordinary log entries.
 const MARGIN_BYTES: u64 = 4 * 1024 * 1024;
@@ -29,7 +28,7 @@ impl Reserve {
         let Ok(length) = self.file.metadata().map(|metadata| metadata.len()) else { return };
         let Ok(end) = (length + MARGIN_BYTES).try_into() else { return };
         if self.covered != Some(length) {
-            let reserved = fallocate(self.file.as_raw_fd(), FallocateFlags::FALLOC_FL_KEEP_SIZE, 0, end);
+            let reserved = fallocate(&self.file, FallocateFlags::FALLOC_FL_KEEP_SIZE, 0, end);
             self.covered = reserved.ok().map(|()| length);
         }
     }

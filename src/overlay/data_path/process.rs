@@ -54,7 +54,7 @@ pub fn main(mut args: impl Iterator<Item = OsString>) -> ExitCode {
 
 fn run(directory: &Directory, channel: Channel) -> io::Result<()> {
     // The daemon must see the channel close when this process stops serving it.
-    nix::unistd::dup2(std::os::fd::AsRawFd::as_raw_fd(&File::open("/dev/null")?), libc::STDIN_FILENO)?;
+    nix::unistd::dup2_stdin(File::open("/dev/null")?)?;
     let signals = SigSet::from(Signal::SIGTERM);
     signals.thread_block()?;
     let signals = SignalFd::with_flags(&signals, SfdFlags::SFD_CLOEXEC)?;

@@ -82,6 +82,7 @@ impl AsyncWrite for Stream {
     }
 }
 
+#[expect(deprecated, reason = "the ring provider, as in pki::tls")]
 fn connector() -> Option<TlsConnector> {
     let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
     let builder = builder.with_safe_default_protocol_versions().ok()?.dangerous();
@@ -122,6 +123,7 @@ impl ServerCertVerifier for AnyCertificate {
         Ok(HandshakeSignatureValid::assertion())
     }
 
+    #[expect(deprecated, reason = "the ring provider, as in pki::tls")]
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
         ring::default_provider().signature_verification_algorithms.supported_schemes()
     }

@@ -74,7 +74,7 @@ fn ends_at_boundary(bytes: &[u8]) -> bool {
     let mut scanner = Scanner::default();
     scanner.scan(&mut bytes.to_vec()).is_ok()
         && !scanner.is_in_head()
-        && scanner.scan(&mut [b'G']).is_ok()
+        && scanner.scan(&mut b"G".to_owned()).is_ok()
         && scanner.is_in_head()
 }
 

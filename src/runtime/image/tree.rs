@@ -9,7 +9,7 @@ use nix::sys::stat::{Mode, fstat};
 use nix::unistd::{UnlinkatFlags, unlinkat};
 use std::ffi::OsStr;
 use std::io;
-use std::os::fd::{AsRawFd, FromRawFd, IntoRawFd, OwnedFd};
+use std::os::fd::OwnedFd;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
@@ -24,15 +24,13 @@ pub(crate) fn os(bytes: &[u8]) -> &OsStr {
 /// Opens the directory `name`, which must not be a link.
 pub(crate) fn open_child_dir(parent: &OwnedFd, name: &[u8]) -> io::Result<OwnedFd> {
     let flags = OFlag::O_RDONLY | OFlag::O_DIRECTORY | OFlag::O_NOFOLLOW | OFlag::O_CLOEXEC;
-    let fd = openat(Some(parent.as_raw_fd()), os(name), flags, Mode::empty()).map_err(errno)?;
-    // SAFETY: openat just gave us this descriptor; nothing else owns it.
-    Ok(unsafe { OwnedFd::from_raw_fd(fd) })
+    openat(parent, os(name), flags, Mode::empty()).map_err(errno)
 }
 
 /// The names in a directory.
 pub(crate) fn children(dir: &OwnedFd) -> io::Result<Vec<Vec<u8>>> {
     let copy = open_child_dir(dir, b".")?;
-    let mut listing = nix::dir::Dir::from_fd(copy.into_raw_fd()).map_err(errno)?;
+    let mut listing = nix::dir::Dir::from_fd(copy).map_err(errno)?;
     let mut names = Vec::new();
     for entry in listing.iter() {
         let name = entry.map_err(errno)?.file_name().to_bytes().to_vec();
@@ -72,7 +70,7 @@ pub(crate) fn remove(parent: &OwnedFd, name: &[u8]) -> io::Result<()> {
         if identity(&up)? != level.parent {
             return Err(io::Error::other("a directory was moved while it was being removed"));
         }
-        unlinkat(Some(up.as_raw_fd()), os(&level.name), UnlinkatFlags::RemoveDir).map_err(errno)?;
+        unlinkat(&up, os(&level.name), UnlinkatFlags::RemoveDir).map_err(errno)?;
         current = up;
         levels.pop();
     }
@@ -104,7 +102,7 @@ fn unlink_files(dir: &OwnedFd) -> io::Result<Vec<Vec<u8>>> {
 
 /// False if it is a directory, and still there.
 fn unlink_unless_dir(parent: &OwnedFd, name: &[u8]) -> io::Result<bool> {
-    match unlinkat(Some(parent.as_raw_fd()), os(name), UnlinkatFlags::NoRemoveDir) {
+    match unlinkat(parent, os(name), UnlinkatFlags::NoRemoveDir) {
         Ok(()) | Err(Errno::ENOENT) => Ok(true),
         Err(Errno::EISDIR) => Ok(false),
         Err(e) => Err(errno(e)),
@@ -112,7 +110,7 @@ fn unlink_unless_dir(parent: &OwnedFd, name: &[u8]) -> io::Result<bool> {
 }
 
 fn identity(dir: &OwnedFd) -> io::Result<(u64, u64)> {
-    let stat = fstat(dir.as_raw_fd()).map_err(errno)?;
+    let stat = fstat(dir).map_err(errno)?;
     Ok((stat.st_dev, stat.st_ino))
 }
 
@@ -131,7 +129,7 @@ mod tests {
         let top: OwnedFd = fs::File::open(dir.path()).expect("open").into();
         let mut current = open_child_dir(&top, b".").expect("open");
         for _ in 0..20_000 {
-            mkdirat(Some(current.as_raw_fd()), "d", Mode::S_IRWXU).expect("mkdir");
+            mkdirat(&current, "d", Mode::S_IRWXU).expect("mkdir");
             current = open_child_dir(&current, b"d").expect("open");
         }
         drop(current);

@@ -59,7 +59,7 @@ pub(crate) struct Offspring {
 impl Offspring {
     fn with(report: &OwnedFd) -> io::Result<Self> {
         let descriptor = report.as_raw_fd();
-        Ok(Self { descriptor, socket: format!("socket:[{}]", nix::sys::stat::fstat(descriptor)?.st_ino).into() })
+        Ok(Self { descriptor, socket: format!("socket:[{}]", nix::sys::stat::fstat(report)?.st_ino).into() })
     }
 
     /// Without its helper, such a process would wait forever for the signal to start. A frozen one dies when it thaws.
@@ -176,7 +176,7 @@ fn work(run_dir: &Path, job: &Job, plan: Plan, stdio: Stdio, tty: bool) -> Resul
         Job::Container { held, staging } => {
             within::place(held).map_err(|error| format!("cannot mount a volume subpath: {error}"))?;
             staging.iter().try_for_each(userns::Staging::place).map_err(|error| error.to_string())?;
-            let mut container = builder
+            let (mut container, _) = builder
                 .as_init(run_dir)
                 .with_systemd(false)
                 .with_detach(true)
@@ -194,6 +194,7 @@ fn work(run_dir: &Path, job: &Job, plan: Plan, stdio: Stdio, tty: bool) -> Resul
             .with_sub_cgroup(below.clone())
             .with_detach(true)
             .build()
+            .map(|(pid, _)| pid)
             .map_err(|error| chain(&error))?,
     };
     let master = console.map(|console| console.master()).transpose().map_err(|error| error.to_string())?;

@@ -128,7 +128,7 @@ impl Plan {
         // Before anything of the container's is read with the host's capabilities.
         if let Some(userns) = self.userns.as_ref().filter(|_| !self.first) {
             if self.tty_size.is_some() {
-                userns.give_to_root(0);
+                userns.give_to_root(std::os::fd::AsFd::as_fd(&std::io::stdin()));
             }
             userns.enter().map_err(io::Error::from).map_err(runtime("enter the user namespace"))?;
         }

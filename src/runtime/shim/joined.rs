@@ -6,7 +6,7 @@
 
 use std::fs::File;
 use std::io;
-use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
+use std::os::fd::{FromRawFd, OwnedFd};
 use std::path::Path;
 
 use nix::sched::{CloneFlags, setns};
@@ -41,7 +41,7 @@ fn in_mounts_of<T>(pid: i32, work: impl FnOnce() -> io::Result<T>) -> io::Result
     setns(File::open(format!("/proc/{pid}/ns/mnt"))?, CloneFlags::CLONE_NEWNS)?;
     let done = work();
     setns(own, CloneFlags::CLONE_NEWNS)?;
-    fchdir(directory.as_raw_fd())?;
+    fchdir(&directory)?;
     done
 }
 

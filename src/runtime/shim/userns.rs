@@ -5,7 +5,7 @@
 //! does not enter a user namespace for an exec: that process starts under its host IDs and enters it in the executor.
 
 use std::fs::File;
-use std::os::fd::{AsRawFd, OwnedFd, RawFd};
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
@@ -93,7 +93,11 @@ impl Userns {
     }
 
     /// What only the host's root may do for a process. Called in its helper.
-    pub(super) fn prepare(&self, oom_score_adj: i32, stdio: impl Iterator<Item = RawFd>) -> Result<(), Error> {
+    pub(super) fn prepare<'a>(
+        &self,
+        oom_score_adj: i32,
+        stdio: impl Iterator<Item = BorrowedFd<'a>>,
+    ) -> Result<(), Error> {
         stdio.for_each(|fd| self.give_to_root(fd));
         ulimits::raise_hard_limits(&self.ulimits).map_err(failed("raise a ulimit"))?;
         super::executor::set_oom_score_adj(oom_score_adj).map_err(failed("set oom_score_adj"))
@@ -105,7 +109,7 @@ impl Userns {
     }
 
     /// So that the executor can pass a standard stream on to the process's user. The host's `/dev/null` stays as it is.
-    pub(super) fn give_to_root(&self, fd: RawFd) {
+    pub(super) fn give_to_root(&self, fd: BorrowedFd<'_>) {
         if nix::sys::stat::fstat(fd).is_ok_and(|stat| stat.st_rdev != libc::makedev(1, 3)) {
             // A stream that keeps its owner still works; it only cannot be opened again by name.
             let _ = nix::unistd::fchown(fd, Some(self.range.first.into()), Some(self.range.first.into()));
@@ -165,6 +169,6 @@ pub(super) fn on_host(user: &User, ids: IdMap) -> Result<User, Error> {
 }
 
 /// The descriptors of a process's standard streams.
-pub(super) fn descriptors(stdio: &super::create::Stdio) -> impl Iterator<Item = RawFd> {
-    stdio.iter().flatten().map(AsRawFd::as_raw_fd)
+pub(super) fn descriptors(stdio: &super::create::Stdio) -> impl Iterator<Item = BorrowedFd<'_>> {
+    stdio.iter().flatten().map(AsFd::as_fd)
 }

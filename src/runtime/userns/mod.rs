@@ -108,7 +108,7 @@ impl IdMap {
             }
         } else if ACLS.contains(&name) {
             // After a version: tag (2 bytes), permissions (2), ID (4).
-            for entry in value.get_mut(4..).unwrap_or_default().chunks_exact_mut(8) {
+            for entry in value.get_mut(4..).unwrap_or_default().as_chunks_mut::<8>().0 {
                 if ACL_TAGS_WITH_ID.contains(&u16::from_le_bytes([entry[0], entry[1]])) {
                     let id = map(u32::from_le_bytes([entry[4], entry[5], entry[6], entry[7]]))?;
                     entry[4..].copy_from_slice(&id.to_le_bytes());

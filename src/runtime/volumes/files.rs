@@ -93,9 +93,9 @@ impl Found {
         } else if self.meta.is_symlink() {
             Content::Link(fs::read_link(name)?.to_string_lossy().into_owned())
         } else if self.meta.is_file() {
-            let mut hasher = Sha256::new();
+            let mut hasher = digest_io::IoWrapper(Sha256::new());
             io::copy(&mut File::open(self.path())?, &mut hasher)?;
-            Content::File(format!("{:x}", hasher.finalize()))
+            Content::File(hex::encode(hasher.0.finalize()))
         } else {
             Content::Other
         })

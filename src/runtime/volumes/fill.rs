@@ -10,7 +10,6 @@ use nix::errno::Errno;
 use nix::fcntl::{RenameFlags, renameat2};
 use std::fs;
 use std::io;
-use std::os::fd::AsRawFd;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::Path;
 
@@ -83,7 +82,13 @@ fn move_in(copied: &Path, data: &Path) -> io::Result<()> {
     for entry in fs::read_dir(copied)? {
         let entry = entry?;
         let place = data.join(entry.file_name());
-        match renameat2(None, &entry.path(), None, &place, RenameFlags::RENAME_NOREPLACE) {
+        match renameat2(
+            nix::fcntl::AT_FDCWD,
+            &entry.path(),
+            nix::fcntl::AT_FDCWD,
+            &place,
+            RenameFlags::RENAME_NOREPLACE,
+        ) {
             // The file system does not know the flag.
             Err(Errno::EINVAL) if fs::symlink_metadata(&place).is_err() => fs::rename(entry.path(), place)?,
             Ok(()) | Err(Errno::EEXIST | Errno::EINVAL) => {}
@@ -110,7 +115,7 @@ fn sync_tree(root: &Path) -> io::Result<()> {
         }
         files.push(directory);
         if files.len() + directories.len() > SYNC_FILES_MAX {
-            return Ok(nix::unistd::syncfs(fs::File::open(root)?.as_raw_fd())?);
+            return Ok(nix::unistd::syncfs(fs::File::open(root)?)?);
         }
     }
     let mut options = fs::File::options();

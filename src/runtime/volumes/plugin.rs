@@ -105,6 +105,7 @@ fn root_cause(error: &dyn std::error::Error) -> String {
 }
 
 /// Whether the status is a success, and the body.
+#[expect(deprecated, reason = "the ring provider, as in pki::tls")]
 async fn post(
     socket: &Path,
     method: &str,

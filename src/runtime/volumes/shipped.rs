@@ -75,7 +75,7 @@ pub(super) fn names_in(directory: &Path) -> io::Result<String> {
             left.extend(entries);
         }
     }
-    Ok(format!("{:x}", hasher.finalize()))
+    Ok(hex::encode(hasher.finalize()))
 }
 
 pub(super) fn recorded(data: &Path) -> io::Result<Option<String>> {

@@ -5,7 +5,7 @@ use crate::check::Checks;
 use crate::mutate::Mutation;
 use crate::net::HostId;
 use crate::world::World;
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::IteratorRandom;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

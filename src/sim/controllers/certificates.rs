@@ -4,7 +4,7 @@ use super::{Executor, Leader, Progress, rewritten, send};
 use crate::check::Checks;
 use crate::mutate::Mutation;
 use crate::world::World;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::IteratorRandom;
 use std::collections::BTreeSet;

@@ -5,7 +5,7 @@
 use crate::check::Checks;
 use crate::net::HostId;
 use crate::world::World;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::seq::IteratorRandom as _;
 use std::collections::BTreeMap;
 use std::sync::Arc;

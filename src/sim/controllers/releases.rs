@@ -8,7 +8,7 @@ use crate::engine::Fate;
 use crate::mutate::Mutation;
 use crate::settings::SECOND;
 use crate::world::World;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use std::collections::{BTreeMap, VecDeque};

@@ -202,7 +202,7 @@ impl World {
                 return Some(Reply::Opened { round: number });
             }
             Operation::Capture { round, volumes, .. } => {
-                let copies = Some(self.check.disks.copies(at)).filter(|_| !self.check.disks.is_unreadable(at))?;
+                let copies = (!self.check.disks.is_unreadable(at)).then(|| self.check.disks.copies(at))?;
                 for (name, current) in &volumes {
                     current.check(copies.get(name).map(|copy| &copy.stamp)).ok()?;
                     let content =

@@ -52,7 +52,7 @@ enum Output {
 
 /// A socket for the journal's native protocol, if standard error is connected to the journal (systemd.exec(5)).
 fn journal() -> Option<UnixDatagram> {
-    let stderr = nix::sys::stat::fstat(libc::STDERR_FILENO).ok()?;
+    let stderr = nix::sys::stat::fstat(std::io::stderr()).ok()?;
     let is_journal = std::env::var("JOURNAL_STREAM").ok()? == format!("{}:{}", stderr.st_dev, stderr.st_ino);
     is_journal.then(UnixDatagram::unbound)?.ok()
 }

@@ -145,7 +145,8 @@ fn close_inherited(given: u32) -> Vec<OwnedFd> {
         libc::syscall(libc::SYS_close_range, 3 + given, libc::c_uint::MAX, 0);
         libc::syscall(libc::SYS_close_range, 3, libc::c_uint::MAX, libc::CLOSE_RANGE_CLOEXEC);
     }
-    let open = |number: &i32| nix::fcntl::fcntl(*number, nix::fcntl::FcntlArg::F_GETFD).is_ok();
+    // SAFETY: F_GETFD only reads, and fails for a number that is not open.
+    let open = |number: &i32| unsafe { libc::fcntl(*number, libc::F_GETFD) } >= 0;
     let numbers = (0..given).filter_map(|at| i32::try_from(3 + at).ok()).filter(open);
     // SAFETY: it is open, was given to this process for itself, and nothing else here knows its number.
     numbers.map(|number| unsafe { OwnedFd::from_raw_fd(number) }).collect()

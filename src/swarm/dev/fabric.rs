@@ -69,7 +69,7 @@ pub(super) fn netlink<T: Send, F: Future<Output = Result<T, DevError>>>(
 }
 
 async fn index_of(handle: &Handle, link: &str) -> Result<u32, DevError> {
-    let found = handle.link().get().match_name(link.to_owned()).execute().try_next().await;
+    let found = handle.link().dump().match_name(link.to_owned()).execute().try_next().await;
     let found = found.map_err(failed(format!("cannot find interface {link}")))?;
     found.map(|l| l.header.index).ok_or_else(|| DevError::Io {
         what: format!("cannot find interface {link}"),
@@ -78,13 +78,13 @@ async fn index_of(handle: &Handle, link: &str) -> Result<u32, DevError> {
 }
 
 async fn set_up(handle: &Handle, link: &str) -> Result<(), DevError> {
-    let message = LinkUnspec::new_with_index(index_of(handle, link).await?).up().build();
+    let message = LinkUnspec::new_with_ifindex(index_of(handle, link).await?).up().build();
     handle.link().set(message).execute().await.map_err(failed(format!("cannot set {link} up")))
 }
 
 async fn give_address(handle: &Handle, link: &str, address: Ipv4Addr, net: Ipv4Net) -> Result<(), DevError> {
     let index = index_of(handle, link).await?;
-    let add = handle.address().add(index, IpAddr::V4(address), net.prefix_len());
+    let add = handle.address().add_ip(index, IpAddr::V4(address), net.prefix_len());
     add.execute().await.map_err(failed(format!("cannot assign the address {address} to {link}")))
 }
 
@@ -92,7 +92,7 @@ async fn give_address(handle: &Handle, link: &str, address: Ipv4Addr, net: Ipv4N
 async fn plug(handle: &Handle, near: &str, far: &str, fd: &fs::File) -> Result<(), DevError> {
     let mut pair = LinkVeth::new(near, far);
     let peer = LinkMessageBuilder::<LinkUnspec>::new().name(far.to_owned()).setns_by_fd(fd.as_raw_fd()).build();
-    pair = pair.set_info_data(InfoData::Veth(InfoVeth::Peer(peer)));
+    pair = pair.set_info_data(InfoData::Veth(vec![InfoVeth::Peer(peer)]));
     handle
         .link()
         .add(pair.build())
@@ -100,7 +100,7 @@ async fn plug(handle: &Handle, near: &str, far: &str, fd: &fs::File) -> Result<(
         .await
         .map_err(failed(format!("cannot create the veth pair {near} and {far}")))?;
     let bridge = index_of(handle, BRIDGE).await?;
-    let message = LinkUnspec::new_with_index(index_of(handle, near).await?).controller(bridge).up().build();
+    let message = LinkUnspec::new_with_ifindex(index_of(handle, near).await?).controller(bridge).up().build();
     handle.link().set(message).execute().await.map_err(failed(format!("cannot attach {near} to the bridge")))
 }
 
@@ -111,7 +111,7 @@ pub(super) fn make_switch(cluster: &Cluster) -> Result<(), DevError> {
     netns::create(&name)?;
     let machine = netns::open(Path::new("/proc/thread-self/ns/net"))?;
     netlink(Some(&netns::path(&name)), async |handle| {
-        let bridge = LinkBridge::new(BRIDGE).address(BRIDGE_MAC.to_vec()).build();
+        let bridge = LinkBridge::new(BRIDGE).up().address(BRIDGE_MAC.to_vec()).build();
         handle.link().add(bridge).execute().await.map_err(failed("cannot create the bridge"))?;
         plug(&handle, MACHINE_PORT, &uplink, &machine).await
     })?;
@@ -143,7 +143,7 @@ pub(super) fn make_host(cluster: &Cluster, host: &Host) -> Result<(), DevError> 
 /// Routes what a host sends to other networks to the machine.
 pub(super) fn add_default_route(cluster: &Cluster, host: &Host) -> Result<(), DevError> {
     netlink(Some(&netns::path(&host.namespace)), async |handle| {
-        let route = RouteMessageBuilder::<Ipv4Addr>::new().gateway(cluster.state.gateway).build();
+        let route = RouteMessageBuilder::<Ipv4Addr>::new_static().gateway(cluster.state.gateway).build();
         handle
             .route()
             .add(route)
@@ -165,7 +165,7 @@ pub(super) fn set_cut(cluster: &mut Cluster, index: u8, cut: bool) -> Result<(),
         cluster.save()?;
     }
     netlink(Some(&netns::path(&cluster.state.name.switch())), async |handle| {
-        let message = LinkUnspec::new_with_index(index_of(&handle, &port(index)).await?);
+        let message = LinkUnspec::new_with_ifindex(index_of(&handle, &port(index)).await?);
         let message = if cut { message.nocontroller() } else { message.controller(index_of(&handle, BRIDGE).await?) };
         let done = handle.link().set(message.build()).execute().await;
         done.map_err(failed(format!("host {index}: cannot change its bridge port")))
@@ -183,7 +183,7 @@ pub(super) fn remove_uplink(name: &ClusterName) -> Result<(), DevError> {
     let uplink = name.uplink();
     let Ok(index) = if_nametoindex(uplink.as_str()) else { return Ok(()) };
     let removed = netlink(None, async |handle| {
-        handle.link().del(index).execute().await.map_err(failed(format!("cannot remove {uplink}")))
+        handle.link().del_ifindex(index).execute().await.map_err(failed(format!("cannot remove {uplink}")))
     });
     // The request fails if the kernel is already removing the interface.
     if wait_uplink_gone(name) {
@@ -237,7 +237,7 @@ pub(super) fn choose_subnet(args: &UpArgs) -> Result<Ipv4Net, DevError> {
 /// Destinations of the machine's routes, without the default route.
 fn used_networks() -> Result<Vec<Ipv4Net>, DevError> {
     netlink(None, async |handle| {
-        let routes = handle.route().get(RouteMessageBuilder::<Ipv4Addr>::new().build()).execute();
+        let routes = handle.route().dump().match_family(rtnetlink::packet_route::AddressFamily::Inet).execute();
         let routes: Vec<_> = routes.try_collect().await.map_err(failed("cannot list the routes of this machine"))?;
         Ok(routes
             .iter()

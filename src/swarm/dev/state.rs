@@ -6,7 +6,6 @@
 use fsutil::Fsync;
 use std::fs;
 use std::net::Ipv4Addr;
-use std::os::fd::AsRawFd as _;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
@@ -230,7 +229,7 @@ impl ClusterLock {
             l_len: 1,
             l_pid: 0,
         };
-        let lock = |file: &fs::File| Ok(fcntl(file.as_raw_fd(), FcntlArg::F_OFD_SETLKW(&byte)).map(drop)?);
+        let lock = |file: &fs::File| Ok(fcntl(file, FcntlArg::F_OFD_SETLKW(&byte)).map(drop)?);
         lock_file("clusters.lock", lock).map(|_file| Self { _file })
     }
 }

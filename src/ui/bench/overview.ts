@@ -4,7 +4,7 @@ import { request } from "node:http";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Page } from "playwright-core";
-import { launch } from "./browser";
+import { launch } from "./browser.ts";
 
 const [STACKS, SERVICES_PER_STACK, REPLICAS] = [20, 50, 10];
 const SERVICES = STACKS * SERVICES_PER_STACK;

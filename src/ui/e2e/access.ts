@@ -1,8 +1,8 @@
 // Who gets in, and what they may do.
 import assert from "node:assert/strict";
 import { request } from "node:http";
-import { swarm, type Host } from "./cluster";
-import type { Tab } from "./tab";
+import { swarm, type Host } from "./cluster.ts";
+import type { Tab } from "./tab.ts";
 
 const REJECTED = /^Failed to load resource: .* status of 40[13]/;
 

@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { swarm } from "./cluster";
-import type { Tab } from "./tab";
+import { swarm } from "./cluster.ts";
+import type { Tab } from "./tab.ts";
 
 const STACK = `x-backup: {target: offsite, schedule: "@yearly", except: [cache]}
 services:

@@ -1,7 +1,7 @@
 // The page follows failures of the cluster, and recovers from that of its own manager.
 import assert from "node:assert/strict";
-import { dev, host, hosts, type Host } from "./cluster";
-import type { Tab } from "./tab";
+import { dev, host, hosts, type Host } from "./cluster.ts";
+import type { Tab } from "./tab.ts";
 
 const UNAVAILABLE = /^Failed to load resource: (net::ERR_|.* status of 503)/;
 

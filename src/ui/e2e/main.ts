@@ -1,11 +1,11 @@
 // Uses the dashboard in Chromium against a real cluster. Run it with: cargo nextest run --profile cluster dashboard::
-import { launch } from "../bench/browser";
-import { logInReadOnly, logOut, openLink, revoke } from "./access";
-import { backUpAndRestore } from "./backups";
-import { host, hosts, startUi } from "./cluster";
-import { killManager, managerOf, partition } from "./faults";
-import { Tab } from "./tab";
-import { changeVariable, deploy, drain, logs, promote, scale, shell, visitEverySection } from "./workloads";
+import { launch } from "../bench/browser.ts";
+import { logInReadOnly, logOut, openLink, revoke } from "./access.ts";
+import { backUpAndRestore } from "./backups.ts";
+import { host, hosts, startUi } from "./cluster.ts";
+import { killManager, managerOf, partition } from "./faults.ts";
+import { Tab } from "./tab.ts";
+import { changeVariable, deploy, drain, logs, promote, scale, shell, visitEverySection } from "./workloads.ts";
 
 async function step(name: string, tab: Tab, run: (tab: Tab) => Promise<void>) {
   const started = Date.now();

@@ -2,7 +2,7 @@
 import axe from "axe-core";
 import assert from "node:assert/strict";
 import type { Browser, Locator, Page } from "playwright-core";
-import { TIMEOUT_MS } from "./cluster";
+import { TIMEOUT_MS } from "./cluster.ts";
 
 type Role = Parameters<Page["getByRole"]>[0];
 
@@ -11,7 +11,10 @@ export class Tab {
   /** The errors that a fault explains. Chromium logs every failed request as one. */
   expected: RegExp | undefined;
 
-  private constructor(readonly page: Page) {
+  readonly page: Page;
+
+  private constructor(page: Page) {
+    this.page = page;
     page.setDefaultTimeout(TIMEOUT_MS);
     page.on("pageerror", (error) => this.errors.push(error.stack ?? error.message));
     page.on("dialog", (dialog) => {

@@ -1,7 +1,7 @@
 // What an administrator does with a stack. Each step continues from the one before.
 import assert from "node:assert/strict";
-import { host, hosts, swarm, until } from "./cluster";
-import type { Tab } from "./tab";
+import { host, hosts, swarm, until } from "./cluster.ts";
+import type { Tab } from "./tab.ts";
 
 const HTML = "<img src=x onerror=alert(1)><script>alert(2)</script><b>bold</b> &amp;";
 

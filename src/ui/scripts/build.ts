@@ -1,7 +1,7 @@
 // Writes the dashboard to dist/, from where the binary embeds it.
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { gzipSync } from "node:zlib";
-import { bundle } from "./bundle";
+import { bundle } from "./bundle.ts";
 
 /** For all files together, including those that are loaded on demand. */
 const MAX_GZIPPED_BYTES = 300_000;

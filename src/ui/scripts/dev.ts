@@ -4,7 +4,7 @@ import { createServer, request, type IncomingMessage, type ServerResponse } from
 import { connect, type AddressInfo } from "node:net";
 import { extname } from "node:path";
 import { pipeline } from "node:stream";
-import { bundle, type Files } from "./bundle";
+import { bundle, type Files } from "./bundle.ts";
 
 /** The policy that the daemon sends with the page. */
 const CSP =

@@ -4,12 +4,11 @@ import { spawnSync } from "node:child_process";
 
 const { metafile } = await build({
   entryPoints: ["app/**/*.test.ts"],
-  outdir: "node_modules/.cache/test",
+  outdir: "../../target/ui-test",
   outExtension: { ".js": ".mjs" },
   bundle: true,
   platform: "node",
   format: "esm",
-  packages: "external",
   sourcemap: "inline",
   metafile: true,
 });

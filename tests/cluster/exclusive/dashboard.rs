@@ -31,7 +31,7 @@ fn the_dashboard_operates_a_cluster_and_survives_its_faults() {
         "hosts": hosts.collect::<Vec<_>>(),
     });
     let mut node = Command::new(tool("node"));
-    node.current_dir(ui).args(["scripts/run.mjs", "e2e/main.ts", &setup.to_string()]).stdin(Stdio::null());
+    node.current_dir(ui).args(["e2e/main.ts", &setup.to_string()]).stdin(Stdio::null());
     let status = cluster.within(1, || node.status().expect("node starts"));
     assert!(status.success(), "the browser test failed; its output is above");
 }

@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use events::{EVENTS, UPGRADE};
 use known::KNOWN;
@@ -65,7 +65,7 @@ fn random_plan(seed: u64) -> Plan {
     let mut random = StdRng::seed_from_u64(seed);
     let project = |_| TRAITS.iter().map(|one| one.name).filter(|_| random.random_bool(0.3)).collect();
     let projects = (0..RANDOM_PROJECTS).map(project).collect();
-    let mut events: Vec<_> = EVENTS.choose_multiple(&mut random, RANDOM_EVENTS).map(|(name, _)| *name).collect();
+    let mut events: Vec<_> = EVENTS.sample(&mut random, RANDOM_EVENTS).map(|(name, _)| *name).collect();
     events.sort_by_key(|event| *event != UPGRADE);
     Plan { projects, events, random: Some(random), ..Plan::fixed(&[], "") }
 }

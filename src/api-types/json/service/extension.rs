@@ -50,8 +50,8 @@ pub(super) fn read_extension(mut object: Object, view: &View, spec: &mut Service
     spec.deadline = object.duration("Deadline")?.filter(|time| !time.is_zero());
     spec.backups = object.objects("Backups")?.into_iter().map(backup::read_policy).collect::<Read<_>>()?;
     // Below level 5 no target is the default, and a file with an `except` list must stay deployable.
-    spec.no_backup =
-        Some(object.strings("NoBackup")?).filter(|_| swarm_model::feature::level(view) >= 5).unwrap_or_default();
+    let no_backup = object.strings("NoBackup")?;
+    spec.no_backup = if swarm_model::feature::level(view) >= 5 { no_backup } else { Vec::new() };
     if let Some(canary) = object.object("Canary")? {
         read_canary(canary, spec.update.get_or_insert_default())?;
     }

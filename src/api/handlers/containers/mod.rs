@@ -100,7 +100,7 @@ fn write_network(container: &ContainerRecord, network: &ContainerNetwork) -> Val
         "IPv6Gateway": v6.2,
         "GlobalIPv6Address": v6.0,
         "GlobalIPv6PrefixLen": v6.1,
-        "DNSNames": Some(names).filter(|_| !matches!(network.name.as_str(), "bridge" | "host" | "none")),
+        "DNSNames": (!matches!(network.name.as_str(), "bridge" | "host" | "none")).then_some(names),
     })
 }
 

@@ -115,7 +115,10 @@ impl Mode {
         })
         .await;
         if !has_ended {
-            eprintln!("\nStopped waiting. Restore {} goes on; \"swarm backup restores\" shows how it ends.", restore.id);
+            eprintln!(
+                "\nStopped waiting. Restore {} goes on; \"swarm backup restores\" shows how it ends.",
+                restore.id
+            );
         }
         result
     }

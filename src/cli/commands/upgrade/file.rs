@@ -37,7 +37,7 @@ pub fn read(path: &Path, expected: Option<&str>) -> Result<(BinaryOffer, Bytes)>
 }
 
 fn checksum(content: &[u8]) -> String {
-    format!("{:x}", Sha256::digest(content))
+    hex::encode(Sha256::digest(content))
 }
 
 fn read_within_limit(file: impl Read) -> io::Result<Vec<u8>> {

@@ -2,7 +2,7 @@
 
 use std::convert::Infallible;
 
-use rand_core::TryRng;
+use rand::TryRng;
 
 /// SplitMix64 (Steele, Lea, Flood 2014): enough to choose whom to probe.
 #[derive(Debug)]

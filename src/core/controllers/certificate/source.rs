@@ -77,7 +77,7 @@ impl Source {
             let DnsSettings { provider, secret, image, resolver } = &settings.dns;
             digest.update([provider, secret, image, resolver].map(String::as_str).join(" "));
         }
-        format!("{} {:.16x}", self.origin(), digest.finalize())
+        format!("{} {:.16}", self.origin(), hex::encode(digest.finalize()))
     }
 
     /// The failure, unless it was of another source or other settings, or was dated by a clock that was ahead.

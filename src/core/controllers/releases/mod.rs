@@ -11,7 +11,7 @@ use crate::health::progress::Stall;
 use crate::model::{Outcome, Release, ReleaseFailure, Stack, StackRevision, TaskStatus};
 use crate::store::{Change, Object, ObjectRef, Precondition, Txn, View};
 use crate::{Mono, StackId, WallTime};
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::Arc;

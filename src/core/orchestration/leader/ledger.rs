@@ -17,7 +17,7 @@ use crate::plan::{self, Memo, Phase, ROUND_MOVES_MAX};
 use crate::scheduler::{self, Board};
 use crate::store::{Change, Delta, View};
 use crate::{NetworkId, ServiceId, VolumeId, WallTime, feature};
-use rand::RngCore;
+use rand::Rng;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
@@ -97,7 +97,7 @@ impl Ledger {
 
     /// What is to be done about `view` at `now`, the leaders' time; `rng` is used for ids only. The
     /// first step looks at everything, each one after it at what changed.
-    pub fn step<R: RngCore>(&mut self, view: &View, now: WallTime, rng: &mut R) -> Step {
+    pub fn step<R: Rng>(&mut self, view: &View, now: WallTime, rng: &mut R) -> Step {
         self.follow(view);
         self.dirty.extend(self.wakes.due(now));
         self.evening.note(now);
@@ -210,7 +210,7 @@ impl Ledger {
 
     /// Services whose tasks are in the network of others' come after these: what is decided about one counts for the
     /// other at once, whether all services are looked at or some. True as for `round`.
-    fn reconcile_guests<R: RngCore>(&mut self, draft: &mut Draft, now: WallTime, rng: &mut R) -> bool {
+    fn reconcile_guests<R: Rng>(&mut self, draft: &mut Draft, now: WallTime, rng: &mut R) -> bool {
         let mut last = Bound::Unbounded;
         while draft.may_reconcile() {
             let mut left = self.dirty.range((last, Bound::Unbounded)).copied();
@@ -229,7 +229,7 @@ impl Ledger {
     ///
     /// Which contents, and as which version, is known only when that is written: users may write the service or the
     /// contents before. A task decided on what they are here could have the number of another version.
-    fn round<R: RngCore>(&mut self, draft: &mut Draft, now: WallTime, rng: &mut R) -> bool {
+    fn round<R: Rng>(&mut self, draft: &mut Draft, now: WallTime, rng: &mut R) -> bool {
         // Alone in its step: a node may join before it is applied, and then nothing of the new level may follow it.
         if let Some(raise) = feature::raise(&draft.view) {
             draft.take(vec![vec![raise]]);
@@ -293,7 +293,7 @@ impl Ledger {
         false
     }
 
-    fn even_out<R: RngCore>(&mut self, draft: &mut Draft, now: WallTime, rng: &mut R) {
+    fn even_out<R: Rng>(&mut self, draft: &mut Draft, now: WallTime, rng: &mut R) {
         if !evens_out(&draft.view) || !self.evening.is_due(now) {
             return;
         }
@@ -311,7 +311,7 @@ impl Ledger {
 
     /// All phases of one service, or the first alone when it takes new contents: true then. It need not be looked at
     /// again when none of them wanted anything.
-    fn reconcile<R: RngCore>(&mut self, draft: &mut Draft, service: ServiceId, now: WallTime, rng: &mut R) -> bool {
+    fn reconcile<R: Rng>(&mut self, draft: &mut Draft, service: ServiceId, now: WallTime, rng: &mut R) -> bool {
         let mut wake_at: Option<WallTime> = None;
         let mut is_settled = true;
         let mut memo = Memo::scaled(self.scale);

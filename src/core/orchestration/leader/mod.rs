@@ -23,7 +23,7 @@ pub use members::{Membership, MembershipPlan};
 
 use crate::store::{Txn, View};
 use crate::{ServiceId, WallTime};
-use rand::RngCore;
+use rand::Rng;
 use std::collections::BTreeSet;
 
 /// Changes in one transaction at most: a log entry is applied in a few milliseconds.
@@ -55,7 +55,7 @@ pub struct Step {
 
 /// Decides what is to be done about `view` at `now`, the leaders' time ([`Clock`]); `rng` is used for ids only.
 /// For whoever has no [`Ledger`]: it reads everything.
-pub fn step<R: RngCore>(view: &View, now: WallTime, scope: &Scope, rng: &mut R) -> Step {
+pub fn step<R: Rng>(view: &View, now: WallTime, scope: &Scope, rng: &mut R) -> Step {
     let services = match scope {
         Scope::All => view.services().map(|service| service.id).collect(),
         Scope::Services(some) => some.clone(),

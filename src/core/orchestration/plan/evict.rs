@@ -5,10 +5,10 @@ use super::task::{create, desire, successor};
 use crate::model::{Task, TaskState};
 use crate::scheduler::Eviction;
 use crate::store::{Change, View};
-use rand::RngCore;
+use rand::Rng;
 
 /// Stops the victims; each is followed in its slot by a task that waits and says for whom.
-pub fn evict<R: RngCore>(view: &View, eviction: &Eviction, rng: &mut R) -> Vec<Change> {
+pub fn evict<R: Rng>(view: &View, eviction: &Eviction, rng: &mut R) -> Vec<Change> {
     let Some(by) = view.task(eviction.task) else { return Vec::new() };
     let by = match by.slot {
         0 => format!("{} (priority {})", by.service_name, by.spec.placement.priority),
@@ -23,7 +23,7 @@ pub fn evict<R: RngCore>(view: &View, eviction: &Eviction, rng: &mut R) -> Vec<C
 }
 
 /// `None` where the slot has another task already.
-fn replacement<R: RngCore>(view: &View, victim: &Task, by: &str, rng: &mut R) -> Option<Task> {
+fn replacement<R: Rng>(view: &View, victim: &Task, by: &str, rng: &mut R) -> Option<Task> {
     let service = view.service(victim.service).filter(|service| !service.removing)?;
     let slots = slots(view, service);
     let (key, _) = slots.iter().find(|(_, slot)| {

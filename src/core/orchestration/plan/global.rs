@@ -6,7 +6,7 @@ use super::slots::{Slot, SlotKey};
 use super::task::{added, create, desire};
 use crate::model::{Availability, Node, NodeState, Service, TaskState};
 use crate::store::View;
-use rand::RngCore;
+use rand::Rng;
 use std::collections::BTreeMap;
 
 /// The node is to have a task of the service, if it has none.
@@ -16,7 +16,7 @@ pub(super) fn wants_task(service: &Service, node: &Node) -> bool {
         && crate::constraint::fits(&service.spec.task.placement, node)
 }
 
-pub(super) fn scale<R: RngCore>(view: &View, service: &Service, rng: &mut R, plan: &mut Plan) {
+pub(super) fn scale<R: Rng>(view: &View, service: &Service, rng: &mut R, plan: &mut Plan) {
     let slots = plan.slots(view, service);
     for node in view.nodes().filter(|node| wants_task(service, node)) {
         let key = SlotKey::Node(node.id);

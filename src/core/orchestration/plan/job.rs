@@ -13,7 +13,7 @@ use super::task::{create, desire, fresh};
 use crate::model::{Service, Task, TaskOrigin, TaskState};
 use crate::scheduler::{Candidate, rank_for_removal};
 use crate::store::{Change, View};
-use rand::RngCore;
+use rand::Rng;
 use std::sync::Arc;
 
 pub(super) fn is_job(service: &Service) -> bool {
@@ -78,7 +78,7 @@ fn first_state(view: &View, service: &Service) -> TaskState {
 
 /// As many slots at work as may be at once, until as many are done as asked for. A slot that was given up is not
 /// made up for by another.
-pub(super) fn scale_replicated<R: RngCore>(
+pub(super) fn scale_replicated<R: Rng>(
     view: &View,
     service: &Service,
     max_concurrent: u64,
@@ -118,7 +118,7 @@ pub(super) fn scale_replicated<R: RngCore>(
 }
 
 /// Once on every node that fits, also on one that joins later.
-pub(super) fn scale_global<R: RngCore>(view: &View, service: &Service, rng: &mut R, plan: &mut Plan) {
+pub(super) fn scale_global<R: Rng>(view: &View, service: &Service, rng: &mut R, plan: &mut Plan) {
     let slots = plan.slots(view, service);
     let desired = first_state(view, service);
     for node in view.nodes().filter(|node| wants_task(service, node)) {

@@ -60,7 +60,7 @@ pub use waits::{service_reason, waiting_reason};
 use crate::model::{Service, ServiceMode};
 use crate::store::{Change, View};
 use crate::{ServiceId, WallTime};
-use rand::RngCore;
+use rand::Rng;
 use slots::{Slot, SlotKey};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -152,7 +152,7 @@ impl Phase {
 }
 
 /// What one phase does about one service. `rng` is only for ids; `memo` is for the phases of one service.
-pub fn reconcile<R: RngCore>(
+pub fn reconcile<R: Rng>(
     view: &View,
     service: ServiceId,
     phase: Phase,
@@ -166,7 +166,7 @@ pub fn reconcile<R: RngCore>(
     plan
 }
 
-fn run<R: RngCore>(view: &View, service: ServiceId, phase: Phase, now: WallTime, rng: &mut R, plan: &mut Plan) {
+fn run<R: Rng>(view: &View, service: ServiceId, phase: Phase, now: WallTime, rng: &mut R, plan: &mut Plan) {
     let Some(service) = view.service(service) else {
         return;
     };
@@ -192,7 +192,7 @@ fn run<R: RngCore>(view: &View, service: ServiceId, phase: Phase, now: WallTime,
     }
 }
 
-fn run_phase<R: RngCore>(view: &View, service: &Service, phase: Phase, now: WallTime, rng: &mut R, plan: &mut Plan) {
+fn run_phase<R: Rng>(view: &View, service: &Service, phase: Phase, now: WallTime, rng: &mut R, plan: &mut Plan) {
     match (phase, !service.removing) {
         (Phase::Contents, _) => contents::raise(view, service, plan),
         (Phase::Volumes, is_wanted) => {

@@ -12,7 +12,7 @@ use super::version::is_current;
 use super::{Plan, sidecars};
 use crate::model::*;
 use crate::store::View;
-use rand::RngCore;
+use rand::Rng;
 use std::sync::Arc;
 
 /// Whether a task on a node it must leave goes on serving there until another has come up elsewhere.
@@ -59,7 +59,7 @@ pub(super) fn is_to_be_retried(view: &View, service: &Service, slot: &Slot, move
         .is_some_and(|old| ground(view, service, old) == Ground::Leaving || sidecars::is_outdated(view, service, old))
 }
 
-pub(super) fn moves<R: RngCore>(view: &View, service: &Service, rng: &mut R, plan: &mut Plan) {
+pub(super) fn moves<R: Rng>(view: &View, service: &Service, rng: &mut R, plan: &mut Plan) {
     let slots = plan.slots(view, service);
     for slot in slots.values() {
         finish(view, service, slot, plan);
@@ -134,7 +134,7 @@ fn leaving<'a>(view: &View, service: &Service, slot: &'a Slot) -> Option<&'a Arc
 }
 
 /// A task that is to take over from `old`.
-pub(super) fn mover<R: RngCore>(view: &View, service: &Service, key: SlotKey, old: &Task, rng: &mut R) -> Task {
+pub(super) fn mover<R: Rng>(view: &View, service: &Service, key: SlotKey, old: &Task, rng: &mut R) -> Task {
     let mut new = successor(view, service, key, old, rng);
     new.origin = TaskOrigin::Move;
     new.desired = TaskState::Running;

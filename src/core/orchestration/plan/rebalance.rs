@@ -16,7 +16,7 @@ use crate::scheduler::{self, Board, NodeInfo};
 use crate::store::{Change, ObjectRef, Precondition, Txn, View};
 use crate::{NodeId, ServiceId, TaskId, WallTime, volume};
 use rand::rngs::StdRng;
-use rand::{RngCore, SeedableRng};
+use rand::{Rng, SeedableRng};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -70,7 +70,7 @@ impl Budget {
 }
 
 /// The moves the budget leaves now. Looks at every task.
-pub fn even_out<R: RngCore>(view: &View, board: &Board, budget: &Budget, now: WallTime, rng: &mut R) -> Vec<Change> {
+pub fn even_out<R: Rng>(view: &View, board: &Board, budget: &Budget, now: WallTime, rng: &mut R) -> Vec<Change> {
     shift(view, &rebalance(view, board, now, budget.left), rng)
 }
 
@@ -96,7 +96,7 @@ fn was_vain(task: &Task, now: WallTime) -> bool {
 }
 
 /// Makes the tasks that take over on the nodes they are to move to.
-fn shift<R: RngCore>(view: &View, shifts: &[Shift], rng: &mut R) -> Vec<Change> {
+fn shift<R: Rng>(view: &View, shifts: &[Shift], rng: &mut R) -> Vec<Change> {
     let moved = shifts.iter().filter_map(|shift| {
         let old = view.task(shift.task)?;
         let new = mover(view, view.service(old.service)?, SlotKey::Number(old.slot), old, rng);

@@ -8,7 +8,7 @@ use crate::model::{Service, Task, TaskState};
 use crate::scheduler::{Candidate, rank_for_removal};
 use crate::store::View;
 use crate::{pod, volume};
-use rand::RngCore;
+use rand::Rng;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -28,7 +28,7 @@ pub(super) fn creatable(view: &View, service: &Service, missing: usize) -> usize
     missing.min(UNPLACED_MAX.max(wanted().count() - unplaced).saturating_sub(unplaced))
 }
 
-pub(super) fn scale<R: RngCore>(view: &View, service: &Service, rng: &mut R, plan: &mut Plan) {
+pub(super) fn scale<R: Rng>(view: &View, service: &Service, rng: &mut R, plan: &mut Plan) {
     let Some(replicas) = service.wanted_replicas() else { return };
     let slots = plan.slots(view, service);
     let (occupied, mut dead): (BTreeMap<SlotKey, &Slot>, BTreeMap<SlotKey, &Slot>) = slots

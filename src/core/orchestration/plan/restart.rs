@@ -15,7 +15,7 @@ use super::version::is_current;
 use crate::model::*;
 use crate::store::View;
 use crate::{WallTime, dependency, group, volume};
-use rand::RngCore;
+use rand::Rng;
 use std::sync::Arc;
 
 /// The policy for a task: the service's, unless the task is still what an earlier spec asked for.
@@ -134,7 +134,7 @@ enum Loss {
     Node(Ground),
 }
 
-pub(super) fn restart<R: RngCore>(view: &View, service: &Service, now: WallTime, rng: &mut R, plan: &mut Plan) {
+pub(super) fn restart<R: Rng>(view: &View, service: &Service, now: WallTime, rng: &mut R, plan: &mut Plan) {
     let (mut failures, mut allowance) = (Failures::of(service), Allowance::of(view, service));
     for (key, slot) in plan.slots(view, service).iter() {
         if plan.is_full() {
@@ -149,7 +149,7 @@ pub(super) fn restart<R: RngCore>(view: &View, service: &Service, now: WallTime,
 }
 
 #[allow(clippy::too_many_arguments, reason = "one step of the loop above")]
-fn restart_slot<R: RngCore>(
+fn restart_slot<R: Rng>(
     view: &View,
     service: &Service,
     key: SlotKey,
@@ -278,7 +278,7 @@ fn retry_due(view: &View, service: &Service, task: &Task, loss: Loss, now: WallT
 }
 
 /// What takes the place of `old`, if anything does.
-fn next<R: RngCore>(
+fn next<R: Rng>(
     view: &View,
     service: &Service,
     key: SlotKey,
@@ -326,7 +326,7 @@ fn next<R: RngCore>(
 }
 
 /// What follows a task that ended, after its delay.
-fn again<R: RngCore>(view: &View, service: &Service, key: SlotKey, old: &Task, now: WallTime, rng: &mut R) -> Task {
+fn again<R: Rng>(view: &View, service: &Service, key: SlotKey, old: &Task, now: WallTime, rng: &mut R) -> Task {
     let policy = &policy(view, service, old);
     let mut new = successor(view, service, key, old, rng);
     new.restarts = history(policy, old, new.spec_version, now);

@@ -16,7 +16,7 @@ use crate::dependency::network::is_there;
 use crate::model::{Mount, Service, Task, TaskOrigin, TaskState};
 use crate::store::{Change, View};
 use crate::{TaskId, volume};
-use rand::RngCore;
+use rand::Rng;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -39,7 +39,7 @@ pub(super) fn serving_main(view: &View, key: SlotKey) -> Option<&Arc<Task>> {
 }
 
 /// Gives each main task its sidecar. The history of a pod goes with that of its main task.
-pub(super) fn scale<R: RngCore>(view: &View, service: &Service, rng: &mut R, plan: &mut Plan) {
+pub(super) fn scale<R: Rng>(view: &View, service: &Service, rng: &mut R, plan: &mut Plan) {
     let Some(main) = view.main_of(service) else { return };
     let slots = plan.slots(view, service);
     // One that was only stopped, as when its node seemed lost, runs again whatever its restart policy.
@@ -73,7 +73,7 @@ fn has_exited(task: &Task) -> bool {
 }
 
 /// The sidecar for a new pod. A pod that replaces a crashed one keeps the version that it had, as any restart does.
-fn beside<R: RngCore>(view: &View, service: &Service, main: &Task, rng: &mut R) -> Task {
+fn beside<R: Rng>(view: &View, service: &Service, main: &Task, rng: &mut R) -> Task {
     let key = SlotKey::Pod(main.replica(), main.id);
     let likeness = |old: &&Arc<Task>| {
         let its_main = old.network_of.and_then(|id| view.task(id));
@@ -171,7 +171,7 @@ impl<'a> Pods<'a> {
 
     /// The changes that update the slot by a new pod, or none if it has to wait. `None` if the sidecar may be replaced
     /// where it is.
-    pub fn replace<R: RngCore>(&mut self, key: SlotKey, rng: &mut R) -> Option<Vec<Change>> {
+    pub fn replace<R: Rng>(&mut self, key: SlotKey, rng: &mut R) -> Option<Vec<Change>> {
         let old = serving_main(self.view, key)?;
         let is_running = self.view.tasks_beside(old, self.sidecar.id).any(|task| task.is_wanted());
         if !is_running || !starts_first(self.view, self.main, old) {

@@ -7,14 +7,14 @@ use crate::dependency::release;
 use crate::model::*;
 use crate::store::{Change, Object, View};
 use crate::{TaskId, WallTime};
-use rand::RngCore;
+use rand::Rng;
 use std::sync::Arc;
 
 /// What the API shows of a task that was just made.
 const CREATED_MESSAGE: &str = "created";
 
 /// A task for `slot` as the service wants it now.
-pub(super) fn fresh<R: RngCore>(
+pub(super) fn fresh<R: Rng>(
     service: &Service,
     slot: SlotKey,
     origin: TaskOrigin,
@@ -47,7 +47,7 @@ pub(super) fn fresh<R: RngCore>(
 
 /// A task for a slot that is added. While an update waits for its canaries or for a job, it is what ran before, as the
 /// slots around it.
-pub(super) fn added<R: RngCore>(view: &View, service: &Service, slot: SlotKey, rng: &mut R) -> Task {
+pub(super) fn added<R: Rng>(view: &View, service: &Service, slot: SlotKey, rng: &mut R) -> Task {
     let mut new = fresh(service, slot, TaskOrigin::Scale, TaskState::Running, rng);
     let before = service.previous_spec.as_ref().filter(|_| service.canaries().is_some());
     if let Some(before) = before.filter(|before| view.missing(&before.task).is_none()) {
@@ -71,7 +71,7 @@ pub(super) fn added<R: RngCore>(view: &View, service: &Service, slot: SlotKey, r
 /// A task that takes the place of `old`. While a rolling update has not reached the slot it stays what
 /// it was, so that a crash neither jumps the queue nor brings back a version an update stopped at;
 /// unless what it was made from is no longer there.
-pub(super) fn successor<R: RngCore>(view: &View, service: &Service, slot: SlotKey, old: &Task, rng: &mut R) -> Task {
+pub(super) fn successor<R: Rng>(view: &View, service: &Service, slot: SlotKey, old: &Task, rng: &mut R) -> Task {
     let mut new = fresh(service, slot, TaskOrigin::Restart, TaskState::Ready, rng);
     if !is_current(view, service, old) && can_be_made(view, &old.spec) {
         new.spec = Arc::clone(&old.spec);

@@ -16,7 +16,7 @@ use crate::dependency::release;
 use crate::model::*;
 use crate::store::{Change, View};
 use crate::{Cause, Reason, WallTime};
-use rand::RngCore;
+use rand::Rng;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -297,7 +297,7 @@ impl<'a> Progress<'a> {
     }
 }
 
-pub(super) fn update<R: RngCore>(view: &View, service: &Service, now: WallTime, rng: &mut R, plan: &mut Plan) {
+pub(super) fn update<R: Rng>(view: &View, service: &Service, now: WallTime, rng: &mut R, plan: &mut Plan) {
     let slots = plan.slots(view, service);
     let present = || slots.iter().filter(|(key, _)| !sidecars::has_ended(view, **key));
     let reachable = present().filter(|(key, _)| can_be_updated(view, **key));
@@ -430,7 +430,7 @@ fn halt(view: &View, service: &Service, status: UpdateStatus, error: &Reason) ->
 
 /// Replaces as many slots as may be under way at once, and at most `reach`. Fails, before it stops any task, if a node
 /// could not pull the new image.
-fn advance<R: RngCore>(
+fn advance<R: Rng>(
     view: &View,
     service: &Service,
     mut progress: Vec<Progress>,

@@ -79,7 +79,7 @@ pub(super) fn single_sidecar(view: &View, service: &Service) -> Option<Problem> 
 
 /// A task runs on a node that lacked one of its host paths. A constraint says that this is meant.
 pub(super) fn missing_path(view: &View, service: &Service) -> Option<Problem> {
-    let nodes = Some(group::path_nodes(service)).filter(|_| service.spec.task.placement.constraints.is_empty())?;
+    let nodes = service.spec.task.placement.constraints.is_empty().then(|| group::path_nodes(service))?;
     let there = view.node_name(*nodes.first()?);
     let task = running(view, service).find(|task| task.node.is_some_and(|node| !nodes.contains(&node)))?;
     let here = view.node_name(task.node?);

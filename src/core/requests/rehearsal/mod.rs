@@ -16,8 +16,9 @@ use crate::model::*;
 use crate::store::{Conflict, Event, Object, ObjectRef, Store, Txn, View};
 use crate::{ServiceId, WallTime};
 use diary::Diary;
-use rand::RngCore;
+use rand::Rng;
 use std::collections::BTreeSet;
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -51,20 +52,23 @@ pub struct Rehearsal {
 #[derive(Debug)]
 struct Ids(u128);
 
-impl RngCore for Ids {
-    fn next_u32(&mut self) -> u32 {
-        self.next_u64() as u32
+impl rand::TryRng for Ids {
+    type Error = Infallible;
+
+    fn try_next_u32(&mut self) -> Result<u32, Infallible> {
+        Ok(self.next_u64() as u32)
     }
 
-    fn next_u64(&mut self) -> u64 {
+    fn try_next_u64(&mut self) -> Result<u64, Infallible> {
         self.0 = self.0.wrapping_add(1);
-        self.0 as u64
+        Ok(self.0 as u64)
     }
 
-    fn fill_bytes(&mut self, bytes: &mut [u8]) {
+    fn try_fill_bytes(&mut self, bytes: &mut [u8]) -> Result<(), Infallible> {
         self.0 = self.0.wrapping_add(1);
         let id = self.0.to_be_bytes();
         bytes.iter_mut().zip(id.iter().cycle()).for_each(|(byte, id)| *byte = *id);
+        Ok(())
     }
 }
 

@@ -67,7 +67,7 @@ impl SigningKey {
 
     /// The SHA-256 of the DER form, in hex.
     pub fn id(&self) -> String {
-        format!("{:x}", Sha256::digest(&self.der))
+        hex::encode(Sha256::digest(&self.der))
     }
 
     pub fn to_pem(&self) -> String {

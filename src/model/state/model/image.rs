@@ -104,7 +104,7 @@ impl ImageVersion {
         ids.sort_unstable();
         match ids.as_slice() {
             [id] => (*id).to_owned(),
-            _ => format!("sha256:{:x}", Sha256::digest(ids.join("\n"))),
+            _ => format!("sha256:{}", hex::encode(Sha256::digest(ids.join("\n")))),
         }
     }
 

@@ -22,8 +22,7 @@ fn slot_of(task: &Task) -> String {
 /// in another cluster that has restored the volumes.
 pub(super) fn of_new_task(view: &View, task: &Task) -> Option<String> {
     let (service, slot) = (view.service(task.service).filter(|it| are_kept(view, it))?, slot_of(task));
-    let derived =
-        || format!("{:x}", Sha256::digest(format!("{}.{slot}", service.spec.name)))[..HOSTNAME_DIGITS].to_owned();
+    let derived = || hex::encode(Sha256::digest(format!("{}.{slot}", service.spec.name)))[..HOSTNAME_DIGITS].to_owned();
     Some(service.hostnames.get(&slot).cloned().unwrap_or_else(derived))
 }
 

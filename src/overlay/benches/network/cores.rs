@@ -20,7 +20,9 @@ pub fn are_near() -> Option<bool> {
         only.set(cores[side as usize]).and_then(|()| sched_setaffinity(this_thread, &only)).expect("pinned");
         let pass = |own| {
             // Without a pause, which takes as long as what is measured.
-            while turn.load(Ordering::Acquire) != own {}
+            while turn.load(Ordering::Acquire) != own {
+                std::hint::spin_loop()
+            }
             turn.store(own + 1, Ordering::Release);
         };
         // Until both are there.

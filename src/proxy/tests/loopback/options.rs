@@ -274,6 +274,7 @@ async fn text_is_compressed_as_it_arrives() {
 }
 
 #[tokio::test]
+#[expect(deprecated, reason = "the ring provider, as in pki::tls")]
 async fn a_task_may_speak_https_with_any_certificate() {
     let (backend, own) = (Backend::new().await, crate::tls::certificate(&["localhost"]));
     let proxy = Proxy::start(limits(), vec![with(options(json!({"https": true})), &[backend.address])]).await;

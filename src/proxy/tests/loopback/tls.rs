@@ -20,6 +20,7 @@ pub fn certificate(names: &[&str]) -> Certificate {
     Certificate { names, chain: pair.cert.pem(), key: pair.signing_key.serialize_pem() }
 }
 
+#[expect(deprecated, reason = "the ring provider, as in pki::tls")]
 fn config(trusted: &Certificate, version: &'static SupportedProtocolVersion) -> ClientConfig {
     let mut roots = rustls::RootCertStore::empty();
     roots.add(CertificateDer::from_pem_slice(trusted.chain.as_bytes()).unwrap()).unwrap();
@@ -114,6 +115,7 @@ async fn a_bad_certificate_leaves_the_previous_one_in_place() {
 }
 
 #[tokio::test]
+#[expect(deprecated, reason = "the ring provider, as in pki::tls")]
 async fn a_client_that_prefers_p384_gets_a_cheaper_key_exchange() {
     use rustls::crypto::ring::{default_provider, kx_group};
     let mut proxy = Proxy::start(limits(), vec![Route { tls: true, ..route(&[]) }]).await;

@@ -157,8 +157,8 @@ impl Walk {
         self.tell(path, changed)?;
         let plumbing = old.is_none_or(|old| kind(old) != kind(new)) && PLUMBING.contains(&path);
         if !in_root::is_dir(new) {
-            let is_mtab = path == b"etc/mtab"
-                && nix::fcntl::readlinkat(Some(upper.as_raw_fd()), name).is_ok_and(|target| target == "/proc/mounts");
+            let is_mtab =
+                path == b"etc/mtab" && nix::fcntl::readlinkat(upper, name).is_ok_and(|target| target == "/proc/mounts");
             if is_mtab || (plumbing && new.st_size == 0) {
                 self.found.truncate(at);
             }

@@ -10,7 +10,6 @@ mod unpack;
 mod view;
 
 use std::io::{self, Read};
-use std::os::fd::AsRawFd;
 use std::path::PathBuf;
 
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
@@ -176,7 +175,7 @@ impl Containers {
             // The archive may have entered a volume below the destination, which is on the root's file system.
             for dir in [&dest[..], b""] {
                 let dir = root.open_dir(dir).map_err(failed)?;
-                nix::unistd::syncfs(dir.as_raw_fd()).map_err(|error| failed(error.into()))?;
+                nix::unistd::syncfs(&dir).map_err(|error| failed(error.into()))?;
             }
             Ok(())
         })

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ffi::CString;
 use std::fs::File;
 use std::io::{self, Read, Write};
-use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
+use std::os::fd::{AsRawFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt;
 
 use nix::errno::Errno;
@@ -117,7 +117,7 @@ impl<W: Write> Packer<W> {
             SFlag::S_IFDIR => return self.directory(parent, name, path, header),
             SFlag::S_IFLNK => {
                 header.set_entry_type(EntryType::Symlink);
-                let Some(target) = gone(readlinkat(Some(parent.as_raw_fd()), os(name)))? else { return Ok(None) };
+                let Some(target) = gone(readlinkat(parent, os(name)))? else { return Ok(None) };
                 return self.append(header, path, target.as_bytes(), io::empty()).map(|()| None);
             }
             SFlag::S_IFCHR => EntryType::Char,
@@ -158,17 +158,15 @@ impl<W: Write> Packer<W> {
         }
         let mut rest = children(&dir)?;
         rest.sort_by(|a, b| b.cmp(a));
-        let device = fstat(dir.as_raw_fd()).map_err(errno)?.st_dev;
+        let device = fstat(&dir).map_err(errno)?.st_dev;
         Ok(Some(Level { dir, device, path, rest }))
     }
 
     fn file(&mut self, parent: &OwnedFd, name: &[u8], path: &[u8], mut header: Header) -> io::Result<()> {
         // Looked at before it is opened for reading: it may have become a device, which opening alone sets going.
         let flags = OFlag::O_PATH | OFlag::O_NOFOLLOW | OFlag::O_CLOEXEC;
-        let Some(fd) = gone(openat(Some(parent.as_raw_fd()), os(name), flags, Mode::empty()))? else { return Ok(()) };
-        // SAFETY: openat just gave us this descriptor; nothing else owns it.
-        let found = unsafe { OwnedFd::from_raw_fd(fd) };
-        let stat = fstat(found.as_raw_fd()).map_err(errno)?;
+        let Some(found) = gone(openat(parent, os(name), flags, Mode::empty()))? else { return Ok(()) };
+        let stat = fstat(&found).map_err(errno)?;
         if kind(&stat) != SFlag::S_IFREG {
             return Ok(());
         }

@@ -6,7 +6,6 @@ use std::os::unix::ffi::OsStrExt;
 
 use nix::fcntl::{OFlag, readlinkat};
 use nix::sys::stat::{FileStat, SFlag, fstat};
-use std::os::fd::AsRawFd;
 
 use super::view::{by_descriptor, is_missing};
 use super::{FilesError, PathStat, Result};
@@ -49,7 +48,7 @@ pub(super) fn locate(root: &InRoot, path: &[u8]) -> Result<Located> {
     let name_at = whole.iter().rposition(|byte| *byte == b'/').map_or(0, |at| at + 1);
     if whole.is_empty() || is_entered(path) {
         let parent = root.open_dir(&whole).map_err(failed)?;
-        let stat = fstat(parent.as_raw_fd()).map_err(|error| failed(errno(error)))?;
+        let stat = fstat(&parent).map_err(|error| failed(errno(error)))?;
         let base = match path {
             path if path.ends_with(b"/.") || path == b"." => b".".to_vec(),
             _ if whole.is_empty() => b"/".to_vec(),
@@ -87,7 +86,7 @@ fn link_target(root: &InRoot, path: &[u8], located: &Located) -> io::Result<Stri
     let target = match root.open(&whole, OFlag::O_PATH) {
         Ok(found) => inside(root, &found)?,
         Err(error) if is_missing(&error) || error.raw_os_error() == Some(libc::ELOOP) => {
-            let written = readlinkat(Some(located.parent.as_raw_fd()), os(&located.name)).map_err(errno)?;
+            let written = readlinkat(&located.parent, os(&located.name)).map_err(errno)?;
             let written = written.as_bytes();
             let dir = &whole[..whole.len() - located.name.len()];
             if written.starts_with(b"/") { clean(written) } else { clean(&[dir, written].concat()) }

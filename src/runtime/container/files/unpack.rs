@@ -4,7 +4,7 @@
 //! the container may rename and link while this goes on. So whatever is written to is open, and known for what it is.
 
 use std::io::{self, Read, Write};
-use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 
 use nix::fcntl::{OFlag, openat};
 use nix::sys::stat::{FchmodatFlags, Mode, SFlag, fchmod, fchmodat, fstat};
@@ -165,7 +165,7 @@ impl Unpacking<'_> {
                 Err(error) => return Err(error),
             }
         }
-        self.attributes(file.as_raw_fd(), entry)?;
+        self.attributes(file.as_fd(), entry)?;
         let time = std::time::UNIX_EPOCH.checked_add(std::time::Duration::new(
             u64::try_from(entry.mtime_s).unwrap_or(0),
             u32::try_from(entry.mtime_ns).unwrap_or(0),
@@ -174,19 +174,19 @@ impl Unpacking<'_> {
     }
 
     /// Owner first: changing it takes the set-id bits away.
-    fn attributes(&self, fd: i32, entry: &Entry) -> io::Result<()> {
+    fn attributes(&self, fd: BorrowedFd<'_>, entry: &Entry) -> io::Result<()> {
         fchown(fd, Some(Uid::from_raw(entry.uid)), Some(Gid::from_raw(entry.gid))).map_err(errno)?;
         for (key, value) in &entry.xattrs {
-            set_attribute(fd, key, value)?;
+            set_attribute(fd.as_raw_fd(), key, value)?;
         }
         fchmod(fd, Mode::from_bits_truncate(entry.mode)).map_err(errno)
     }
 
     fn directory(&mut self, parent: &OwnedFd, name: &[u8], full: &[u8], entry: &Entry) -> io::Result<()> {
         let dir = open_child_dir(parent, name)?;
-        self.attributes(dir.as_raw_fd(), entry)?;
+        self.attributes(dir.as_fd(), entry)?;
         if self.times.len() < DIRECTORIES_MAX {
-            let stat = fstat(dir.as_raw_fd()).map_err(errno)?;
+            let stat = fstat(&dir).map_err(errno)?;
             let identity = Made { path: full.to_vec(), device: stat.st_dev, number: stat.st_ino };
             self.times.push((identity, entry.mtime_s, entry.mtime_ns));
         }
@@ -196,14 +196,12 @@ impl Unpacking<'_> {
     /// Owner, mode and time of what cannot be opened for itself.
     fn node(&self, parent: &OwnedFd, name: &[u8], entry: &Entry) -> io::Result<()> {
         let flags = OFlag::O_PATH | OFlag::O_NOFOLLOW | OFlag::O_CLOEXEC;
-        let fd = openat(Some(parent.as_raw_fd()), os(name), flags, Mode::empty()).map_err(errno)?;
-        // SAFETY: openat just gave us this descriptor; nothing else owns it.
-        let fd = unsafe { OwnedFd::from_raw_fd(fd) };
+        let fd = openat(parent, os(name), flags, Mode::empty()).map_err(errno)?;
         in_root::chown(parent, name, entry.uid, entry.gid)?;
-        let stat = fstat(fd.as_raw_fd()).map_err(errno)?;
+        let stat = fstat(&fd).map_err(errno)?;
         if kind(&stat) != SFlag::S_IFLNK {
             let mode = Mode::from_bits_truncate(entry.mode);
-            fchmodat(None, &by_descriptor(&fd), mode, FchmodatFlags::FollowSymlink).map_err(errno)?;
+            fchmodat(nix::fcntl::AT_FDCWD, &by_descriptor(&fd), mode, FchmodatFlags::FollowSymlink).map_err(errno)?;
         }
         in_root::set_mtime(parent, name, entry.mtime_s, entry.mtime_ns)
     }
@@ -221,7 +219,7 @@ impl Unpacking<'_> {
     fn set_directory_times(&mut self) {
         for (made, seconds, ns) in self.times.drain(..).rev() {
             let Ok(dir) = self.root.open_dir(&made.path) else { continue };
-            if fstat(dir.as_raw_fd()).is_ok_and(|stat| (stat.st_dev, stat.st_ino) == (made.device, made.number)) {
+            if fstat(&dir).is_ok_and(|stat| (stat.st_dev, stat.st_ino) == (made.device, made.number)) {
                 let _ = in_root::set_mtime(&dir, b".", seconds, ns);
             }
         }

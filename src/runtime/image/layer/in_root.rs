@@ -17,7 +17,7 @@ use nix::unistd::{Gid, Uid, fchownat, linkat, symlinkat};
 use std::ffi::CString;
 use std::fs::File;
 use std::io;
-use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
+use std::os::fd::{AsRawFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
@@ -62,10 +62,9 @@ impl InRoot {
             .flags(flags | OFlag::O_CLOEXEC)
             .resolve(ResolveFlag::RESOLVE_IN_ROOT | ResolveFlag::RESOLVE_NO_MAGICLINKS);
         for _ in 0..RACES_MAX {
-            match openat2(self.root.as_raw_fd(), os(path), how) {
+            match openat2(&self.root, os(path), how) {
                 Err(Errno::EAGAIN) => std::thread::yield_now(),
-                // SAFETY: openat2 just gave us this descriptor; nothing else owns it.
-                done => return done.map(|fd| unsafe { OwnedFd::from_raw_fd(fd) }).map_err(errno),
+                done => return done.map_err(errno),
             }
         }
         Err(errno(Errno::EAGAIN))
@@ -103,8 +102,7 @@ impl InRoot {
             end += 1;
             parent = match self.open_dir(prefix) {
                 Err(e) if e.raw_os_error() == Some(libc::ENOENT) => {
-                    mkdirat(Some(parent.as_raw_fd()), os(part), Mode::from_bits_truncate(IMPLIED_DIRECTORY_MODE))
-                        .map_err(errno)?;
+                    mkdirat(&parent, os(part), Mode::from_bits_truncate(IMPLIED_DIRECTORY_MODE)).map_err(errno)?;
                     // mkdir is subject to the umask.
                     chmod(&parent, part, IMPLIED_DIRECTORY_MODE)?;
                     self.open_dir(prefix)?
@@ -123,7 +121,7 @@ fn host_path(dir: &OwnedFd) -> io::Result<PathBuf> {
 
 /// What is at `name`, itself and not where it links to.
 pub(crate) fn stat(parent: &OwnedFd, name: &[u8]) -> io::Result<Option<FileStat>> {
-    match fstatat(Some(parent.as_raw_fd()), os(name), AtFlags::AT_SYMLINK_NOFOLLOW) {
+    match fstatat(parent, os(name), AtFlags::AT_SYMLINK_NOFOLLOW) {
         Ok(stat) => Ok(Some(stat)),
         Err(Errno::ENOENT) => Ok(None),
         Err(e) => Err(errno(e)),
@@ -135,29 +133,27 @@ pub(crate) fn is_dir(stat: &FileStat) -> bool {
 }
 
 pub(crate) fn is_regular(file: &OwnedFd) -> io::Result<bool> {
-    let stat = fstat(file.as_raw_fd()).map_err(errno)?;
+    let stat = fstat(file).map_err(errno)?;
     Ok(SFlag::from_bits_truncate(stat.st_mode) & SFlag::S_IFMT == SFlag::S_IFREG)
 }
 
 /// Makes a new file for writing.
 pub(crate) fn create_file(parent: &OwnedFd, name: &[u8]) -> io::Result<File> {
     let flags = OFlag::O_WRONLY | OFlag::O_CREAT | OFlag::O_EXCL | OFlag::O_NOFOLLOW | OFlag::O_CLOEXEC;
-    let fd = openat(Some(parent.as_raw_fd()), os(name), flags, Mode::from_bits_truncate(0o600)).map_err(errno)?;
-    // SAFETY: openat just gave us this descriptor; nothing else owns it.
-    Ok(unsafe { File::from_raw_fd(fd) })
+    let fd = openat(parent, os(name), flags, Mode::from_bits_truncate(0o600)).map_err(errno)?;
+    Ok(fd.into())
 }
 
 /// Makes whatever the entry is but files and hard links.
 pub(crate) fn make_node(parent: &OwnedFd, name: &[u8], entry: &Entry) -> io::Result<()> {
-    let at = Some(parent.as_raw_fd());
     let private = Mode::from_bits_truncate(0o600);
     let device = || makedev(entry.major.into(), entry.minor.into());
     match entry.kind {
-        Kind::Directory => mkdirat(at, os(name), Mode::from_bits_truncate(0o700)),
-        Kind::Symlink => symlinkat(os(&entry.link), at, os(name)),
-        Kind::CharDevice => mknodat(at, os(name), SFlag::S_IFCHR, private, device()),
-        Kind::BlockDevice => mknodat(at, os(name), SFlag::S_IFBLK, private, device()),
-        Kind::Fifo => mknodat(at, os(name), SFlag::S_IFIFO, private, 0),
+        Kind::Directory => mkdirat(parent, os(name), Mode::from_bits_truncate(0o700)),
+        Kind::Symlink => symlinkat(os(&entry.link), parent, os(name)),
+        Kind::CharDevice => mknodat(parent, os(name), SFlag::S_IFCHR, private, device()),
+        Kind::BlockDevice => mknodat(parent, os(name), SFlag::S_IFBLK, private, device()),
+        Kind::Fifo => mknodat(parent, os(name), SFlag::S_IFIFO, private, 0),
         Kind::File | Kind::HardLink => Err(Errno::EINVAL),
     }
     .map_err(errno)
@@ -165,25 +161,24 @@ pub(crate) fn make_node(parent: &OwnedFd, name: &[u8], entry: &Entry) -> io::Res
 
 /// Gives `name` in `parent` a second name.
 pub(crate) fn hard_link(from: &OwnedFd, from_name: &[u8], parent: &OwnedFd, name: &[u8]) -> io::Result<()> {
-    linkat(Some(from.as_raw_fd()), os(from_name), Some(parent.as_raw_fd()), os(name), AtFlags::empty()).map_err(errno)
+    linkat(from, os(from_name), parent, os(name), AtFlags::empty()).map_err(errno)
 }
 
 /// Owner, of a link itself.
 pub(crate) fn chown(parent: &OwnedFd, name: &[u8], uid: u32, gid: u32) -> io::Result<()> {
     let (uid, gid) = (Some(Uid::from_raw(uid)), Some(Gid::from_raw(gid)));
-    fchownat(Some(parent.as_raw_fd()), os(name), uid, gid, AtFlags::AT_SYMLINK_NOFOLLOW).map_err(errno)
+    fchownat(parent, os(name), uid, gid, AtFlags::AT_SYMLINK_NOFOLLOW).map_err(errno)
 }
 
 /// Permissions of what is known not to be a link.
 pub(crate) fn chmod(parent: &OwnedFd, name: &[u8], mode: u32) -> io::Result<()> {
-    fchmodat(Some(parent.as_raw_fd()), os(name), Mode::from_bits_truncate(mode), FchmodatFlags::FollowSymlink)
-        .map_err(errno)
+    fchmodat(parent, os(name), Mode::from_bits_truncate(mode), FchmodatFlags::FollowSymlink).map_err(errno)
 }
 
 /// Modification time, of a link itself; the access time is the same.
 pub(crate) fn set_mtime(parent: &OwnedFd, name: &[u8], seconds: i64, ns: i64) -> io::Result<()> {
     let time = TimeSpec::new(seconds, ns);
-    utimensat(Some(parent.as_raw_fd()), os(name), &time, &time, UtimensatFlags::NoFollowSymlink).map_err(errno)
+    utimensat(parent, os(name), &time, &time, UtimensatFlags::NoFollowSymlink).map_err(errno)
 }
 
 /// An extended attribute, of a link itself.

@@ -1,7 +1,7 @@
 //! Which faults pass by themselves, and how long to wait for that.
 
 use crate::image::error::{ImageError, Result};
-use rand::Rng;
+use rand::RngExt;
 use std::time::Duration;
 use swarm_model::backoff::Backoff;
 

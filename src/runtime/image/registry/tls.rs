@@ -18,6 +18,7 @@ const SYSTEM_AGE_MAX: Duration = Duration::from_secs(60);
 
 type Trusted = Arc<[CertificateDer<'static>]>;
 
+#[expect(deprecated, reason = "the ring provider, as in pki::tls")]
 pub(super) fn config(certificates: Certificates, insecure: bool) -> Result<ClientConfig, Error> {
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let algorithms = provider.signature_verification_algorithms;

@@ -134,7 +134,7 @@ impl Shim {
         let external = External::of(&spec, &arguments);
         let shim = Self {
             // Another runtime's helper has ended by now, and its start has a new one.
-            reports: Some(reports).filter(|_| external.is_none()),
+            reports: external.is_none().then_some(reports),
             external,
             arguments,
             spec,

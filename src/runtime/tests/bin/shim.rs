@@ -33,7 +33,7 @@ fn daemon(program: Option<PathBuf>, args: Vec<String>) -> ExitCode {
     };
     let started = async {
         let handle = Containers::open(options).await?;
-        for pair in containers.chunks_exact(2) {
+        for pair in containers.as_chunks::<2>().0 {
             let args = ["sh", "-c", pair[1].as_str()].map(str::to_owned).to_vec();
             let process = ProcessSpec { args, ..Default::default() };
             let spec = ContainerSpec { rootfs: rootfs.into(), process, ..Default::default() };

@@ -8,7 +8,6 @@ use super::shadow::Stamps;
 use super::{Scratch, Transfers, staging};
 use crate::volumes::{Volume, failed, trash};
 use nix::unistd::syncfs;
-use std::os::fd::AsRawFd;
 use swarm_model::WallTime;
 use swarm_model::trash::{Entry, Reason, retired_by};
 
@@ -44,7 +43,7 @@ impl Transfers {
     /// Syncs the copy, and puts it into the trash. `time` is the instant that it shows.
     pub fn keep_draft(&self, draft: &Draft, reason: Reason, time: WallTime, size_bytes: u64) -> Result<Entry> {
         let dir = draft.scratch.path();
-        syncfs(staging::open_data(dir)?.as_raw_fd()).map_err(at(b""))?;
+        syncfs(staging::open_data(dir)?).map_err(at(b""))?;
         let entry = Entry { time, size_bytes: Some(size_bytes), ..trash::new_entry(&draft.volume.name, reason) };
         self.volumes.keep_copy(dir, &draft.volume, &entry).map_err(failed("keep", dir))?;
         Ok(entry)

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
 use std::fs::File;
 use std::io::{Read, Write};
-use std::os::fd::{AsRawFd, OwnedFd};
+use std::os::fd::OwnedFd;
 use std::os::unix::fs::FileExt;
 
 /// An encoded index: about 3.5 TB of data, or 6 million small files.
@@ -128,7 +128,7 @@ pub(super) fn read_chunks(
     buffer: &mut [u8],
     mut visit: impl FnMut(Chunk, &[u8]) -> Result<()>,
 ) -> Result<()> {
-    let seek = |from: u64, whence| match lseek(file.as_raw_fd(), from.cast_signed(), whence) {
+    let seek = |from: u64, whence| match lseek(file, from.cast_signed(), whence) {
         Ok(found) => Ok(found.cast_unsigned().min(size)),
         Err(Errno::ENXIO) => Ok(size),
         Err(error) => Err(at(path)(error)),

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs::{File, Permissions};
 use std::io;
-use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
+use std::os::fd::{AsRawFd, OwnedFd};
 use std::os::unix::ffi::OsStringExt;
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::PathBuf;
@@ -48,7 +48,6 @@ pub(super) enum Special {
 
 impl Special {
     pub fn create(&self, parent: &OwnedFd, name: &[u8]) -> io::Result<()> {
-        let parent = Some(parent.as_raw_fd());
         let node = |kind, device| mknodat(parent, os(name), kind, Mode::empty(), device);
         Ok(match self {
             Self::Symlink(target) => symlinkat(os(target), parent, os(name)),
@@ -69,13 +68,12 @@ impl Inode {
     /// Opens the entry `name`, a single path component. `None` if it does not exist.
     pub fn find(parent: &OwnedFd, name: &[u8]) -> io::Result<Option<Self>> {
         let flags = OFlag::O_PATH | OFlag::O_NOFOLLOW | OFlag::O_CLOEXEC;
-        let fd = match openat(Some(parent.as_raw_fd()), os(name), flags, Mode::empty()) {
-            // SAFETY: openat just returned this descriptor, and nothing else owns it.
-            Ok(fd) => unsafe { OwnedFd::from_raw_fd(fd) },
+        let fd = match openat(parent, os(name), flags, Mode::empty()) {
+            Ok(fd) => fd,
             Err(Errno::ENOENT) => return Ok(None),
             Err(error) => return Err(error.into()),
         };
-        Ok(Some(Self { stat: fstat(fd.as_raw_fd())?, fd }))
+        Ok(Some(Self { stat: fstat(&fd)?, fd }))
     }
 
     /// Like [`Self::find`], for an entry that must exist.
@@ -113,7 +111,7 @@ impl Inode {
     /// `None` for regular files, directories and sockets.
     pub fn special(&self) -> io::Result<Option<Special>> {
         Ok(match self.kind() {
-            SFlag::S_IFLNK => Some(Special::Symlink(readlinkat(Some(self.fd.as_raw_fd()), "")?.into_vec())),
+            SFlag::S_IFLNK => Some(Special::Symlink(readlinkat(&self.fd, "")?.into_vec())),
             SFlag::S_IFCHR => Some(Special::CharDevice(self.stat.st_rdev)),
             SFlag::S_IFBLK => Some(Special::BlockDevice(self.stat.st_rdev)),
             SFlag::S_IFIFO => Some(Special::Fifo),
@@ -123,7 +121,7 @@ impl Inode {
 
     /// The current attributes.
     pub fn attributes(&self) -> io::Result<Attributes> {
-        let stat = fstat(self.fd.as_raw_fd())?;
+        let stat = fstat(&self.fd)?;
         Ok(Attributes {
             mode: stat.st_mode & 0o7777,
             uid: stat.st_uid,
@@ -172,6 +170,6 @@ impl Inode {
 
     pub fn set_times(&self, atime: Time, mtime: Time) -> io::Result<()> {
         let [atime, mtime] = [atime, mtime].map(|(seconds, nanos)| TimeSpec::new(seconds, nanos));
-        Ok(utimensat(None, &self.path(), &atime, &mtime, UtimensatFlags::FollowSymlink)?)
+        Ok(utimensat(nix::fcntl::AT_FDCWD, &self.path(), &atime, &mtime, UtimensatFlags::FollowSymlink)?)
     }
 }

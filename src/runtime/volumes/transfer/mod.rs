@@ -49,7 +49,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufReader, Read};
-use std::os::fd::{AsRawFd, OwnedFd};
+use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -162,7 +162,7 @@ impl Transfers {
                 let index = Index::scan(&root)?;
                 if std::fs::read_dir(self.volumes.incoming_dir().join(name).join(DATA)).is_ok_and(has_entries) {
                     // An interrupted pass has not synced what it wrote.
-                    syncfs(root.as_raw_fd()).map_err(at(b""))?;
+                    syncfs(&root).map_err(at(b""))?;
                 }
                 let chunks = index.files.values().flat_map(|file| &file.chunks);
                 incoming.received_bytes.store(chunks.map(|chunk| u64::from(chunk.length)).sum(), Ordering::Relaxed);
@@ -337,7 +337,7 @@ impl Transfers {
         let staging = self.volumes.new_scratch_path();
         let imported = staging::open_data(&staging).and_then(|root| {
             archive::import(archive, root.try_clone().map_err(at(b""))?)?;
-            syncfs(root.as_raw_fd()).map_err(at(b""))?;
+            syncfs(&root).map_err(at(b""))?;
             import_id.map_or(Ok(()), |id| import_mark::write(&staging, id))?;
             self.volumes.swap_in(&staging, &volume, "", None, &watch, || {
                 let filled = self.check_importable(name)?.and(self.volumes.held(name)?);

@@ -18,7 +18,7 @@ use nix::unistd::syncfs;
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, Read};
-use std::os::fd::{AsRawFd, OwnedFd};
+use std::os::fd::OwnedFd;
 use std::os::unix::fs::FileExt;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -73,7 +73,7 @@ pub(super) fn apply_pass(
 
     match &receiver.unsynced {
         Some(files) => files.iter().try_for_each(File::sync_all).map_err(at(b""))?,
-        None => syncfs(root.as_raw_fd()).map_err(at(b""))?,
+        None => syncfs(root).map_err(at(b""))?,
     }
     Ok(receiver.applied)
 }
@@ -176,7 +176,7 @@ impl<R: Read> Receiver<'_, R> {
             return Ok(dir);
         }
         self.remove(parent, name)?;
-        mkdirat(Some(parent.as_raw_fd()), os(name), Mode::S_IRWXU)?;
+        mkdirat(parent, os(name), Mode::S_IRWXU)?;
         Inode::open(parent, name)
     }
 
@@ -280,5 +280,5 @@ fn punch_hole(file: &File, old: &IndexedFile, start: u64, end: u64) -> nix::Resu
         return Ok(());
     }
     let mode = FallocateFlags::FALLOC_FL_PUNCH_HOLE | FallocateFlags::FALLOC_FL_KEEP_SIZE;
-    fallocate(file.as_raw_fd(), mode, start.cast_signed(), (end - start).cast_signed())
+    fallocate(file, mode, start.cast_signed(), (end - start).cast_signed())
 }

@@ -6,7 +6,6 @@ use crate::image::layer::in_root::open_host_dir;
 use crate::volumes::trash::Trashed;
 use crate::volumes::{DATA, Volume, Volumes, check, failed};
 use nix::unistd::syncfs;
-use std::os::fd::AsRawFd;
 use std::path::{Path, PathBuf};
 use swarm_model::trash::Reason;
 
@@ -108,7 +107,7 @@ impl Transfers {
     /// Syncs a complete copy, and makes it the staged copy of the restore `move_id`.
     pub fn stage_restored(&self, name: &str, move_id: &str, copy: &Scratch) -> Result<()> {
         check(name)?;
-        syncfs(staging::open_data(&copy.path)?.as_raw_fd()).map_err(at(b""))?;
+        syncfs(staging::open_data(&copy.path)?).map_err(at(b""))?;
         let (incoming, place) = (self.incoming(name), self.volumes.incoming_dir().join(name));
         let mut stage = lock(&incoming.stage);
         *stage = Stage::default();

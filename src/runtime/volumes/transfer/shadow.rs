@@ -195,7 +195,7 @@ impl Update<'_> {
             Step::Enter(source) => {
                 if found.is_none_or(|found| found.kind() != SFlag::S_IFDIR) {
                     tree::remove(parent, name)?;
-                    mkdirat(Some(parent.as_raw_fd()), os(name), Mode::S_IRWXU)?;
+                    mkdirat(parent, os(name), Mode::S_IRWXU)?;
                 }
                 let inode = Inode::open(parent, name)?;
                 let unvisited = children(&inode.fd)?.into_iter().collect();
@@ -274,7 +274,7 @@ fn reflink(from: &File, to: &File) -> bool {
 
 /// Writes the blocks in which `from` differs from `old`, which is `to` opened for reading. Holes stay holes.
 fn rewrite(from: &File, old: &File, to: &File, size: u64, check_space: SpaceCheck<'_>) -> io::Result<()> {
-    let next_data = |file: &File, offset: u64| match lseek(file.as_raw_fd(), offset.cast_signed(), Whence::SeekData) {
+    let next_data = |file: &File, offset: u64| match lseek(file, offset.cast_signed(), Whence::SeekData) {
         Err(Errno::ENXIO) => Ok(size),
         found => found.map(i64::cast_unsigned),
     };

@@ -75,7 +75,9 @@ impl Volumes {
             }
             None => {
                 let flags = if exists { RenameFlags::RENAME_EXCHANGE } else { RenameFlags::RENAME_NOREPLACE };
-                self.watches.unless_used(watch, || renameat2(None, staging, None, &place, flags))
+                self.watches.unless_used(watch, || {
+                    renameat2(nix::fcntl::AT_FDCWD, staging, nix::fcntl::AT_FDCWD, &place, flags)
+                })
             }
         };
         let swapped = swapped.ok_or_else(|| TransferError::InUse { name: volume.name.clone() })?;
@@ -110,7 +112,8 @@ impl Volumes {
             // It has no note, so it is deleted if the exchange does not happen.
             fs::rename(staging, &parked)?;
         }
-        let exchange = || renameat2(None, &parked, None, place, RenameFlags::RENAME_EXCHANGE);
+        let exchange =
+            || renameat2(nix::fcntl::AT_FDCWD, &parked, nix::fcntl::AT_FDCWD, place, RenameFlags::RENAME_EXCHANGE);
         let swapped = self.watches.unless_used(watch, exchange);
         self.sync_trash()?;
         Ok(swapped)

@@ -15,7 +15,6 @@ use nix::unistd::syncfs;
 use std::collections::{BTreeMap, HashMap};
 use std::fs::{self, File};
 use std::io::{self, BufReader, Read};
-use std::os::fd::AsRawFd;
 use std::path::PathBuf;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex};
@@ -86,7 +85,7 @@ impl Transfers {
                     shadow::mirror(&published, &root, HashMap::new(), shadow::UNCHECKED)?;
                 }
                 // Nothing has synced the new directories, or what an interrupted round wrote.
-                syncfs(root.as_raw_fd()).map_err(at(b""))?;
+                syncfs(&root).map_err(at(b""))?;
                 Index::scan_in(&root, CHUNK_BYTES)?
             }
         };
@@ -168,7 +167,15 @@ impl Transfers {
                 self.volumes.move_unused_to_trash(&place, &entry, &ready.watch).map_err(failed("move", &place))?
             } else {
                 // A cancelled promotion has made the generation the volume.
-                let rename = || renameat2(None, &place, None, &generation, RenameFlags::RENAME_NOREPLACE);
+                let rename = || {
+                    renameat2(
+                        nix::fcntl::AT_FDCWD,
+                        &place,
+                        nix::fcntl::AT_FDCWD,
+                        &generation,
+                        RenameFlags::RENAME_NOREPLACE,
+                    )
+                };
                 let renamed = self.volumes.watches.unless_used(&ready.watch, rename).transpose();
                 renamed.map_err(io::Error::from).map_err(failed("move", &place))?.is_some()
             };

@@ -86,7 +86,7 @@ impl Files {
         if size != offer.size {
             return Err(UpgradeError::Size { expected: offer.size });
         }
-        compare(format!("{:x}", digest.finalize()), &offer.sha256)?;
+        compare(hex::encode(digest.finalize()), &offer.sha256)?;
         // Only this reports an error of the last write.
         file.flush().await.map_err(&failed)?;
         let model = fs::metadata(&self.installed).map_err(UpgradeError::io("read", &self.installed))?;
@@ -165,8 +165,8 @@ fn is_temporary(name: &str) -> bool {
 pub(super) async fn checksum(path: &Path) -> Result<String, UpgradeError> {
     let owned = path.to_owned();
     let digest = tokio::task::spawn_blocking(move || {
-        let mut digest = Sha256::new();
-        io::copy(&mut File::open(owned)?, &mut digest).map(|_| format!("{:x}", digest.finalize()))
+        let mut digest = digest_io::IoWrapper(Sha256::new());
+        io::copy(&mut File::open(owned)?, &mut digest).map(|_| hex::encode(digest.0.finalize()))
     });
     async { digest.await? }.await.map_err(UpgradeError::io("read", path))
 }

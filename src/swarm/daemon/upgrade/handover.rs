@@ -82,7 +82,7 @@ impl Handover {
         // SAFETY: the caller guarantees that this is the only thread.
         unsafe { std::env::remove_var(VARIABLE) };
         let handover = serde_json::from_reader(io::stdin().lock())?;
-        nix::unistd::dup2(std::fs::File::open("/dev/null")?.as_raw_fd(), libc::STDIN_FILENO)?;
+        nix::unistd::dup2_stdin(std::fs::File::open("/dev/null")?)?;
         Ok(Some(handover))
     }
 }
@@ -112,7 +112,7 @@ impl Launcher {
         unsafe {
             command.pre_exec(move || {
                 for (socket, number) in sockets.iter().zip(FIRST_SOCKET..) {
-                    nix::unistd::dup2(*socket, number)?;
+                    nix::errno::Errno::result(libc::dup2(*socket, number))?;
                 }
                 Ok(SigSet::empty().thread_set_mask()?)
             });

@@ -12,7 +12,7 @@ fn installed_in(dir: &Path) -> Files {
 }
 
 fn offer(content: &str) -> BinaryOffer {
-    let sha256 = format!("{:x}", Sha256::digest(content));
+    let sha256 = hex::encode(Sha256::digest(content));
     BinaryOffer { sha256, size: content.len() as u64, architecture: std::env::consts::ARCH.to_owned() }
 }
 

@@ -147,7 +147,7 @@ function Cell<T>({ row, column }: { row: T; column: Column<T>; table: BodyProps<
   );
 }
 
-function useVisibleRows(body: RefObject<HTMLElement>, rows: number, height: number, virtual: boolean) {
+function useVisibleRows(body: RefObject<HTMLElement | null>, rows: number, height: number, virtual: boolean) {
   const [[start, end], setRange] = useState<[number, number]>([0, 0]);
   useLayoutEffect(() => {
     if (!virtual) return undefined;

@@ -25,7 +25,7 @@ const TIMEOUT_MS = 30_000;
 /** Fetches `path`, or nothing if it is undefined, and again after a reconnection. Requests never overlap. */
 export function useResource<T>(path: string | undefined, { version, poll }: ResourceOptions = {}): Resource<T> {
   const [state, setState] = useState<{ path?: string; data?: T; error?: Error }>({});
-  const loader = useRef<() => void>();
+  const loader = useRef<() => void>(undefined);
 
   useEffect(() => {
     if (path === undefined) return undefined;

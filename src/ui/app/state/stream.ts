@@ -25,7 +25,9 @@ const withEvents = computed(() => eventReaders.value > 0);
 export function useEvents() {
   useEffect(() => {
     eventReaders.value++;
-    return () => void eventReaders.value--;
+    return () => {
+      eventReaders.value--;
+    };
   }, []);
   return events.value;
 }
@@ -88,7 +90,9 @@ async function follow(query: { events?: 1 }, stop: AbortSignal) {
 }
 
 const attempt = signal(0);
-export const reconnect = () => void attempt.value++;
+export function reconnect() {
+  attempt.value++;
+}
 
 export function startStream() {
   const foreground = signal(!document.hidden);

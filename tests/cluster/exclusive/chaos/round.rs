@@ -7,8 +7,8 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
-use rand::Rng;
 use rand::seq::IndexedRandom as _;
+use rand::{Rng, RngExt as _};
 
 use super::{DATABASE, HOSTS, MANAGERS, RECOVERY_LIMIT, VOLUME};
 use crate::harness::power::Disks;

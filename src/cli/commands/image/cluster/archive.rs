@@ -87,9 +87,9 @@ fn decompress<'a>(mut source: impl Read + 'a) -> io::Result<(Box<dyn Read + 'a>,
 }
 
 fn digest_of(content: &mut dyn Read) -> io::Result<String> {
-    let mut hasher = Sha256::new();
+    let mut hasher = digest_io::IoWrapper(Sha256::new());
     io::copy(&mut BufReader::with_capacity(BUFFER_BYTES, content), &mut hasher)?;
-    Ok(format!("sha256:{}", hex::encode(hasher.finalize())))
+    Ok(format!("sha256:{}", hex::encode(hasher.0.finalize())))
 }
 
 fn check(name: &str, expected: &str, content: &mut dyn Read) -> io::Result<()> {

@@ -231,9 +231,9 @@ impl Checkout {
         let mut packer = Packer { checkout: self, baseline, style, exceptions, tar, contents: Contents::default() };
         let file = packer.root(path, filter).map_err(failed)?;
         let layer = packer.tar.into_inner().and_then(|writer| Ok(writer.into_inner()?)).map_err(failed)?;
-        let (contents, mut hasher) = (packer.contents, Sha256::new());
+        let (contents, mut hasher) = (packer.contents, digest_io::IoWrapper(Sha256::new()));
         (&layer).rewind().and_then(|()| io::copy(&mut &layer, &mut hasher)).map_err(failed)?;
-        let diff_id = format!("sha256:{:x}", hasher.finalize());
+        let diff_id = format!("sha256:{}", hex::encode(hasher.0.finalize()));
         // Without an architecture, it is for every node. With its name, it is never another stack's image.
         let config = json!({
             "architecture": "",
@@ -281,7 +281,7 @@ pub struct Bundle {
 
 impl Bundle {
     pub fn reference(&self) -> String {
-        format!("{}@sha256:{:x}", self.name, Sha256::digest(&self.config))
+        format!("{}@sha256:{}", self.name, hex::encode(Sha256::digest(&self.config)))
     }
 
     /// The name is never published, so the cluster keeps a version only for as long as a revision needs it.

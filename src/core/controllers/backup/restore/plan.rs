@@ -347,8 +347,8 @@ impl<'a> Survey<'a> {
         let is_dump = |it: &Subject<'_>| it.owner.is_some_and(|(_, policy)| policy.mode == BackupMode::Command);
         if let Some(dump) = subjects(self.view).values().find(|it| is_dump(it) && missing.contains_key(&it.volume)) {
             let others = Vec::from_iter(chosen.keys().map(String::as_str)).join(" ");
-            let others = Some(format!("; \"swarm volume restore {others}\" restores its other volumes"))
-                .filter(|_| !chosen.is_empty());
+            let others =
+                (!chosen.is_empty()).then(|| format!("; \"swarm volume restore {others}\" restores its other volumes"));
             let (others, why) = (others.unwrap_or_default(), &missing[&dump.volume]);
             return Err(Refusal::NotNow(format!("stack {name} cannot be restored as a whole: {why}{others}")));
         }

@@ -14,7 +14,7 @@ use crate::hazard::{Data, Harm, Hazard, written_services};
 use crate::model::*;
 use crate::store::{Change, Object, Txn, View};
 use crate::{ServiceId, StackId, WallTime, copies, feature, spec};
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use std::sync::Arc;
 
 /// Plans the return of the run's stack to its checkpoint `number`.

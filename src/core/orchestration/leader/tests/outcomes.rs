@@ -9,7 +9,7 @@ use crate::health::progress::{self, Change, Progress, Verdict};
 use crate::model::*;
 use crate::releases::Releases;
 use crate::{Cause, Mono, StackId};
-use rand::Rng as _;
+use rand::RngExt as _;
 use std::sync::Arc;
 use std::time::Duration;
 

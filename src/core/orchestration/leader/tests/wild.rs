@@ -11,7 +11,7 @@ use crate::store::{Change, Conflict, Object, Precondition, Txn, fits};
 use crate::{ConfigId, NetworkId, SecretId, Sensitive, ServiceId};
 use proptest::prelude::*;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;

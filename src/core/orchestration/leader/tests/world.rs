@@ -7,7 +7,7 @@ use crate::store::{Change, Object, Store, Txn, View};
 use crate::{ClusterId, NetworkId, NodeId, SecretId, Sensitive, ServiceId, TaskId, WallTime};
 use crate::{control, feature};
 use rand::SeedableRng;
-use rand::rngs::StdRng;
+use rand::rngs::Xoshiro256PlusPlus;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -40,7 +40,7 @@ pub type Watch = Box<dyn Fn(&View)>;
 pub struct World {
     pub store: Store,
     pub now: WallTime,
-    pub rng: StdRng,
+    pub rng: Xoshiro256PlusPlus,
     ledger: Ledger,
     /// When the last step was.
     led: WallTime,
@@ -112,7 +112,7 @@ impl World {
         let mut world = Self {
             store: Store::new(),
             now: WallTime(1_000_000),
-            rng: StdRng::seed_from_u64(7),
+            rng: Xoshiro256PlusPlus::seed_from_u64(7),
             ledger: Ledger::default(),
             led: WallTime(0),
             is_lossy: false,

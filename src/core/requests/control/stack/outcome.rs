@@ -115,7 +115,7 @@ fn end(release: &mut Release, outcome: Outcome, now: WallTime) {
 pub(super) fn verdict(view: &View, release: &Release, now: WallTime) -> Verdict {
     let services = release.services.iter().map(|name| view.service_by_name(name).map(AsRef::as_ref));
     let Some(services) = services.collect::<Option<Vec<&Service>>>() else { return Verdict::Pending };
-    let since = Some(release.since).filter(|_| release.outcome == Outcome::InProgress);
+    let since = (release.outcome == Outcome::InProgress).then_some(release.since);
     let progress = progress::of_services(view, &services, since, now);
     let is_unproven = progress.services.iter().any(|service| matches!(service.state, State::Canary | State::Paused));
     if is_unproven { Verdict::Pending } else { progress.verdict }

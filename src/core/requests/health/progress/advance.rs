@@ -11,7 +11,7 @@ use std::time::Duration;
 
 /// How far a task is. While it is being prepared, its message says how much has been pulled.
 pub(super) fn step(task: &Task) -> impl Hash {
-    let message = Some(&task.status.message).filter(|_| task.status.state == TaskState::Preparing);
+    let message = (task.status.state == TaskState::Preparing).then_some(&task.status.message);
     (task.id, task.status.state, task.up_since, message)
 }
 

@@ -2,7 +2,7 @@
 
 use crate::lab::{self, FAR, Lab, NEAR, connect, echo, greet, inside, run_in, wait};
 use overlay::keys;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
 use std::thread::JoinHandle;

@@ -41,6 +41,7 @@ pub(super) struct RealOptions {
 }
 
 impl RealRegistry {
+    #[expect(deprecated, reason = "the ring provider, as in pki::tls")]
     pub(super) async fn start(options: RealOptions) -> Self {
         rustls::crypto::ring::default_provider().install_default().ok();
         for _ in 0..START_ATTEMPTS_MAX {

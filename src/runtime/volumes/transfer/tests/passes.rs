@@ -4,7 +4,7 @@ use super::*;
 use crate::volumes::transfer::format::{CHUNK_BYTES, Entry, Header, Record, STREAM_MAGIC, write_frame};
 use crate::volumes::transfer::inode::Special;
 use rand::rngs::StdRng;
-use rand::{Rng, RngCore, SeedableRng};
+use rand::{Rng, RngExt, SeedableRng};
 use std::time::Duration;
 
 /// Longer than a tick of the clock that file systems take timestamps from.
@@ -107,7 +107,9 @@ fn a_store_through_an_already_dirty_mapping_is_not_missed() {
     file.write_all_at(&[0; 4096], 0).unwrap();
     let access = libc::PROT_READ | libc::PROT_WRITE;
     // SAFETY: a new mapping of an open file, at an address that the kernel chooses.
-    let page = unsafe { libc::mmap(std::ptr::null_mut(), 4096, access, libc::MAP_SHARED, file.as_raw_fd(), 0) };
+    let page = unsafe {
+        libc::mmap(std::ptr::null_mut(), 4096, access, libc::MAP_SHARED, std::os::fd::AsRawFd::as_raw_fd(&file), 0)
+    };
     assert_ne!(page, libc::MAP_FAILED);
     for value in 1..=3 {
         // SAFETY: the page is mapped and writable, and only this thread uses the mapping.
@@ -147,7 +149,7 @@ fn mutate(dir: &Path, rng: &mut StdRng) -> io::Result<()> {
         7 => {
             use nix::fcntl::{FallocateFlags as Flags, fallocate};
             let mode = Flags::FALLOC_FL_PUNCH_HOLE | Flags::FALLOC_FL_KEEP_SIZE;
-            Ok(fallocate(open()?.as_raw_fd(), mode, offset.cast_signed(), 70_000)?)
+            Ok(fallocate(&open()?, mode, offset.cast_signed(), 70_000)?)
         }
         8 if rng.random() => xattr::set(&path, "user.x", &offset.to_le_bytes()),
         8 => xattr::remove(&path, "user.x"),

@@ -31,8 +31,8 @@ fn relative(entry: &tar::Entry<'_, impl Read>) -> io::Result<PathBuf> {
 }
 
 fn hash(mut content: impl Read) -> io::Result<[u8; 32]> {
-    let mut hasher = Sha256::new();
-    io::copy(&mut content, &mut hasher).map(|_| hasher.finalize().into())
+    let mut hasher = digest_io::IoWrapper(Sha256::new());
+    io::copy(&mut content, &mut hasher).map(|_| hasher.0.finalize().into())
 }
 
 fn compare(ours: impl Read, theirs: impl Read) -> io::Result<Drift> {

@@ -27,7 +27,9 @@ export async function pinImage(
   } catch (error) {
     const reason = errorMessage(error);
     if (running.startsWith(`${withTag(image)}@`)) {
-      throw new Error(`Cannot find out whether ${image} has changed: ${reason}. Try again, or turn off the look-up.`);
+      throw new Error(`Cannot find out whether ${image} has changed: ${reason}. Try again, or turn off the look-up.`, {
+        cause: error,
+      });
     }
     const warning = `Cannot pin ${image} to a digest, so nodes may run different versions of it: ${reason}`;
     return { edit: setImage(image), warning };

@@ -61,7 +61,7 @@ export function openTerminal(element: HTMLElement, options: Options): Session {
   const socket = new WebSocket(url, key ? ["swarm", `swarm.key.${key}`] : ["swarm"]);
   socket.binaryType = "arraybuffer";
 
-  const send = (bytes: Uint8Array) => {
+  const send = (bytes: Uint8Array<ArrayBuffer>) => {
     for (let at = 0; at < bytes.length && socket.readyState === WebSocket.OPEN; at += MESSAGE_BYTES) {
       socket.send(bytes.subarray(at, at + MESSAGE_BYTES));
     }

@@ -14,7 +14,7 @@ type State = "new" | "connecting" | "connected" | Ending;
 
 function useShell(container: string | undefined) {
   const screen = useRef<HTMLDivElement>(null);
-  const session = useRef<Session>();
+  const session = useRef<Session>(undefined);
   const hint = useId();
   const [state, setState] = useState<State>("new");
   useEffect(() => () => session.current?.dispose(), []);

@@ -217,7 +217,7 @@ function StoredNotes({ stored: { Changed, Variables = [] }, draft }: { stored: S
 interface FieldsProps {
   name: string;
   draft: Draft;
-  area: RefObject<HTMLTextAreaElement>;
+  area: RefObject<HTMLTextAreaElement | null>;
   onChange: (change: Partial<Draft>) => void;
 }
 
@@ -321,7 +321,15 @@ function OpenFile({ onText }: { onText: (text: string) => void }) {
   );
 }
 
-function Notes({ notes, tone, area }: { notes: Note[]; tone: "bad" | "warn"; area: RefObject<HTMLTextAreaElement> }) {
+function Notes({
+  notes,
+  tone,
+  area,
+}: {
+  notes: Note[];
+  tone: "bad" | "warn";
+  area: RefObject<HTMLTextAreaElement | null>;
+}) {
   return (
     <>
       {notes.map(({ File, Line, Path, Message }) => {
