@@ -270,8 +270,8 @@ impl World {
             let is_delivered = |host: &HostId| {
                 self.check.disks.copies(*host).get(&record.name).is_some_and(|it| it.stamp.origin == CopyOrigin::Move)
             };
-            // With its source gone, a delivered copy looks like that of a cancelled move.
-            let is_offered = problem.as_ref().is_some_and(|it| it.contains("uses a copy from a move"));
+            // With its source gone or unreachable, a delivered copy looks like that of a cancelled move.
+            let is_offered = problem.as_ref().is_some_and(|it| it.contains("a copy from a move"));
             let cases = [
                 ("a user has to adopt a delivered copy", is_offered && holders.iter().all(is_delivered)),
                 ("the newest data is on a host that is down or no member", !holders.iter().all(is_member)),

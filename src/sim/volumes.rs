@@ -250,7 +250,11 @@ impl Checks {
             self.fail(DATA_FOLLOWS, detail);
         }
         let slot = (host, task.service_name.clone(), task.slot);
-        let may_overlap = self.volumes.start_first.contains(&task.service_name);
+        // A pod overlaps as its main service asks, unless that would give data of a sidecar's own two writers.
+        let main = &task.spec.network_of;
+        let is_shared = data.started.values().any(|(_, service, _)| service == main);
+        let follows_main = self.volumes.start_first.contains(main) && (is_shared || !crate::data::writes(task));
+        let may_overlap = follows_main || self.volumes.start_first.contains(&task.service_name);
         let conflicts = |other: &(HostId, String, u64)| other.0 != host || *other == slot && !may_overlap;
         if let Some((other, _)) = data.started.iter().find(|(id, other)| self.runs(**id) && conflicts(other)) {
             self.fail(ONE_WRITER, format!("task {} starts on h{host} while {other} uses {name}", task.id));

@@ -124,8 +124,13 @@ pub(crate) fn explain(view: &View, record: &Volume) -> Option<Remedy> {
         let other = view.node_name(node);
         // A host that joined again has the name of its former node.
         let argument = if other == holder { node.to_string() } else { other.clone() };
+        // The move may have been cancelled, and the holder may have gone on writing.
+        let is_delivered = view.copies(name).any(|(at, copy)| at == node && copy.stamp.origin == CopyOrigin::Move);
         let fault = match mismatch {
             Some(mismatch) => format!("{mismatch}, and {other} has its data"),
+            None if view.is_node_lost(record.node) && is_delivered => {
+                format!("is unreachable, and {other} has a copy from a move, which lacks any later writes")
+            }
             None if view.is_node_lost(record.node) => format!("is unreachable, and {other} has the same data"),
             None => format!("is older than the copy on {other}"),
         };
