@@ -3117,6 +3117,7 @@ definitions:
       Scope: {type: string, enum: [stack, lost, cluster, volumes], description: "The default is `stack`. `volumes` cannot be requested here."}
       Stack: {type: string}
       As: {type: string, description: The name of a new stack that gets the data}
+      Rename: {type: boolean, description: "The stack itself gets the name `As`, with its present data"}
       AllowOutbound: {type: boolean, description: The new stack may connect to the outside}
       Target: {type: string, description: "The default is each volume's own."}
       At: {type: string, description: The last backup up to this Unix or RFC 3339 time}

@@ -236,6 +236,9 @@ pub struct RestoreRequest {
     pub stack: String,
     #[serde(rename = "As")]
     pub copy: String,
+    /// The stack itself gets the name `copy`, with its present data.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub rename: bool,
     /// The copy's containers may connect to the outside.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub allow_outbound: bool,

@@ -169,6 +169,7 @@ fn cluster(asks: Asks) -> Cluster {
         drill: None,
         is_isolated: false,
         removed_projects: Vec::new(),
+        renames: Vec::new(),
         restores: Vec::new(),
         held: Vec::new(),
         feature_level: if asks.volumes || asks.elected { feature::LEVEL } else { feature::LEVEL_MIN },

@@ -25,7 +25,7 @@ message!(AccessScope => pb::AccessScope { read_only, stacks, scheduler });
 message!(AccessToken => pb::AccessToken { id, name, digest, created, expires; scope });
 message!(Cluster => pb::Cluster {
     id, gossip_keys, access_tokens, single_use_tokens, sealed_unlock_key, ca_rotation, feature_level, quotas,
-    epochs, drill, is_isolated, restores, held, removed_projects;
+    epochs, drill, is_isolated, restores, held, removed_projects, renames;
     meta, spec, ca, worker_secret, manager_secret; image_policy, alerting
 });
 
@@ -311,6 +311,7 @@ message!(CheckpointVolume => pb::CheckpointVolume { name, node, copy, size_bytes
 message!(ProjectSource => pb::ProjectSource { origin, files, variables, env_files, shared_paths, internal_networks,
     variable_files });
 message!(RemovedProject => pb::RemovedProject { stack, source, services, data_origin });
+message!(StackRename => pb::StackRename { from, to, epoch, index, volumes });
 message!(RemovedService => pb::RemovedService { name, routes; container });
 message!(GitOrigin => pb::GitOrigin { root_commit, remote, directory });
 message!(ComposeFile => pb::ComposeFile { path, is_named, is_local });
@@ -388,7 +389,7 @@ message!(Shrink => pb::Shrink { noticed, snapshot, size_bytes });
 message!(RestoreSource => pb::RestoreSource { target, volume, snapshot, standby, is_in_trash });
 enumeration!(RestoreScope => pb::RestoreScope { Stack, Lost, Cluster, Volumes });
 enumeration!(RestoreStep => pb::RestoreStep { Queued, Downloading, Stopping, Installing, Starting, Done, Failed });
-message!(RestoreOrder => pb::RestoreOrder { scope, stack, copy, target, at, from, checkpoint, is_fill });
+message!(RestoreOrder => pb::RestoreOrder { scope, stack, copy, target, at, from, checkpoint, is_fill, is_rename });
 message!(RestoreRun => pb::RestoreRun { id, started, ended, is_planned, images, stacks, warnings, errors; order });
 message!(ImageRestore => pb::ImageRestore { name, id, target, snapshot, has_ended });
 message!(StackRestore => pb::StackRestore {

@@ -1,4 +1,4 @@
-//! Production's data elsewhere: `--data-from`, `--rehearse`, expired previews, and single files of saved copies.
+//! Production's data elsewhere: `--data-from`, `--rehearse`, expired previews, single files of saved copies, and renames.
 
 use crate::harness::{Cluster, SOON, wait_until};
 use crate::project::{Laptop, upload_images};
@@ -147,4 +147,52 @@ fn a_token_rehearses_a_migration_and_fills_a_preview_and_neither_leaves_anything
     wait_until_only_shop_is_left(&laptop);
     wait_until("its record is gone", SOON, || !cluster.try_swarm(1, &["stack", "history", "pr-1"]).status.success());
     assert_eq!(laptop.sh("swarm volume ls --cluster -q | xargs"), "shop_data shop_db.1-var-store shop_files-app");
+}
+
+#[test]
+fn a_renamed_stack_keeps_its_data_history_backups_and_token() {
+    prereq::require!("restic", "git");
+    let cluster = Cluster::up_with("rename", 1, &["-H", "tcp://127.0.0.1:2376"]);
+    create_target(&cluster);
+    let laptop = production(&cluster, "x-backup: {target: offsite, schedule: '@yearly'}");
+    laptop.sh("swarm token create --stack shop --cert ../ci ci; swarm stack backup shop");
+    write_rows(&laptop, "shop", "second");
+    migration(&laptop, 2, "");
+    laptop.sh("KEY=live swarm deploy");
+    write_rows(&laptop, "shop", "third");
+    let hostname = laptop.sh("swarm service exec shop_db hostname");
+
+    laptop.sh("swarm run -d --name reader -v shop_data:/data app:1 sleep 9999");
+    assert!(laptop.fails("swarm stack rename shop store", 1).contains("container reader uses its volume shop_data"));
+    laptop.sh("swarm rm -f reader");
+    assert!(laptop.fails("swarm stack rename shop Store", 1).contains("lower-case"));
+    assert!(laptop.fails("swarm stack rename shop shop", 1).contains("stack shop exists"));
+
+    laptop.sh("swarm stack rename shop store");
+    assert_eq!(state(&laptop, "store"), "third third third 1 2 sent");
+    assert_eq!(laptop.sh("swarm service exec store_web cat /run/secrets/key"), "live");
+    assert_eq!(laptop.sh("swarm service exec store_db hostname"), hostname);
+    assert_eq!(laptop.sh("swarm volume ls --cluster -q | xargs"), "store_data store_db.1-var-store store_files-app");
+    assert!(laptop.sh("swarm volume ls --trash").contains("shop_data"));
+    let names = laptop.sh("for kind in service network secret; do swarm $kind ls --format '{{.Name}}'; done");
+    assert!(!names.contains("shop"), "{names}");
+
+    let old_name = laptop.fails("KEY=live swarm deploy", 1);
+    assert!(old_name.contains("it was renamed to store"), "{old_name}");
+    let tasks = "swarm stack ps -q --filter desired-state=running store | sort";
+    let before = laptop.sh(tasks);
+    laptop.sh("KEY=live swarm deploy -p store");
+    assert_eq!(laptop.sh(tasks), before, "the renamed services are what their file says");
+    let token = "SWARM_HOST=tcp://127.0.0.1:2376 DOCKER_TLS_VERIFY=1 DOCKER_CERT_PATH=../ci";
+    assert!(cluster.within(1, || laptop.sh(&format!("{token} swarm stack services store"))).contains("store_web"));
+
+    laptop.sh("swarm undo --yes store");
+    assert_eq!(state(&laptop, "store"), "second second second 1 sent");
+    assert_eq!(laptop.sh("swarm volume files --target offsite -o - store_data rows"), "first");
+    assert!(laptop.sh("swarm stack snapshots store").contains("offsite"));
+    laptop.sh("swarm stack restore --yes store");
+    assert!(state(&laptop, "store").starts_with("first first"));
+
+    laptop.sh("export KEY=live; swarm compose -p store down; swarm deploy -p store");
+    assert_eq!(laptop.sh("swarm service exec store_db hostname"), hostname);
 }

@@ -4,7 +4,7 @@ use super::on;
 use crate::Ports;
 use crate::backend::{Failure, FileContent, ImageIntake};
 use crate::peer::images::images_of;
-use crate::peer::volumes::{run_backup, snapshots};
+use crate::peer::volumes::{copy_volumes, history, run_backup, snapshots};
 use swarm_core::NodeId;
 use swarm_core::backup::manifest::Draft;
 use swarm_core::backup::plan::Request;
@@ -14,6 +14,7 @@ use swarm_core::backup::{Location, Operation, Reply, Saved};
 use swarm_core::controller::CallError;
 use swarm_core::image::{copies::is_ready, kept};
 use swarm_core::model::PlatformImage;
+use swarm_core::trash::Reason;
 
 /// The executor of [`Runner`](swarm_core::backup::runner::Runner).
 pub async fn run(ports: Ports, request: Request) -> Result<Saved, CallError> {
@@ -46,7 +47,10 @@ pub async fn run(ports: Ports, request: Request) -> Result<Saved, CallError> {
 pub async fn restore(ports: Ports, request: restorer::Request) -> Result<restorer::Response, CallError> {
     let own = ports.cluster.status().node.unwrap_or(NodeId(0));
     match request {
-        restorer::Request::List(location) => on(own, snapshots(&ports, location)).await.map(restorer::Response::Listed),
+        restorer::Request::List(location) => on(own, history(&ports, location)).await.map(restorer::Response::Listed),
+        restorer::Request::Copy(node, capture) => {
+            on(node, copy_volumes(&ports, node, capture, Reason::Fill)).await.map(restorer::Response::Copied)
+        }
         restorer::Request::LoadImage(location, image) => {
             on(own, load_image(&ports, location, &image.snapshot, &image.name, &image.id)).await?;
             Ok(restorer::Response::Loaded(own))

@@ -7,9 +7,10 @@ use crate::backend::{Answer, Archive, Failure, Standbys, Upload, VolumeData};
 use axum::body::Body;
 use axum::http::{Method, StatusCode};
 use std::sync::Arc;
+use swarm_core::backup::checkpoint::Capture;
 use swarm_core::backup::choice::Catalog;
 use swarm_core::backup::snapshot::Snapshot;
-use swarm_core::backup::{Location, Operation, Reply};
+use swarm_core::backup::{Location, Operation, Reply, former};
 use swarm_core::trash::{Disposal, Entry};
 use swarm_core::volume_move::{Arrival, Expected, Inventory, NeededImage, Pass, Seal};
 use swarm_core::{NodeId, standby, trash};
@@ -42,6 +43,20 @@ pub async fn on_trash(ports: &Ports, node: NodeId, operation: trash::Operation) 
     peer.json(peer.request(Method::POST, "/trash".to_owned(), to_json(&operation)?.to_string().into()).await?).await
 }
 
+/// Has a node copy volumes into its trash.
+pub async fn copy_volumes(
+    ports: &Ports,
+    node: NodeId,
+    capture: Capture,
+    reason: trash::Reason,
+) -> Result<trash::Captured, Failure> {
+    let Capture { volumes, max_freeze } = capture;
+    match on_trash(ports, node, trash::Operation::Capture { volumes, max_freeze, reason }).await? {
+        trash::Reply::Captured(captured) => Ok(captured),
+        other => Err(Failure::Internal(format!("unexpected reply to a checkpoint: {other:?}"))),
+    }
+}
+
 /// A file of an entry in a node's trash, or a directory as a tar archive.
 pub async fn read_trashed(ports: &Ports, node: NodeId, id: &str, path: &str) -> Result<Archive, Failure> {
     if ports.cluster.status().node == Some(node) {
@@ -68,6 +83,16 @@ pub async fn snapshots(ports: &Ports, location: Location) -> Result<Vec<Snapshot
     }
 }
 
+/// As [`snapshots`], with those from before a rename of the stack.
+pub async fn history(ports: &Ports, location: Location) -> Result<Vec<Snapshot>, Failure> {
+    let view = ports.cluster.read().await.map_err(|error| Failure::Unavailable(error.to_string()))?;
+    let mut all = Vec::new();
+    for era in former::eras(&view, &location) {
+        all.extend(era.select(snapshots(ports, era.location.clone()).await?));
+    }
+    Ok(all)
+}
+
 /// Lists the repositories that `needed` names, until it names no new one.
 pub async fn catalog(ports: &Ports, needed: impl Fn(&Catalog) -> Vec<Location>) -> Catalog {
     let mut catalog = Catalog::default();
@@ -77,7 +102,7 @@ pub async fn catalog(ports: &Ports, needed: impl Fn(&Catalog) -> Vec<Location>) 
         if missing.is_empty() {
             return catalog;
         }
-        let listed = futures_util::future::join_all(missing.iter().map(|it| snapshots(ports, it.clone()))).await;
+        let listed = futures_util::future::join_all(missing.iter().map(|it| history(ports, it.clone()))).await;
         for (location, listed) in missing.iter().zip(listed) {
             catalog.insert(location, listed.map_err(|error| error.to_string()));
         }

@@ -182,6 +182,7 @@ impl FakeCluster {
             drill: None,
             is_isolated: false,
             removed_projects: Vec::new(),
+            renames: Vec::new(),
             restores: Vec::new(),
             held: Vec::new(),
             feature_level: swarm_core::feature::LEVEL,

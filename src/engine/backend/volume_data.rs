@@ -43,7 +43,7 @@ impl BoundVolumeData {
         let held = self.engine.volumes.copy(name).await.map_err(|error| internal(&error))?;
         if held.is_some_and(|held| held.content != CopyContent::Removed && expired.applies_to(&held.stamp)) {
             self.remove(name, expired.disposal).await?;
-            tracing::info!(volume = name, "removed a volume of an expired preview");
+            tracing::info!(volume = name, "removed a volume of an expired preview or a renamed stack");
         }
         Ok(())
     }
@@ -131,7 +131,7 @@ impl VolumeData for BoundVolumeData {
             for (name, copy) in expired {
                 // The leader sends the list again for as long as the volume is there.
                 if let Err(error) = self.remove_expired(&name, copy).await {
-                    tracing::warn!(volume = name, %error, "failed to remove a volume of an expired preview");
+                    tracing::warn!(volume = name, %error, "failed to remove a volume of an expired preview or a renamed stack");
                 }
             }
             Ok(())

@@ -93,6 +93,7 @@ impl Member {
             drill: None,
             is_isolated: false,
             removed_projects: Vec::new(),
+            renames: Vec::new(),
             restores: Vec::new(),
             held: Vec::new(),
         };

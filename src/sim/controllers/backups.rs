@@ -151,6 +151,7 @@ impl Executor for Restores {
         let own = world.hosts[leader.host].node;
         send("a listing", own, move |world, _| match request {
             restorer::Request::List(location) => Ok(restorer::Response::Listed(world.check.target.list(&location))),
+            restorer::Request::Copy(..) => unreachable!("no simulated user renames a stack"),
             restorer::Request::LoadImage(..) => Ok(restorer::Response::Loaded(own)),
         })
     }

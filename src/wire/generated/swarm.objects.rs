@@ -204,6 +204,8 @@ pub struct Cluster {
     pub is_isolated: bool,
     #[prost(message, repeated, tag = "181")]
     pub removed_projects: ::prost::alloc::vec::Vec<RemovedProject>,
+    #[prost(message, repeated, tag = "182")]
+    pub renames: ::prost::alloc::vec::Vec<StackRename>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct NodeSpec {
@@ -1719,6 +1721,19 @@ pub struct RemovedProject {
     #[prost(message, optional, tag = "4")]
     pub data_origin: ::core::option::Option<DataOrigin>,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StackRename {
+    #[prost(string, tag = "1")]
+    pub from: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub to: ::prost::alloc::string::String,
+    #[prost(int64, tag = "3")]
+    pub epoch: i64,
+    #[prost(uint64, tag = "4")]
+    pub index: u64,
+    #[prost(string, repeated, tag = "5")]
+    pub volumes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RemovedService {
     #[prost(string, tag = "1")]
@@ -2768,6 +2783,9 @@ pub struct RestoreOrder {
     /// Feature level 5.
     #[prost(bool, tag = "8")]
     pub is_fill: bool,
+    /// Feature level 5.
+    #[prost(bool, tag = "9")]
+    pub is_rename: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RestoreRun {

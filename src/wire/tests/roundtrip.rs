@@ -468,6 +468,13 @@ fn alerted(text: &str, number: u64) -> Cluster {
         is_isolated: true,
         restores: vec![Arc::new(restore_run(text, number))],
         held: vec![ServiceId(3)],
+        renames: vec![StackRename {
+            from: text.into(),
+            to: "store".into(),
+            epoch: WallTime(7),
+            index: number,
+            volumes: vec![text.into()],
+        }],
         removed_projects: vec![Arc::new(RemovedProject {
             data_origin: Some(DataOrigin { stack: "shop".into(), is_trial: false }),
             stack: text.into(),
@@ -948,6 +955,7 @@ fn restore_run(text: &str, number: u64) -> RestoreRun {
         from: word(),
         checkpoint: Some(number),
         is_fill: true,
+        is_rename: true,
     };
     let images = vec![ImageRestore { name: word(), id: word(), target: word(), snapshot: word(), has_ended: true }];
     RestoreRun {

@@ -48,6 +48,7 @@ pub const EVENTS: &[(&str, Act)] = &[
     ("undelete", Act::Project(remove_and_undelete)),
     ("rehearse", Act::Project(rehearse)),
     ("data-from", Act::Project(fill_a_preview)),
+    ("rename", Act::Project(rename_and_back)),
     // Before the failing release, which gives every route a password.
     ("password-by-hand", Act::Project(mistakes::deploy_over_a_password)),
     ("failing-release", Act::Project(deploy_a_failing_release)),
@@ -324,6 +325,17 @@ fn fill_a_preview(site: &Site, project: &mut Project, _: u64) {
     }
     serves_after(site, project, &line);
     keeps_tasks(site, project, &before, "its preview");
+}
+
+/// No row may be missing afterwards. The later events then use the backups from before both renames.
+fn rename_and_back(site: &Site, project: &mut Project, _: u64) {
+    let (other, caller) = (format!("renamed{}", &project.name[3..]), project.administrator());
+    let there = format!("stack rename {} {other}", project.name);
+    let back = format!("stack rename {other} {}", project.name);
+    if succeeds(site, &caller, &there).is_some() {
+        succeeds(site, &caller, &back);
+        serves_after(site, project, &back);
+    }
 }
 
 /// A stack token's images may not be used in another stack.

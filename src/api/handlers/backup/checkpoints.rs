@@ -6,21 +6,21 @@ use crate::handlers::volumes::trash::listings;
 use crate::handlers::{gate, image_policy};
 use crate::json::rfc3339_ms;
 use crate::peer::fan_out;
-use crate::peer::volumes::on_trash;
+use crate::peer::volumes::{copy_volumes, on_trash};
 use crate::server::error::ApiError;
 use crate::server::request::{Call, Outcome, ok};
 use api_types::backups::{StackSnapshot, TakenCheckpoint};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use swarm_core::backup::checkpoint::{self, Availability, Capture, Plan};
+use swarm_core::backup::checkpoint::{self, Availability, Plan};
 use swarm_core::backup::restore::fill::Fill;
 use swarm_core::backup::restore::{members, undo};
 use swarm_core::control::Refusal;
 use swarm_core::hazard::{Code, Evidence, Harm, Hazard};
 use swarm_core::model::{Checkpoint, CheckpointReason, RestoreRun};
 use swarm_core::store::{Txn, View};
-use swarm_core::trash::{Captured, Operation, Reason, Reply};
+use swarm_core::trash::{Captured, Operation, Reason};
 use swarm_core::warning::Warning;
 use swarm_core::{NodeId, StackId, WallTime, feature};
 
@@ -58,8 +58,9 @@ impl Taken {
         kind: Reason,
     ) -> Result<Self, String> {
         let captures = Vec::from_iter(plan.captures.clone());
-        let responses =
-            fan_out::each(captures, |(node, capture)| async move { (node, copy(call, node, capture, kind).await) });
+        let responses = fan_out::each(captures, |(node, capture)| async move {
+            (node, copy_volumes(&call.unscoped, node, capture, kind).await)
+        });
         let mut captured = BTreeMap::new();
         let mut error = None;
         for (node, response) in responses.await {
@@ -144,18 +145,6 @@ impl Taken {
                 tracing::warn!(%node, %error, "failed to delete copies that no checkpoint needs");
             }
         }
-    }
-}
-
-async fn copy(
-    call: &Call,
-    node: NodeId,
-    Capture { volumes, max_freeze }: Capture,
-    reason: Reason,
-) -> Result<Captured, Failure> {
-    match on_trash(&call.unscoped, node, Operation::Capture { volumes, max_freeze, reason }).await? {
-        Reply::Captured(captured) => Ok(captured),
-        other => Err(Failure::Internal(format!("unexpected reply to a checkpoint: {other:?}"))),
     }
 }
 

@@ -3,7 +3,7 @@
 use super::restore::{by_id, location, moment, target_of};
 use crate::backend::{Archive, Failure};
 use crate::json::rfc3339_ms;
-use crate::peer::volumes::{on_trash, read_trashed, snapshots};
+use crate::peer::volumes::{history, on_trash, read_trashed};
 use crate::server::error::ApiError;
 use crate::server::request::{Call, Outcome, ok};
 use api_types::volumes::{SavedCopy, VolumeFile, VolumeFiles};
@@ -65,11 +65,11 @@ impl<'a> Source<'a> {
                 let own = Whose::of(cluster, "");
                 let until = moment(call)?;
                 let is_wanted = |one: &Snapshot| own.admits(one) && until.is_none_or(|until| one.time <= until);
-                snapshots(&call.ports, location(target, volume)).await?.into_iter().rfind(is_wanted)
+                history(&call.ports, location(target, volume)).await?.into_iter().rfind(is_wanted)
             }
             id => by_id(call, target, volume, id).await?.snapshots.remove(volume),
         };
-        Ok(snapshot.map(|snapshot| Self::Backup(Box::new(location(target, volume)), snapshot)))
+        Ok(snapshot.map(|snapshot| Self::Backup(Box::new(location(target, snapshot.repository(volume))), snapshot)))
     }
 
     fn time(&self) -> WallTime {

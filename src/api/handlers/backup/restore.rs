@@ -4,7 +4,7 @@ use crate::backend::SwarmState;
 use crate::executors::{backups, images, unfenced};
 use crate::handlers::services::decide_and_submit;
 use crate::json::{merge_target_access, parse_moment_ns, rfc3339_ms, write_snapshot};
-use crate::peer::volumes::{catalog, snapshots};
+use crate::peer::volumes::{catalog, history, snapshots};
 use crate::server::error::ApiError;
 use crate::server::lookup;
 use crate::server::request::{Call, Outcome, ok};
@@ -62,7 +62,7 @@ pub(super) fn location(target: &BackupTarget, volume: &str) -> Location {
 /// `GET /cluster-volumes/{name}/snapshots`, oldest first.
 pub async fn list_of_volume(call: Call, name: &str) -> Outcome {
     let view = call.view().await?;
-    let found = snapshots(&call.ports, location(target_of(&call, &view, name)?, name)).await?;
+    let found = history(&call.ports, location(target_of(&call, &view, name)?, name)).await?;
     if found.is_empty() && subjects(&view).values().all(|subject| subject.volume != name) {
         return Err(ApiError::not_found(format!("volume {name} has no snapshots and no x-backup")));
     }
@@ -84,7 +84,7 @@ pub async fn list_of_stack(call: Call, name: &str) -> Outcome {
     // A stack that was removed may have its backups on any target.
     let is_used = |id| of_stack().next().is_none() || of_stack().any(|it| it.target.id == id);
     for target in view.backup_targets().filter(|target| is_used(target.id)).cloned().collect::<Vec<_>>() {
-        let manifests = Manifest::all(&snapshots(&call.ports, Location::of_manifests(&target.access, name)).await?);
+        let manifests = Manifest::all(&history(&call.ports, Location::of_manifests(&target.access, name)).await?);
         let names: BTreeSet<&String> = manifests.iter().flat_map(|manifest| manifest.volumes.keys()).collect();
         let listed = catalog(&call.ports, |_| names.iter().map(|name| location(&target, name)).collect()).await;
         for manifest in &manifests {
@@ -118,7 +118,7 @@ pub async fn list_of_stack(call: Call, name: &str) -> Outcome {
 
 /// The snapshot whose ID starts with `id`, whichever cluster wrote it.
 pub(super) async fn by_id(call: &Call, target: &BackupTarget, volume: &str, id: &str) -> Result<Choice, ApiError> {
-    let mut found = snapshots(&call.ports, location(target, volume)).await?;
+    let mut found = history(&call.ports, location(target, volume)).await?;
     found.retain(|snapshot| snapshot.id.starts_with(id));
     match &found[..] {
         [only] => Ok(Choice { snapshots: [(volume.to_owned(), only.clone())].into(), ..Choice::default() }),
@@ -217,6 +217,8 @@ pub async fn respond(call: &Call, chosen: &[Chosen], node: Option<NodeId>, mut w
 /// The data for the volume `name`.
 pub struct Chosen {
     name: String,
+    /// It is the volume's own earlier data.
+    is_in_place: bool,
     source: RestoreSource,
     snapshot: Snapshot,
 }
@@ -225,11 +227,11 @@ impl Chosen {
     fn new(name: &str, target: &BackupTarget, volume: &str, snapshot: Snapshot) -> Self {
         let source = RestoreSource {
             target: target.name.clone(),
-            volume: volume.to_owned(),
+            volume: snapshot.repository(volume).to_owned(),
             snapshot: snapshot.id.clone(),
             ..RestoreSource::default()
         };
-        Self { name: name.to_owned(), source, snapshot }
+        Self { name: name.to_owned(), is_in_place: name == volume, source, snapshot }
     }
 
     pub fn of_trash(name: &str, entry: &Entry) -> Self {
@@ -241,7 +243,7 @@ impl Chosen {
         };
         let size_bytes = entry.size_bytes.unwrap_or(0);
         let snapshot = Snapshot { id: entry.id.clone(), time: entry.time, size_bytes, tags: Vec::new() };
-        Self { name: name.to_owned(), source, snapshot }
+        Self { name: name.to_owned(), is_in_place: name == entry.volume, source, snapshot }
     }
 }
 
@@ -257,7 +259,7 @@ async fn start(
     let to = node.or_else(|| recovery::destination(&view, &names)).or(call.ports.cluster.status().node);
     let to = to.ok_or_else(|| ApiError::unavailable("this node has left the swarm"))?;
     let volumes: Vec<_> = chosen.iter().map(|one| (one.name.clone(), one.source.clone())).collect();
-    let in_place = chosen.iter().filter(|one| one.name == one.source.volume);
+    let in_place = chosen.iter().filter(|one| one.is_in_place);
     let in_place: plan::Chosen =
         in_place.map(|one| (one.name.clone(), (one.source.target.clone(), one.snapshot.clone()))).collect();
     let is_from_trash = chosen.iter().any(|one| one.source.is_in_trash);

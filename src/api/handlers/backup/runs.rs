@@ -2,10 +2,10 @@
 
 use super::checkpoints;
 use super::targets::progress;
-use crate::backend::SubmitError;
+use crate::backend::{Failure, SubmitError};
 use crate::handlers::services::decide_and_submit;
 use crate::json::{parse_moment_ns, rfc3339_ms};
-use crate::peer::volumes::catalog;
+use crate::peer::volumes::{catalog, volumes_of};
 use crate::server::error::ApiError;
 use crate::server::request::{Call, Outcome, empty, ok};
 use api_types::backups::{Restore, RestoreRequest, RestoreState, RestoredImage, RestoredStack, RestoredVolume};
@@ -14,7 +14,7 @@ use axum::http::StatusCode;
 use serde_json::json;
 use swarm_core::backup::checkpoint;
 use swarm_core::backup::choice::Catalog;
-use swarm_core::backup::restore::{self, advance, copy, members, plan};
+use swarm_core::backup::restore::{self, advance, copy, members, plan, rename};
 use swarm_core::model::{Outbound, RestoreOrder, RestoreRun, RestoreScope, RestoreStep, StackRestore, VolumeRestore};
 use swarm_core::store::{Conflict, Txn, View};
 use swarm_core::warning::WarningCode;
@@ -29,6 +29,7 @@ async fn read_order(call: &mut Call, is_plan: bool) -> Result<(RestoreOrder, Out
         scope,
         stack,
         copy,
+        rename,
         allow_outbound,
         target,
         at,
@@ -47,6 +48,11 @@ async fn read_order(call: &mut Call, is_plan: bool) -> Result<(RestoreOrder, Out
         }
         _ => {}
     }
+    let has_source =
+        checkpoint.is_some() || last_checkpoint || !(target.is_empty() && at.is_empty() && from.is_empty());
+    if rename && (copy.is_empty() || has_source || allow_outbound) {
+        return Err(ApiError::bad("Rename: needs Stack and As, and takes no other field"));
+    }
     if checkpoint.is_some() || last_checkpoint {
         if scope != RestoreScope::Stack || !(target.is_empty() && at.is_empty() && from.is_empty()) {
             return Err(ApiError::bad("Checkpoint: is only for the scope stack, without Target, At and FromCluster"));
@@ -63,7 +69,7 @@ async fn read_order(call: &mut Call, is_plan: bool) -> Result<(RestoreOrder, Out
     }
     let at = parse_moment_ns("At", &at, call.ports.cluster.now())?.map(|ns| WallTime(ns / 1_000_000));
     Ok((
-        RestoreOrder { scope, stack, copy, target, at, from, checkpoint, is_fill: false },
+        RestoreOrder { scope, stack, copy, target, at, from, checkpoint, is_fill: false, is_rename: rename },
         Outbound::allowed_if(allow_outbound),
     ))
 }
@@ -84,7 +90,12 @@ fn decide(
     let now = call.ports.cluster.now();
     let mut run = restore::new_run(view, order.clone(), now)?;
     let mut txns = Vec::new();
-    if order.scope.is_recovery() {
+    if order.is_rename {
+        rename::plan(view, &mut run)?;
+        // The leader starts its moves once the services have stopped.
+        let start = restore::store(view, run.clone(), Txn { wall: now, ..Txn::default() });
+        return Ok((run, vec![start]));
+    } else if order.scope.is_recovery() {
         // It may have to wait for nodes, so the leader plans it.
         plan::check(view, order)?;
     } else if order.copy.is_empty() {
@@ -101,6 +112,23 @@ fn decide(
     Ok((run, txns))
 }
 
+/// The checks of a planned run that need the nodes.
+async fn admit(call: &Call, view: &View, run: &RestoreRun) -> Result<(), ApiError> {
+    // The store does not know these containers, and they would go on writing to the old volume.
+    for volume in run.stacks.iter().flat_map(|stack| &stack.volumes).filter(|_| run.order.is_rename) {
+        let name = &volume.source.volume;
+        let inventory = volumes_of(&call.ports, volume.node)?.inventory(Some(name), false).await?;
+        if let Some(user) = inventory.copies.get(name).and_then(|copy| copy.standalone_users.first()) {
+            let stack = &run.order.stack;
+            return Err(Failure::Conflict(format!(
+                "cannot rename {stack}: container {user} uses its volume {name}; remove it first"
+            ))
+            .into());
+        }
+    }
+    checkpoints::admit(call, view, run).await
+}
+
 /// `POST /restores/plan`: what a restore would do.
 pub async fn preview(mut call: Call) -> Outcome {
     let (order, outbound) = read_order(&mut call, true).await?;
@@ -110,7 +138,7 @@ pub async fn preview(mut call: Call) -> Outcome {
         return ok(json!(write(&view, run, call.ports.cluster.now())));
     }
     let (mut run, _) = decide(&call, &view, &order, &listed, outbound)?;
-    checkpoints::admit(&call, &view, &run).await?;
+    admit(&call, &view, &run).await?;
     if !run.is_planned {
         if let Some(node) = copies::awaited(&view).map(|node| view.node_name(node)) {
             return Err(ApiError::unavailable(format!("waiting until {node} has reported its volumes or is down")));
@@ -130,7 +158,7 @@ pub async fn start(mut call: Call) -> Outcome {
             Some(run) => (run.clone(), Vec::new()),
             None => {
                 let (run, txns) = decide(&call, &view, &order, &listed, outbound)?;
-                checkpoints::admit(&call, &view, &run).await?;
+                admit(&call, &view, &run).await?;
                 (run, txns)
             }
         };
@@ -208,13 +236,14 @@ fn write(view: &View, run: &RestoreRun, now: WallTime) -> Restore {
     };
     let errors: Vec<String> =
         run.errors.iter().chain(run.stacks.iter().flat_map(|stack| &stack.errors)).cloned().collect();
-    let RestoreOrder { scope, stack, copy, target, at, from, checkpoint, is_fill: _ } = run.order.clone();
+    let RestoreOrder { scope, stack, copy, target, at, from, checkpoint, is_fill: _, is_rename } = run.order.clone();
     Restore {
         id: run.id,
         request: RestoreRequest {
             scope,
             stack,
             copy,
+            rename: is_rename,
             target,
             at: at.map(rfc3339_ms).unwrap_or_default(),
             from_cluster: from,

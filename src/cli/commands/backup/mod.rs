@@ -3,6 +3,7 @@
 mod passphrase;
 mod passphrase_format;
 pub(crate) mod recover;
+pub(crate) mod rename;
 pub(crate) mod runs;
 pub(crate) mod scheduled;
 pub(crate) mod target;

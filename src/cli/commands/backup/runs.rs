@@ -60,7 +60,7 @@ pub struct Mode {
     pub(super) dry_run: bool,
     /// Start the restore and do not wait for it
     #[arg(short, long)]
-    detach: bool,
+    pub(super) detach: bool,
 }
 
 #[derive(Debug, Args)]
@@ -215,19 +215,23 @@ pub(super) async fn follow(client: &Client, id: u64, mut is_shown: bool) -> Resu
         if restore.state != RestoreState::Running {
             break restore;
         }
-        restore.stacks.iter().for_each(|stack| watch.progress(&stack.name, &describe(stack)));
+        restore.stacks.iter().for_each(|stack| watch.progress(&label(&restore, stack), &describe(&restore, stack)));
         if !restore.images.is_empty() {
             let ended = restore.images.iter().filter(|image| image.has_ended).count();
             watch.progress("cluster images", &format!("{ended} of {} fetched", restore.images.len()));
         }
     };
     for stack in &restore.stacks {
-        stack.volumes.iter().filter(|it| it.is_installed).for_each(|it| watch.end(&it.name, Some(&restored(it))));
+        stack
+            .volumes
+            .iter()
+            .filter(|it| it.is_installed && !restore.request.rename)
+            .for_each(|it| watch.end(&it.name, Some(&restored(it))));
         let result = match stack.stopped.is_empty() {
             true => "its services run".to_owned(),
             false => format!("restored; these services stay stopped: {}", stack.stopped.join(", ")),
         };
-        watch.end(&stack.name, (stack.step == RestoreStep::Done).then_some(&result));
+        watch.end(&label(&restore, stack), (stack.step == RestoreStep::Done).then_some(&result));
     }
     drop(watch);
     warnings::show(restore.warnings.0.iter().skip(warned.unwrap_or(0)));
@@ -236,10 +240,21 @@ pub(super) async fn follow(client: &Client, id: u64, mut is_shown: bool) -> Resu
             format!("restore it again or remove it; \"swarm backup cancel {id}\" starts it on the data that it has");
         CliError::hinted(format!("stack {} stays stopped, because its data is incomplete", stack.name), hint)
     });
-    tell(restore.errors.iter().map(CliError::usage).chain(stopped).collect())
+    let unrenamed = restore.stacks.iter().filter(|stack| restore.request.rename && stack.name != restore.request.copy);
+    let unrenamed =
+        unrenamed.map(|stack| CliError::usage(format!("{} keeps its name, and starts again on its data", stack.name)));
+    tell(restore.errors.iter().map(CliError::usage).chain(stopped).chain(unrenamed).collect())
 }
 
-fn describe(stack: &RestoredStack) -> String {
+/// A stack's line of progress stays the same one when the stack gets its new name.
+fn label(restore: &Restore, stack: &RestoredStack) -> String {
+    if restore.request.rename { restore.request.copy.clone() } else { stack.name.clone() }
+}
+
+fn describe(restore: &Restore, stack: &RestoredStack) -> String {
+    if let Some(step) = super::rename::describe(stack).filter(|_| restore.request.rename) {
+        return step.to_owned();
+    }
     let sum = |bytes: fn(&RestoredVolume) -> u64| size(stack.volumes.iter().map(bytes).fold(0, u64::saturating_add));
     match stack.step {
         RestoreStep::Queued => "waiting for its turn".to_owned(),
@@ -266,13 +281,15 @@ pub async fn ls(client: &Client, args: &FormatArgs) -> Result<()> {
     let row = |restore: &Restore| {
         let subject = match (restore.request.scope, &restore.request.stack, restore.request.copy.as_str()) {
             (RestoreScope::Stack, stack, "") => format!("stack {stack}"),
+            (RestoreScope::Stack, stack, copy) if restore.request.rename => format!("rename of {stack} to {copy}"),
             (RestoreScope::Stack, stack, copy) => format!("stack {stack} as {copy}"),
             (RestoreScope::Lost, ..) => "lost data".to_owned(),
             (RestoreScope::Cluster, ..) => "the cluster".to_owned(),
             (RestoreScope::Volumes, ..) => "volumes".to_owned(),
         };
         let busy = restore.stacks.iter().find(|stack| !stack.step.has_ended());
-        let state = busy.map_or(json!(restore.state), |stack| json!(format!("{}: {}", stack.name, describe(stack))));
+        let state =
+            busy.map_or(json!(restore.state), |stack| json!(format!("{}: {}", stack.name, describe(restore, stack))));
         let (started, error) = (ago(&restore.started, OffsetDateTime::now_utc()), restore.errors.join("; "));
         json!({ "ID": restore.id.to_string(), "Subject": subject, "Started": started, "State": state, "Error": error })
     };

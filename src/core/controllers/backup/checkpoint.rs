@@ -127,7 +127,7 @@ fn covered_volumes<'a>(view: &'a View, stack: &str, services: &[&Service]) -> Ve
     records.filter(|record| !is_shared(record)).collect()
 }
 
-fn copyable<'a>(view: &View, record: &'a Volume) -> Result<&'a CurrentCopy, String> {
+pub(super) fn copyable<'a>(view: &View, record: &'a Volume) -> Result<&'a CurrentCopy, String> {
     let name = &record.name;
     let node = view.node_name(record.node);
     if record.moving.is_some() {
@@ -140,7 +140,7 @@ fn copyable<'a>(view: &View, record: &'a Volume) -> Result<&'a CurrentCopy, Stri
 }
 
 /// The longest freeze that the stack's backups or standbys allow.
-fn max_freeze(services: &[&Service]) -> Duration {
+pub(super) fn max_freeze(services: &[&Service]) -> Duration {
     let of_backups = services.iter().flat_map(|service| &service.spec.backups).map(|policy| policy.max_freeze);
     let of_standbys = services.iter().filter_map(|service| service.spec.task.standby.as_ref()).map(|it| it.max_freeze);
     of_backups.chain(of_standbys).max().unwrap_or_else(|| BackupPolicy::new("", "").max_freeze)

@@ -5,6 +5,7 @@
 pub mod checkpoint;
 pub mod choice;
 pub mod coverage;
+pub mod former;
 pub mod lock;
 pub mod manifest;
 pub mod passphrase;

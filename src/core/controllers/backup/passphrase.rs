@@ -66,7 +66,12 @@ pub fn check_current(view: &View, name: &str, passphrase: &Sensitive<String>) ->
 /// The volumes that may have a repository on a target. A record outlives its service.
 pub fn known_volumes(view: &View) -> BTreeSet<String> {
     let recorded = view.volumes().chain(view.released_volumes()).map(|record| record.name.clone());
-    recorded.chain(view.repositories().map(|record| record.volume.clone())).filter(|name| !name.is_empty()).collect()
+    let former = view.renames().iter().flat_map(|rename| rename.volumes.clone());
+    recorded
+        .chain(former)
+        .chain(view.repositories().map(|record| record.volume.clone()))
+        .filter(|name| !name.is_empty())
+        .collect()
 }
 
 pub(crate) fn problems(view: &View, now: WallTime) -> impl Iterator<Item = Problem> {

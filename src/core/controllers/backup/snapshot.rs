@@ -95,6 +95,21 @@ impl Snapshot {
         self.values("stack=").next()
     }
 
+    pub(super) fn set_stack(&mut self, stack: &str) {
+        for tag in self.tags.iter_mut().filter(|tag| tag.starts_with("stack=")) {
+            *tag = format!("stack={stack}");
+        }
+    }
+
+    /// The name of the repository that has this snapshot of `volume`. It differs if the volume was [renamed](super::former).
+    pub fn repository<'a>(&'a self, volume: &'a str) -> &'a str {
+        self.values("repository=").next().unwrap_or(volume)
+    }
+
+    pub(super) fn set_repository(&mut self, volume: &str) {
+        self.tags.push(format!("repository={volume}"));
+    }
+
     /// See [`copy_tags`].
     pub fn lineage(&self) -> Option<u64> {
         self.number("lineage=")

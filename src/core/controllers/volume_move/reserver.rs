@@ -113,6 +113,7 @@ impl Reserver {
     fn due(&self, now: Now, view: &View, effects: &mut Effects<SendList>) -> Vec<(NodeId, Option<Expected>)> {
         let mut lists = plan::expected(view);
         previews::add_expired(view, now.leader, &mut lists);
+        crate::backup::restore::rename::add_old_copies(view, &mut lists);
         let ready = view.nodes().filter(|node| node.status.state == NodeState::Ready);
         // After a recovery or a rejoin, a node keeps its earlier list until the store knows what it has.
         let is_known = |node: &Node| view.disk(node.id).is_some_and(|disk| !disk.is_outdated);

@@ -43,6 +43,7 @@ pub(super) fn reason((run, stack): (&RestoreRun, &StackRestore)) -> String {
             stack.errors.join("; ")
         ),
         false if run.order.is_fill => format!("waiting for a copy of the data of {from}"),
+        false if run.order.is_rename => format!("stopped while its stack is renamed to {}", run.order.copy),
         true => format!("it stays stopped, because restore {} has left its data incomplete", run.id),
         false => format!("stopped while restore {} replaces its data", run.id),
     }

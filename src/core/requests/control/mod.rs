@@ -41,8 +41,8 @@ pub use run::{cancel_run, run_job};
 pub use service::{create_service, remove_service, update_service};
 pub(crate) use stack::present_revision;
 pub use stack::{
-    Deed, Deployed, Deployment, Done, PathContent, PathContents, StackPart, copied_name, data_origin, find_stack,
-    forget_stack, has_recovered, next_to_remove, remove_stack_parts, stack_parts,
+    Deed, Deployed, Deployment, Done, PathContent, PathContents, STACK_LABELS, StackPart, copied_name, data_origin,
+    find_stack, forget_stack, has_recovered, next_to_remove, remove_stack_parts, stack_parts,
 };
 pub use stop::stop_service;
 

@@ -42,6 +42,10 @@ pub enum Harm {
     VolumeRedefined {
         volume: String,
     },
+    /// The stack that had this name has another now.
+    StackRenamed {
+        to: String,
+    },
     /// The stack has data of its own, and would get a copy of that of `from`.
     DataReplaced {
         from: String,
@@ -144,6 +148,7 @@ impl Harm {
             | Self::DatabaseMoved { .. }
             | Self::DatabaseSplit { .. }
             | Self::VolumeRedefined { .. }
+            | Self::StackRenamed { .. }
             | Self::StackLeftBehind { .. } => Code::DataLeftBehind,
             Self::DataReplaced { .. } => Code::DataReplaced,
             Self::DataShared { .. } => Code::DataShared,
@@ -199,6 +204,7 @@ impl Harm {
             Self::VolumeRedefined { .. } => {
                 "copy its data to the new place, and declare that as a volume with another name".to_owned()
             }
+            Self::StackRenamed { to } => format!("deploy it as {to}: write \"name: {to}\" at the top of its file"),
             Self::DataReplaced { .. } => "name the stack that is to get the copy with -p".to_owned(),
             // A name that changed for both stacks would leave the other one's data behind.
             Self::DataShared { data: Data::Volume(name), .. } => format!(
@@ -308,6 +314,9 @@ impl fmt::Display for Harm {
                 )
             }
             Self::GuardBypassed { guard, through } => write!(f, "{through} would be open to everyone, without {guard}"),
+            Self::StackRenamed { to } => {
+                write!(f, "it was renamed to {to}, so it would start a second time, without its data")
+            }
             Self::DataReplaced { from } => write!(
                 f,
                 "its own data would be replaced by a copy of that of {from}, and its backups, standbys and schedules would end"

@@ -174,7 +174,7 @@ pub(super) fn hazards(
     deploy: Option<&ProjectDeploy>,
     empty_paths: &BTreeSet<String>,
 ) -> Vec<Hazard> {
-    let mut found = Vec::new();
+    let mut found = of_former_names(proposal);
     for (old, new) in proposal.updates() {
         let harms = match old.spec.compose.is_some() || new.spec.compose.is_some() {
             true => of_update(proposal.before, old, &new.spec, empty_paths),
@@ -194,6 +194,18 @@ pub(super) fn hazards(
         }
     }
     found
+}
+
+/// A checkout or a pipeline may still have the name that a stack has given up.
+fn of_former_names(proposal: &Proposal<'_>) -> Vec<Hazard> {
+    let view = proposal.before;
+    let exists = |stack: &str| services_of(view, stack).next().is_some() || !volumes_with_data(view, stack).is_empty();
+    let stacks: BTreeSet<&str> = proposal.created().filter_map(|service| stack_of(&service.spec.labels)).collect();
+    let of_stack = |stack: &str| {
+        let to = view.renamed_to(stack).filter(|to| exists(to) && !exists(stack))?;
+        Some(Hazard::of_stack(stack, Harm::StackRenamed { to: to.to_owned() }))
+    };
+    stacks.into_iter().filter_map(of_stack).collect()
 }
 
 /// The service as it was before `down`, as far as that is remembered.

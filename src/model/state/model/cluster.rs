@@ -218,6 +218,9 @@ pub struct Cluster {
     /// Oldest first. Format version 5.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub removed_projects: Vec<Arc<super::RemovedProject>>,
+    /// Oldest first. Format version 5.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub renames: Vec<super::StackRename>,
 }
 
 impl Cluster {
@@ -244,6 +247,7 @@ impl Cluster {
             restores: Vec::new(),
             held: Vec::new(),
             removed_projects: Vec::new(),
+            renames: Vec::new(),
             image_policy: Arc::default(),
             alerting: Arc::default(),
             quotas: Vec::new(),

@@ -50,6 +50,9 @@ pub struct RestoreOrder {
     /// It is part of a deploy of `copy`, and gives that the present data of `stack`. Feature level 5.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_fill: bool,
+    /// `stack` itself gets the name `copy`, with its present data. Feature level 5.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_rename: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -3,7 +3,7 @@
 
 use super::View;
 use crate::feature;
-use crate::model::{HOSTNAME_DIGITS, Service, Task};
+use crate::model::{HOSTNAME_DIGITS, Service, Task, stack_of};
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
 
@@ -22,8 +22,15 @@ fn slot_of(task: &Task) -> String {
 /// in another cluster that has restored the volumes.
 pub(super) fn of_new_task(view: &View, task: &Task) -> Option<String> {
     let (service, slot) = (view.service(task.service).filter(|it| are_kept(view, it))?, slot_of(task));
-    let derived = || hex::encode(Sha256::digest(format!("{}.{slot}", service.spec.name)))[..HOSTNAME_DIGITS].to_owned();
+    let derived =
+        || hex::encode(Sha256::digest(format!("{}.{slot}", first_name(view, service))))[..HOSTNAME_DIGITS].to_owned();
     Some(service.hostnames.get(&slot).cloned().unwrap_or_else(derived))
+}
+
+/// The service's name before its stack was renamed.
+fn first_name(view: &View, service: &Service) -> String {
+    let renames = stack_of(&service.spec.labels).map(|stack| view.renames_of(stack)).unwrap_or_default();
+    renames.into_iter().fold(service.spec.name.clone(), |name, rename| rename.old_name(&name))
 }
 
 /// [`Service::hostnames`] of a service whose hostnames are kept from now on.

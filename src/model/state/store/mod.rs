@@ -15,6 +15,7 @@ mod index;
 mod pods;
 pub mod quota;
 mod removed;
+mod renames;
 mod routes;
 pub mod testing;
 mod txn;

@@ -1,6 +1,6 @@
 //! Takes each stack of a planned restore from one [`RestoreStep`] to the next.
 
-use super::{find, is_installed, is_moving, members, store, undo};
+use super::{find, is_installed, is_moving, members, rename, store, undo};
 use crate::control::backup::{set_paused, start_held_restore};
 use crate::control::volume::cancel_move;
 use crate::copies::{self, Verdict};
@@ -56,12 +56,13 @@ pub fn advance(view: &View, run: &mut RestoreRun, stalls: &mut Stalls, now: Wall
     let (mut txn, members) = (Txn { wall: now, ..Txn::default() }, members(view));
     let mut downloads = run.stacks.iter().filter(|stack| stack.step == RestoreStep::Downloading).count();
     for (place, stack) in (0..).zip(&mut run.stacks) {
-        let mut step = Step { view, scope: run.order.scope, id: run.id, stack, txn: &mut txn };
+        let mut step = Step { view, order: &run.order, id: run.id, stack, txn: &mut txn };
         let (before, name) = (step.stack.step, step.stack.name.clone());
         if run.order.scope.is_recovery() && before < RestoreStep::Installing {
             run.warnings.extend(step.leave_returned());
         }
         match before {
+            RestoreStep::Queued if run.order.is_rename && !rename::has_copies(view, step.stack) => {}
             RestoreStep::Queued if downloads < DOWNLOADS_MAX || step.stack.volumes.is_empty() => {
                 downloads += usize::from(!step.stack.volumes.is_empty());
                 // Moves that start at the same time between the same nodes are one move.
@@ -90,9 +91,16 @@ pub fn advance(view: &View, run: &mut RestoreRun, stalls: &mut Stalls, now: Wall
 pub fn begin(view: &View, run: &mut RestoreRun, now: WallTime) -> Result<Txn, Refusal> {
     let mut txn = Txn { wall: now, ..Txn::default() };
     for (place, stack) in (0..).zip(&mut run.stacks) {
-        Step { view, scope: run.order.scope, id: run.id, stack, txn: &mut txn }.start(WallTime(now.0 + place))?;
+        Step { view, order: &run.order, id: run.id, stack, txn: &mut txn }.start(WallTime(now.0 + place))?;
     }
     Ok(txn)
+}
+
+/// Ends a rename that has not switched to the new name. The old stack then starts again.
+pub(super) fn abort(view: &View, run: &mut RestoreRun, error: &str, txn: &mut Txn) {
+    for stack in run.stacks.iter_mut().filter(|stack| stack.step < RestoreStep::Starting) {
+        Step { view, order: &run.order, id: run.id, stack, txn }.fail(error.to_owned());
+    }
 }
 
 /// Ends a run before it replaces more data. For one that has ended, starts the services that it has left stopped.
@@ -112,7 +120,7 @@ pub fn cancel(view: &View, id: u64, now: WallTime) -> Result<Txn, Refusal> {
         if !stack.step.has_ended() {
             let error =
                 if stack.step == RestoreStep::Starting { "cancelled after its data was restored" } else { "cancelled" };
-            Step { view, scope: run.order.scope, id, stack, txn: &mut txn }.fail(error.to_owned());
+            Step { view, order: &run.order, id, stack, txn: &mut txn }.fail(error.to_owned());
         }
     }
     if run.ended.is_none() && (!run.is_planned || run.images.iter().any(|image| !image.has_ended)) {
@@ -135,7 +143,7 @@ fn end_skip(old: &Service) -> Option<Txn> {
 
 struct Step<'a> {
     view: &'a View,
-    scope: RestoreScope,
+    order: &'a RestoreOrder,
     id: u64,
     stack: &'a mut StackRestore,
     txn: &'a mut Txn,
@@ -153,7 +161,7 @@ impl Step<'_> {
                 return Err(Refusal::NotNow(format!(
                     "restore {id} is at work on {name}; wait, or run \"swarm backup cancel {id}\""
                 )));
-            } else if is_holding && self.scope != RestoreScope::Stack {
+            } else if is_holding && self.order.scope != RestoreScope::Stack {
                 return Err(Refusal::NotNow(format!(
                     "restore {id} has left {name} incomplete; run \"swarm stack restore {name}\""
                 )));
@@ -179,10 +187,11 @@ impl Step<'_> {
             }
             volume.kept_on = Some(from).filter(|node| *node != to && !view.is_node_lost(*node));
         }
-        if self.scope == RestoreScope::Stack {
+        if self.order.scope == RestoreScope::Stack {
             self.stack.kept = undo::kept(view, self.stack, started);
         }
-        (self.stack.step, self.stack.is_holding) = (RestoreStep::Downloading, self.stack.is_incomplete);
+        (self.stack.step, self.stack.is_holding) =
+            (RestoreStep::Downloading, self.stack.is_incomplete || self.order.is_rename);
         Ok(())
     }
 
@@ -211,7 +220,7 @@ impl Step<'_> {
             let record = view.volume_by_name(&failed.name);
             let why = record.map(|it| it.error.as_str()).filter(|why| !why.is_empty()).unwrap_or("it was cancelled");
             let error = format!("volume {} was not restored: {why}", failed.name);
-            if self.scope.is_recovery() {
+            if self.order.scope.is_recovery() {
                 self.stack.errors.push(error);
             } else {
                 self.fail(error);
@@ -232,7 +241,8 @@ impl Step<'_> {
                     Ok(txn) => self.txn.append(txn),
                     Err(refused) => return self.fail(refused.to_string()),
                 }
-                stack.is_incomplete |= stack.volumes.len() > 1;
+                // A rename leaves the volumes that the services mount as they are.
+                stack.is_incomplete |= stack.volumes.len() > 1 && !self.order.is_rename;
                 stack.step = RestoreStep::Installing;
                 // A lost node that is back before this is committed has its tasks and its data.
                 let tasks = stack.held.iter().flat_map(|id| view.tasks_of_service(*id)).filter_map(|task| task.node);
@@ -243,6 +253,13 @@ impl Step<'_> {
                 self.txn.preconditions.extend(lost.into_iter().filter_map(|node| view.node(node)).map(is_unchanged));
             }
             RestoreStep::Installing if !stack.volumes.iter().any(|it| is_moving(view, it)) => {
+                if self.order.is_rename {
+                    match rename::switch(view, stack, &self.order.copy) {
+                        Ok(txn) => self.txn.append(txn),
+                        Err(refusal) => return self.fail(refusal.to_string()),
+                    }
+                    stack.name.clone_from(&self.order.copy);
+                }
                 (stack.step, stack.is_holding, stack.is_incomplete) = (RestoreStep::Starting, false, false);
                 // Not earlier: a restore that fails leaves the data of the release that was rolled back.
                 let reruns = stack.reruns.iter().filter(|_| !stack.volumes.is_empty());
@@ -255,7 +272,12 @@ impl Step<'_> {
     fn wait(&mut self, services: &[&Service], stalls: &mut Stalls, now: WallTime) {
         let unready: Vec<_> =
             services.iter().filter_map(|it| Some((&it.spec.name, readiness(self.view, it, now)?))).collect();
-        if let Some(best) = unready.iter().map(|(_, (readiness, _))| *readiness).max() {
+        let old_copies: Vec<String> = rename::old_copies(self.view, self.stack)
+            .filter(|_| self.order.is_rename)
+            .map(|(volume, _)| volume.source.volume.clone())
+            .collect();
+        let of_copies = old_copies.iter().map(|_| Readiness::Failing);
+        if let Some(best) = unready.iter().map(|(_, (readiness, _))| *readiness).chain(of_copies).max() {
             let (last, since) = stalls.entry(self.stack.name.clone()).or_insert((best, now));
             if *last != best && (best == Readiness::Starting || *last == Readiness::Starting) {
                 *since = now;
@@ -275,6 +297,11 @@ impl Step<'_> {
         if services.is_empty() {
             self.stack.errors.push(format!("{} was removed during the restore", self.stack.name));
         }
+        self.stack.errors.extend(old_copies.iter().map(|name| {
+            format!(
+                "the stack is renamed, but its old volume {name} is left; remove it with \"swarm volume rm {name}\""
+            )
+        }));
         for (name, (_, why)) in unready {
             let mut error = format!("service {name} does not run: {why}");
             TaskStatus::cut(&mut error);

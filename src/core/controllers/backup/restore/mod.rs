@@ -8,6 +8,7 @@ pub mod advance;
 pub mod copy;
 pub mod fill;
 pub mod plan;
+pub mod rename;
 pub mod restorer;
 mod revision;
 mod services;
@@ -52,7 +53,10 @@ fn next_run(view: &View, order: RestoreOrder, now: WallTime) -> RestoreRun {
 
 /// Adds the write of `run` to `txn`. The stacks that it is at work on are taken from earlier runs.
 pub fn store(view: &View, run: RestoreRun, mut txn: Txn) -> Txn {
-    let Some(old) = view.cluster() else { return txn };
+    let Some(stored) = view.cluster() else { return txn };
+    // The record is written as a whole, so a change of it in `txn` would be overwritten.
+    let changed = txn.changes.extract_if(.., |change| matches!(change, Change::Replace(Object::Cluster(_)))).last();
+    let old = if let Some(Change::Replace(Object::Cluster(changed))) = &changed { changed } else { stored };
     let is_taken = |stack: &StackRestore| {
         let is_at_work = |it: &StackRestore| it.step > RestoreStep::Queued && !it.step.has_ended();
         (stack.is_holding || stack.step == RestoreStep::Starting)

@@ -37,7 +37,7 @@ pub fn check(view: &View, order: &RestoreOrder) -> Result<(), Refusal> {
 
 /// The repositories that [`plan`] reads. More may show once these are in `catalog`.
 pub fn repositories(view: &View, order: &RestoreOrder, catalog: &Catalog) -> Vec<Location> {
-    if order.checkpoint.is_some() {
+    if order.checkpoint.is_some() || order.is_rename {
         return Vec::new();
     }
     let Ok(survey) = Survey::new(view, order) else { return Vec::new() };
@@ -197,7 +197,7 @@ pub(super) fn volumes(
             })?,
             source: RestoreSource {
                 target: target.clone(),
-                volume: name.clone(),
+                volume: snapshot.repository(name).to_owned(),
                 snapshot: snapshot.id.clone(),
                 ..RestoreSource::default()
             },

@@ -1,16 +1,18 @@
 //! The controller that carries out every restore that the store lists.
 //!
 //! Each step is decided on the store alone and requires the version of the cluster's record, so a new leader simply goes
-//! on. Its requests read a target or add a copy of an image, so a late one is harmless.
+//! on. Its requests read a target or add a copy of an image or a volume, so a late one is harmless.
 
-use super::advance::{Stalls, advance};
-use super::{plan, store};
+use super::advance::{Stalls, abort, advance};
+use super::{plan, rename, store};
+use crate::backup::checkpoint::Capture;
 use crate::backup::choice::Catalog;
 use crate::backup::snapshot::Snapshot;
 use crate::backup::{Location, find_target};
 use crate::controller::{CallError, CallErrorKind, Controller, Effects, Input, Now, OpId, WriteOutcome};
 use crate::model::{ImageRestore, Node, NodeState, RestoreRun, RestoreStep};
 use crate::store::{Txn, View};
+use crate::trash::Captured;
 use crate::{Mono, NodeId, copies, image};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -31,12 +33,15 @@ pub enum Request {
     List(Location),
     /// Load the image on this manager.
     LoadImage(Location, ImageRestore),
+    /// Copy the volumes of a stack that is being renamed into the node's trash.
+    Copy(NodeId, Capture),
 }
 
 #[derive(Debug)]
 pub enum Response {
     Listed(Vec<Snapshot>),
     Loaded(NodeId),
+    Copied(Captured),
 }
 
 #[derive(Debug, Default)]
@@ -52,6 +57,8 @@ struct Job {
     catalog: Catalog,
     /// By name and ID: the node that has the image now.
     loaded: BTreeMap<(String, String), Result<NodeId, String>>,
+    /// For a rename.
+    copied: BTreeMap<NodeId, Result<Captured, String>>,
     stalls: Stalls,
     retries: u32,
     resume_at: Mono,
@@ -93,6 +100,9 @@ impl Controller for Restorer {
             let mut txn = Txn { wall: now.leader, ..Txn::default() };
             if run.is_planned {
                 job.load_images(view, &mut run, &mut txn, effects);
+                if let Err(error) = job.copy_volumes(view, &mut run, effects) {
+                    abort(view, &mut run, &error, &mut txn);
+                }
                 txn.append(advance(view, &mut run, &mut job.stalls, now.leader));
             } else {
                 job.plan(view, &mut run, now, effects);
@@ -121,8 +131,38 @@ impl Job {
             (Some(Request::LoadImage(_, it)), Err(error)) => {
                 drop(self.loaded.insert((it.name, it.id), Err(error.message)))
             }
+            (Some(Request::Copy(node, _)), Ok(Response::Copied(captured))) => {
+                drop(self.copied.insert(node, Ok(captured)))
+            }
+            (Some(Request::Copy(node, _)), Err(error)) => drop(self.copied.insert(node, Err(error.message))),
             _ => {}
         }
+    }
+
+    /// The first step of a rename. An error ends it.
+    fn copy_volumes(
+        &mut self,
+        view: &View,
+        run: &mut RestoreRun,
+        effects: &mut Effects<Request>,
+    ) -> Result<(), String> {
+        if run.order.is_rename && self.is_too_large {
+            return Err("its services, secrets and history are too large for one write".to_owned());
+        }
+        let Some(stack) = run.stacks.iter_mut().find(|stack| run.order.is_rename && stack.step == RestoreStep::Queued)
+        else {
+            return Ok(());
+        };
+        for (node, capture) in rename::captures(view, stack)? {
+            let is_called = self.calls.values().any(|call| matches!(call, Request::Copy(other, _) if *other == node));
+            match self.copied.get(&node) {
+                Some(Ok(captured)) => rename::note_copies(stack, captured),
+                Some(Err(why)) => return Err(format!("{} cannot copy the volumes: {why}", view.node_name(node))),
+                None if is_called => {}
+                None => self.call(Request::Copy(node, capture), effects),
+            }
+        }
+        Ok(())
     }
 
     fn plan(&mut self, view: &View, run: &mut RestoreRun, now: Now, effects: &mut Effects<Request>) {

@@ -198,11 +198,15 @@ pub fn check_untouched(view: &View, txns: &[Txn]) -> Result<(), Refusal> {
     written_services(txns).try_for_each(|service| check_idle(view, unit_of(service)))
 }
 
-/// Fails while the stack is returning to a checkpoint, or is being filled.
+/// Fails while the stack is returning to a checkpoint, or is being filled or renamed.
 pub fn check_idle(view: &View, name: &str) -> Result<(), Refusal> {
     for run in view.restores() {
-        let at_work = run.stacks.iter().find(|stack| stack.name == name && stack.step < RestoreStep::Starting);
+        let is_new_name = run.order.is_rename && run.order.copy == name;
+        let at_work =
+            run.stacks.iter().find(|stack| (stack.name == name || is_new_name) && stack.step < RestoreStep::Starting);
         let work = match at_work {
+            Some(_) if is_new_name => format!("is about to be the new name of {}", run.order.stack),
+            Some(_) if run.order.is_rename => format!("is being renamed to {}", run.order.copy),
             Some(stack) if stack.checkpoint.is_some() => "is returning to a checkpoint".to_owned(),
             Some(_) if run.order.is_fill => format!("is getting the data of {}", run.order.stack),
             _ => continue,

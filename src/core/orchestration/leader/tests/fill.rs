@@ -19,7 +19,7 @@ use std::time::Duration;
 const MINUTE: Duration = Duration::from_secs(60);
 
 /// `db`, which has these volumes, <- `migrate` <- `web`. The stack declares the volumes that have its prefix.
-fn specs(stack: &str, version: u32, volumes: &[&str]) -> Vec<ServiceSpec> {
+pub(super) fn specs(stack: &str, version: u32, volumes: &[&str]) -> Vec<ServiceSpec> {
     let mut db = service("postgres:17", ServiceRole::Server);
     db.name = "db".to_owned();
     db.task.placement.constraints = vec![format!("node.id=={}", NodeId(1))];
@@ -44,7 +44,7 @@ fn specs(stack: &str, version: u32, volumes: &[&str]) -> Vec<ServiceSpec> {
     all
 }
 
-fn decide(world: &mut World, specs: Vec<ServiceSpec>, prepare: impl FnOnce(&mut Deployment)) -> Vec<Txn> {
+pub(super) fn decide(world: &mut World, specs: Vec<ServiceSpec>, prepare: impl FnOnce(&mut Deployment)) -> Vec<Txn> {
     let stack = stack_of(&specs[0].labels).unwrap().to_owned();
     let mut deployment = Deployment::begin(&world.view(), &stack, None, world.now).unwrap();
     prepare(&mut deployment);
@@ -52,14 +52,14 @@ fn decide(world: &mut World, specs: Vec<ServiceSpec>, prepare: impl FnOnce(&mut 
     deployment.finish("", StackId::random(&mut world.rng)).unwrap().txns
 }
 
-fn report(world: &mut World, name: &str, content: CopyContent) {
+pub(super) fn report(world: &mut World, name: &str, content: CopyContent) {
     let stamp = CopyStamp { generation: 2, ..CopyStamp::new(7, CopyOrigin::Local) };
     let changed = [(name.to_owned(), HeldCopy { stamp, content, disowned: false })].into();
     world.change(vec![Change::NodeVolumes { node: NodeId(1), changed, gone: Vec::new() }]);
 }
 
 /// Deploys a stack that writes to these volumes.
-fn run(world: &mut World, stack: &str, volumes: &[&str], ttl: Option<Duration>) {
+pub(super) fn run(world: &mut World, stack: &str, volumes: &[&str], ttl: Option<Duration>) {
     world.fate("migrate:1", Fate::CompletesAfter(Duration::from_secs(1)));
     let txns = decide(world, specs(stack, 1, volumes), |deployment| deployment.expire_after(ttl).unwrap());
     txns.iter().for_each(|txn| world.apply(txn));
@@ -68,7 +68,7 @@ fn run(world: &mut World, stack: &str, volumes: &[&str], ttl: Option<Duration>) 
     world.pass(MINUTE);
 }
 
-fn shop(volumes: &[&str]) -> World {
+pub(super) fn shop(volumes: &[&str]) -> World {
     let mut world = World::upgraded(2);
     run(&mut world, "shop", volumes, None);
     world

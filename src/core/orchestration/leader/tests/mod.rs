@@ -40,6 +40,7 @@ mod readiness;
 mod rebalance;
 mod rehearsal;
 mod release;
+mod rename;
 mod restart;
 mod restore;
 mod route_options;

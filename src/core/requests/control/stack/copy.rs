@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 /// Proxies that watch the Docker socket would send the original's requests to the copy.
 const PROXY_LABELS: [&str; 2] = ["traefik.", "caddy"];
-const STACK_LABELS: [&str; 2] = [LABEL_NAMESPACE, "com.docker.compose.project"];
+pub const STACK_LABELS: [&str; 2] = [LABEL_NAMESPACE, "com.docker.compose.project"];
 
 /// The network of the services that would have none, and so would get a way to the outside.
 const FALLBACK_NETWORK: &str = "isolated";

@@ -18,7 +18,7 @@ mod removal;
 mod restore;
 mod revert;
 
-pub use copy::copied_name;
+pub use copy::{STACK_LABELS, copied_name};
 pub use data_origin::of_stack as data_origin;
 pub(crate) use history::present_revision;
 pub use history::{find_stack, has_recovered};
