@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock};
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{Resumption, verify_server_cert_signed_by_trust_anchor, verify_server_name};
+use rustls::crypto::ring::kx_group;
 use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer, ServerName, UnixTime};
 use rustls::server::{NoServerSessionStorage, ParsedCertificate, WebPkiClientVerifier};
@@ -30,7 +31,10 @@ pub type FailureSlot = Arc<OnceLock<PeerError>>;
 )]
 pub fn provider() -> Arc<CryptoProvider> {
     static PROVIDER: OnceLock<Arc<CryptoProvider>> = OnceLock::new();
-    Arc::clone(PROVIDER.get_or_init(|| Arc::new(rustls::crypto::ring::default_provider())))
+    // The default begins with P-384, which takes milliseconds for each handshake.
+    let kx_groups = || vec![kx_group::X25519, kx_group::SECP256R1, kx_group::SECP384R1];
+    let provider = || CryptoProvider { kx_groups: kx_groups(), ..rustls::crypto::ring::default_provider() };
+    Arc::clone(PROVIDER.get_or_init(|| Arc::new(provider())))
 }
 
 /// Settings for accepting: asks for a client certificate of the cluster's CA; a client without any

@@ -162,14 +162,15 @@ fn a_renamed_stack_keeps_its_data_history_backups_and_token() {
     write_rows(&laptop, "shop", "third");
     let hostname = laptop.sh("swarm service exec shop_db hostname");
 
-    laptop.sh("swarm run -d --name reader -v shop_data:/data app:1 sleep 9999");
+    let image = laptop.sh("swarm inspect --format '{{.Image}}' $(swarm ps -q --filter name=shop_web)");
+    laptop.sh(&format!("swarm run -d --pull never --name reader -v shop_data:/data {image} sleep 9999"));
     assert!(laptop.fails("swarm stack rename shop store", 1).contains("container reader uses its volume shop_data"));
     laptop.sh("swarm rm -f reader");
     assert!(laptop.fails("swarm stack rename shop Store", 1).contains("lower-case"));
     assert!(laptop.fails("swarm stack rename shop shop", 1).contains("stack shop exists"));
 
     laptop.sh("swarm stack rename shop store");
-    assert_eq!(state(&laptop, "store"), "third third third 1 2 sent");
+    assert_eq!(state(&laptop, "store"), "third third third 1 2 sent sent");
     assert_eq!(laptop.sh("swarm service exec store_web cat /run/secrets/key"), "live");
     assert_eq!(laptop.sh("swarm service exec store_db hostname"), hostname);
     assert_eq!(laptop.sh("swarm volume ls --cluster -q | xargs"), "store_data store_db.1-var-store store_files-app");

@@ -512,7 +512,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
     ),
     ("store", &["audit_log", "constraint", "database", "feature", "guard", "logging", "spec"]),
     ("template", &[]),
-    ("trash", &[]),
+    ("trash", &["volume_files"]),
     ("trust", &["feature", "spec", "store"]),
     ("units", &[]),
     ("volume", &["constraint", "database", "group", "pod", "spec", "store", "template"]),

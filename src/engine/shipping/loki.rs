@@ -39,7 +39,7 @@ pub(super) async fn push(
         // reqwest turns the URL's user and password into a header.
         let mut request = client.post(options.url.expose()).header(CONTENT_TYPE, "application/json").body(body);
         if let Some(tenant) = &options.tenant {
-            request = request.header("X-Scope-OrgID", tenant);
+            request = request.header("X-Scope-OrgID", tenant.as_bytes());
         }
         let mut response = request.send().await.map_err(failed)?;
         match response.status() {

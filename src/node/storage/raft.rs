@@ -28,6 +28,7 @@ const CACHE_BYTES: usize = 4 * 1024 * 1024;
 pub struct RaftStorage {
     path: PathBuf,
     db: Database,
+    /// After `db`, so that it is dropped later.
     reserve: Reserve,
     sealer: Sealer,
     /// Of the stored snapshot; 0 without one.

@@ -33,3 +33,10 @@ impl Reserve {
         }
     }
 }
+
+/// redb shortens its file when it is closed, which frees the margin. So this must be dropped after the database.
+impl Drop for Reserve {
+    fn drop(&mut self) {
+        self.renew();
+    }
+}

@@ -21,7 +21,7 @@ use hyper_util::rt::TokioIo;
 use tokio::task::coop::unconstrained;
 use tokio::task::{JoinHandle, spawn_local};
 
-use super::socket::{Patch, Shared, Socket};
+use super::socket::{Activity, Patch, Shared, Socket};
 use super::{Failure, Pool, Stream};
 use crate::body::{Next, Progress, Source, Upload};
 use crate::client::interim::Interim;
@@ -121,8 +121,9 @@ impl Connection {
             head.headers.remove(header::TRANSFER_ENCODING);
         }
         // RFC 9112, section 6.3: the coding wins. The task may think otherwise, so its connection is not used again.
-        let is_ambiguous = head.headers.contains_key(header::TRANSFER_ENCODING)
-            && head.headers.remove(header::CONTENT_LENGTH).is_some();
+        let activity = self.shared.activity.get();
+        self.shared.activity.set(Activity { has_head: true, ..activity });
+        let is_ambiguous = head.headers.contains_key(header::TRANSFER_ENCODING) && activity.may_have_length();
         check_framing(head.status, &mut head.headers).ok_or(Failure::Final(Rejection::InvalidResponse))?;
         if head.status.canonical_reason().is_some() {
             head.extensions.clear();

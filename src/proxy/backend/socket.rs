@@ -17,6 +17,32 @@ pub(super) struct Activity {
     pub has_received: bool,
     /// The last write was blocked, or has failed.
     pub has_unsent: bool,
+    /// How many bytes of [`LENGTH_FIELD`] were received last, or all of them once it has occurred.
+    pub length_matched: usize,
+    /// The response's head has been parsed.
+    pub has_head: bool,
+}
+
+const LENGTH_FIELD: &[u8] = b"\ncontent-length";
+
+impl Activity {
+    /// Whether the response may have a `Content-Length`. hyper hides one that comes with a `Transfer-Encoding`. A match in
+    /// the start of the body counts too, which only costs the connection's reuse.
+    pub fn may_have_length(self) -> bool {
+        self.length_matched == LENGTH_FIELD.len()
+    }
+
+    fn after_receiving(mut self, bytes: &[u8]) -> Self {
+        self.has_received = true;
+        for byte in bytes {
+            if self.has_head || self.may_have_length() {
+                break;
+            }
+            let is_next = byte.eq_ignore_ascii_case(&LENGTH_FIELD[self.length_matched]);
+            self.length_matched = if is_next { self.length_matched + 1 } else { usize::from(*byte == b'\n') };
+        }
+        self
+    }
 }
 
 /// Changes to the next request's head that keep its length.
@@ -60,7 +86,7 @@ impl AsyncRead for Socket {
         let before = buffer.filled().len();
         let result = Pin::new(&mut self.stream).poll_read(cx, buffer);
         if buffer.filled().len() > before {
-            self.shared.activity.update(|activity| Activity { has_received: true, ..activity });
+            self.shared.activity.update(|activity| activity.after_receiving(&buffer.filled()[before..]));
         }
         result
     }

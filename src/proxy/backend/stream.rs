@@ -84,7 +84,10 @@ impl AsyncWrite for Stream {
 
 #[expect(deprecated, reason = "the ring provider, as in pki::tls")]
 fn connector() -> Option<TlsConnector> {
-    let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
+    // The default begins with P-384, during which the thread would serve no client for milliseconds.
+    let kx_groups = vec![ring::kx_group::X25519, ring::kx_group::SECP256R1, ring::kx_group::SECP384R1];
+    let provider = rustls::crypto::CryptoProvider { kx_groups, ..ring::default_provider() };
+    let builder = ClientConfig::builder_with_provider(Arc::new(provider));
     let builder = builder.with_safe_default_protocol_versions().ok()?.dangerous();
     Some(Arc::new(builder.with_custom_certificate_verifier(Arc::new(AnyCertificate)).with_no_client_auth()).into())
 }

@@ -42,7 +42,7 @@ struct ParsedHeaders {
 
 impl ParsedHeaders {
     fn of(options: &Options) -> Option<Self> {
-        let header = |(name, value): (&String, &String)| Some((name.parse().ok()?, value.parse().ok()?));
+        let header = |(name, value): (&String, &String)| Some((name.parse().ok()?, value.as_bytes().try_into().ok()?));
         let from_auth = options.forward_auth.iter().flat_map(|auth| &auth.headers);
         Some(Self {
             request: options.request_headers.iter().map(header).collect::<Option<_>>()?,

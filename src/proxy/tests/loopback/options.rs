@@ -200,7 +200,7 @@ async fn requests_are_redirected_rewritten_or_refused_as_the_route_says() {
     let backend = Backend::new().await;
     let at = |path: &str, json| Route { path: path.into(), ..with(options(json), &[backend.address]) };
     let rewriting = json!({"strip_prefix": true, "max_body": 4, "timeout_ms": 200,
-        "request_headers": {"X-Env": "live", "X-Drop": ""}, "response_headers": {"Server": "", "X-Frame-Options": "DENY"}});
+        "request_headers": {"X-Env": "livé", "X-Drop": ""}, "response_headers": {"Server": "", "X-Frame-Options": "DENY"}});
     let routes = vec![
         at("/old", json!({"redirect": "https://b.test/new/", "strip_prefix": true})),
         at("/shop", json!({"maintenance": "Back <b>soon</b>"})),
@@ -222,7 +222,7 @@ async fn requests_are_redirected_rewritten_or_refused_as_the_route_says() {
             request.head.starts_with(&format!("GET {stripped} ")) && !request.head.contains(": 1\r"),
             "{request:?}"
         );
-        assert_eq!([request.header("X-Env"), request.header("X-Forwarded-Prefix")], [Some("live"), Some("/v1/api")]);
+        assert_eq!([request.header("X-Env"), request.header("X-Forwarded-Prefix")], [Some("livé"), Some("/v1/api")]);
         let response = client.message().await;
         assert_eq!([response.header("Server"), response.header("X-Frame-Options")], [None, Some("DENY")]);
     }

@@ -24,7 +24,9 @@ pub fn certificate(names: &[&str]) -> Certificate {
 fn config(trusted: &Certificate, version: &'static SupportedProtocolVersion) -> ClientConfig {
     let mut roots = rustls::RootCertStore::empty();
     roots.add(CertificateDer::from_pem_slice(trusted.chain.as_bytes()).unwrap()).unwrap();
-    ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+    let kx_groups = vec![rustls::crypto::ring::kx_group::X25519];
+    let provider = rustls::crypto::CryptoProvider { kx_groups, ..rustls::crypto::ring::default_provider() };
+    ClientConfig::builder_with_provider(Arc::new(provider))
         .with_protocol_versions(&[version])
         .unwrap()
         .with_root_certificates(roots)

@@ -299,7 +299,7 @@ impl Step<'_> {
         }
         self.stack.errors.extend(old_copies.iter().map(|name| {
             format!(
-                "the stack is renamed, but its old volume {name} is left; remove it with \"swarm volume rm {name}\""
+                "the stack is renamed, but its old volume {name} is left; \"swarm volume rm {name}\" deletes its data"
             )
         }));
         for (name, (_, why)) in unready {

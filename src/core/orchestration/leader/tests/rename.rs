@@ -1,6 +1,6 @@
 //! The rename of a stack, with the real orchestrator and the real restorer's decisions.
 
-use super::fill::{decide, run, shop, specs};
+use super::fill::{self, decide, run, specs};
 use super::world::*;
 use crate::backup::manifest::Manifest;
 use crate::backup::restore::advance::{self, Stalls};
@@ -9,13 +9,29 @@ use crate::backup::snapshot::{Snapshot, stack_tags};
 use crate::backup::writer::Ancestry;
 use crate::backup::{Location, former};
 use crate::control::Refusal;
+use crate::controller::{Driver, Effect, Input, Now};
 use crate::model::*;
+use crate::releases::Releases;
 use crate::store::{Change, Object, Txn};
-use crate::{WallTime, volume};
+use crate::{Mono, WallTime, volume};
 use std::sync::Arc;
 use std::time::Duration;
 
 const MINUTE: Duration = Duration::from_secs(60);
+
+/// Its first release has its outcome.
+fn shop(volumes: &[&str]) -> World {
+    let mut world = fill::shop(volumes);
+    let mut driver = Driver::new(Releases::default(), Some(1));
+    driver.store_changed();
+    let now = Now { mono: Mono(0), leader: world.now, host: world.now };
+    for effect in driver.input(now, &world.view(), Input::Wake) {
+        if let Effect::Write(_, txn) = effect {
+            world.apply(&txn);
+        }
+    }
+    world
+}
 
 fn start(world: &mut World, from: &str, to: &str) -> Result<u64, Refusal> {
     let order = RestoreOrder { stack: from.into(), copy: to.into(), is_rename: true, ..RestoreOrder::default() };

@@ -107,7 +107,12 @@ fn check_at_rest(view: &View, stack: &str, services: &[&Service]) -> Result<(), 
     }
     for service in services {
         let name = &service.spec.name;
-        let is_one_shot = service.spec.can_complete() && service.spec.schedule.is_none();
+        let has_failed_script = view
+            .tasks_of_service(service.id)
+            .any(|task| task.is_failed_script() && plan::is_current(view, service, task));
+        let is_one_shot = service.spec.runs_with_release()
+            || service.spec.mode.is_job() && service.spec.schedule.is_none()
+            || has_failed_script;
         if service.paused.is_some() {
             return Err(format!("service {name} is paused; unpause it first"));
         } else if is_updating(view, service) {
