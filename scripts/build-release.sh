@@ -16,6 +16,8 @@ if [ ! -x "$cache/swarm" ]; then
     echo "build-release: building $release into $cache (first run only, takes a few minutes)" >&2
     mkdir -p "$cache/source"
     git -C "$top" archive "$release" | tar -x -C "$cache/source"
+    # The compiler that the release has pinned need not be installed.
+    rm -f "$cache/source/rust-toolchain.toml"
     (cd "$cache/source" && CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=0 cargo build --locked --quiet -p swarm --target-dir "$build")
     mv "$build/debug/swarm" "$cache/swarm"
     rm -rf "$cache/source"

@@ -28,6 +28,8 @@ swarm_model::codes! {
         NoManager = "no-manager",
         /// The host has several addresses, and the request chooses none.
         SeveralAddresses = "several-addresses",
+        /// The stack that had this name has another now.
+        StackRenamed = "stack-renamed",
         /// A container's program does not exist.
         ProgramMissing = "program-missing",
         ProgramNotExecutable = "program-not-executable",
@@ -44,7 +46,7 @@ impl ErrorCode {
     pub fn status(self) -> StatusCode {
         match self {
             Self::SeveralAddresses | Self::ProgramMissing | Self::ProgramNotExecutable => StatusCode::BAD_REQUEST,
-            Self::UnknownRoute => StatusCode::NOT_FOUND,
+            Self::UnknownRoute | Self::StackRenamed => StatusCode::NOT_FOUND,
             Self::OutOfSequence => StatusCode::INTERNAL_SERVER_ERROR,
             Self::NotInSwarm
             | Self::AlreadyInSwarm

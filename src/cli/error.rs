@@ -146,6 +146,9 @@ fn daemon_hint(code: ErrorCode) -> Option<&'static str> {
         ErrorCode::OutOfSequence => "the object was modified concurrently: run the command again",
         // The remedy depends on the command.
         ErrorCode::NoManager => return None,
-        ErrorCode::SeveralAddresses | ErrorCode::ProgramMissing | ErrorCode::ProgramNotExecutable => return None,
+        ErrorCode::SeveralAddresses
+        | ErrorCode::StackRenamed
+        | ErrorCode::ProgramMissing
+        | ErrorCode::ProgramNotExecutable => return None,
     })
 }

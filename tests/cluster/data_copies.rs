@@ -12,7 +12,7 @@ x-common: &common
   volumes: ['data:/data', './app:/app']
   deploy: {update_config: {monitor: 1ms}}
 services:
-  db: {<<: *common, image: 'store:1', command: [sleep, '9999']}
+  db: {<<: *common, image: 'store:1', command: [httpd, -f, -h, /data]}
   migrate: {<<: *common, command: [sh, /app/migrate], depends_on: [db]}
   announce: {<<: *common, command: [sh, -c, 'echo sent >> /data/mails'], restart: 'no'}
   nightly: {<<: *common, command: [touch, /data/invoices], deploy: {mode: replicated-job, x-schedule: '@yearly'}}
@@ -124,7 +124,7 @@ fn a_token_rehearses_a_migration_and_fills_a_preview_and_neither_leaves_anything
     let before = laptop.sh("swarm stack history --format '{{.Revision}}' shop");
     assert!(laptop.sh("KEY=live swarm deploy --rehearse").contains("nothing to rehearse"));
 
-    migration(&laptop, 2, "echo found $(cat /data/rows); rm /data/rows; sleep 2");
+    migration(&laptop, 2, "sleep 2; echo found $(wget -qO- db/rows); rm /data/rows");
     let rehearsed = cluster.within(1, || laptop.sh(&with_token("ci", "--rehearse")));
     assert!(rehearsed.contains("found first\nshop_migrate succeeded on a copy of the data in "), "{rehearsed}");
     assert!(!rehearsed.contains("less than a second"), "{rehearsed}");
@@ -182,10 +182,14 @@ fn a_renamed_stack_keeps_its_data_history_backups_and_token() {
     assert!(old_name.contains("it was renamed to store"), "{old_name}");
     let tasks = "swarm stack ps -q --filter desired-state=running store | sort";
     let before = laptop.sh(tasks);
-    laptop.sh("KEY=live swarm deploy -p store");
-    assert_eq!(laptop.sh(tasks), before, "the renamed services are what their file says");
     let token = "SWARM_HOST=tcp://127.0.0.1:2376 DOCKER_TLS_VERIFY=1 DOCKER_CERT_PATH=../ci";
-    assert!(cluster.within(1, || laptop.sh(&format!("{token} swarm stack services store"))).contains("store_web"));
+    cluster.within(1, || laptop.sh(&format!("KEY=live {token} swarm deploy -p store")));
+    assert_eq!(laptop.sh(tasks), before, "the renamed services are what their file says");
+    assert_eq!(state(&laptop, "store"), "third third third 1 2 sent sent");
+    for line in ["compose ps", "undo --dry-run", "stack restore --dry-run shop"] {
+        let said = laptop.sh(&format!("KEY=live swarm {line} 2>&1 || true"));
+        assert!(said.contains("stack shop was renamed to store"), "{line}: {said}");
+    }
 
     laptop.sh("swarm undo --yes store");
     assert_eq!(state(&laptop, "store"), "second second second 1 sent");

@@ -147,7 +147,7 @@ fn a_drain_moves_volumes_only_when_asked_and_nothing_else_deletes_them() {
     cluster.swarm(source, &["volume", "rm", "restored"]);
     wait_until("the removal is reported", SOON, || cluster.api(1, "/cluster-volumes/restored")["Removed"] == true);
     let list = ["volume", "ls", "--cluster", "--filter", "name=restored", "--format", "{{.Status}}"];
-    assert_eq!(cluster.swarm(1, &list).trim(), "removed");
+    assert_eq!(cluster.swarm(1, &list).trim(), "", "a deleted volume leaves the list");
     let forecast = cluster.swarm(1, &["node", "plan-loss", &node]);
     assert!(!forecast.contains("volume restored"), "{forecast}");
     cluster.swarm(target, &["node", "update", "--availability", "drain", "--move-volumes", &node]);

@@ -52,7 +52,10 @@ def versions(request):
 urlpatterns = [path("notes", notes), path("versions", versions)]
 """
 VERSION_2 = {
-    "models.py": "from django.db import models\nclass Note(models.Model):\n    text = models.TextField(primary_key=True)\n",
+    "models.py": """from django.db import models
+class Note(models.Model):
+    text = models.TextField(primary_key=True)
+""",
     "worker.py": "import time\ntime.sleep(99999)\n",
     "migrations/0002_drop.py": """
 from django.db import migrations
@@ -245,7 +248,9 @@ def fill_disk(site: Site) -> str:
         site.check_has(site.write_some(), 1)
     left = len(cluster.rows("volume", "ls", "--trash"))
     status = (cluster.binary, "-H", f"unix://{cluster.socket}", "status")
-    eventually(lambda: check(b"deleted checkpoints" in subprocess.run(status, capture_output=True).stdout, "no problem"))
+    eventually(
+        lambda: check(b"deleted checkpoints" in subprocess.run(status, capture_output=True).stdout, "no problem")
+    )
     ballast.unlink()
     cluster.swarm("exec", "django-db-1", "sh", "-c", "cd /var/lib/postgresql/data && rm first second")
     return f"wrote 900 MiB with 500 MiB free; {entries - left} of {entries} entries gave way"

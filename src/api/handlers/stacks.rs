@@ -43,6 +43,9 @@ const STACK_BODY_BYTES_MAX: usize = 72 * 1024 * 1024;
 pub async fn inspect(call: Call, name: &str) -> Outcome {
     let brief = call.query.strict_flag("brief")?;
     let view = call.view().await?;
+    if let Some(notice) = view.rename_notice(name) {
+        return Err(ApiError::not_found(notice).coded(api_types::ErrorCode::StackRenamed));
+    }
     ok(json!(write_stack(control::find_stack(&view, name)?, brief)))
 }
 

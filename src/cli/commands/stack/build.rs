@@ -11,6 +11,7 @@ use crate::commands::service::options::CONTAINER;
 use crate::error::{CliError, Result};
 use crate::json::{list_mut, set, text};
 use crate::output::warnings::{show, warn};
+use api_types::services::Service;
 use compose::{Stack, StackService};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -182,6 +183,22 @@ pub fn pin(body: &mut Value, pins: &Pins) {
     }
 }
 
+/// An image that its file does not name is named after the stack, so a rename would give an unchanged build another name, and
+/// run its migration again. Such a service keeps the reference that it has.
+pub fn keep_unchanged(body: &mut Value, stack: &Stack, deployed: &[Service]) {
+    let path = format!("{CONTAINER}/Image");
+    let digest = |image: &str| image.split_once('@').map(|(_, digest)| digest.to_owned());
+    let unnamed = stack.services.iter().filter(|service| service.build.as_ref().is_some_and(|build| !build.has_image));
+    let unnamed: Vec<&str> = unnamed.map(|service| service.spec.name.as_str()).collect();
+    for spec in list_mut(body, "/Services").iter_mut().filter(|spec| unnamed.contains(&text(spec, "/Name"))) {
+        let Some(old) = deployed.iter().find(|old| old.spec.name == text(spec, "/Name")) else { continue };
+        let running = &old.container().image;
+        if digest(running).is_some() && digest(running) == digest(text(spec, &path)) {
+            set(spec, &path, running.as_str());
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -194,6 +211,20 @@ mod tests {
         let stack = load_of("shop", &[file], &BTreeMap::new()).expect("a stack").stack;
         let jobs = jobs(&stack, &to_build(&stack, true), &[])?;
         Ok(jobs.into_iter().map(|job| (job.names.concat(), job.platforms.len())).collect())
+    }
+
+    #[test]
+    fn an_unchanged_build_keeps_its_reference_unless_the_file_names_the_image() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let file = directory.path().join("stack.yml");
+        std::fs::write(&file, "services: {a: {build: .}, b: {build: .}, c: {build: ., image: new}}").expect("a file");
+        let stack = load_of("store", &[file], &BTreeMap::new()).expect("a stack").stack;
+        let spec = |key: &str, image: &str| serde_json::json!({ "Name": format!("store_{key}"), "TaskTemplate": { "ContainerSpec": { "Image": image } } });
+        let deployed = ["a", "b", "c"]
+            .map(|key| serde_json::from_value(serde_json::json!({ "Spec": spec(key, "old@1") })).unwrap());
+        let mut body = serde_json::json!({ "Services": [spec("a", "new@1"), spec("b", "new@2"), spec("c", "new@1")] });
+        keep_unchanged(&mut body, &stack, &deployed);
+        assert_eq!(body["Services"], serde_json::json!([spec("a", "old@1"), spec("b", "new@2"), spec("c", "new@1")]));
     }
 
     #[test]

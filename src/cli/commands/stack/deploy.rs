@@ -170,7 +170,7 @@ pub async fn run(context: &Context, args: &DeployArgs) -> Result<()> {
 /// A deploy whose images are built and uploaded. No service has changed yet.
 pub(super) struct Request<'a> {
     route: String,
-    body: Value,
+    pub(super) body: Value,
     commit: Option<String>,
     places: &'a Places,
     uploads: Vec<Upload>,

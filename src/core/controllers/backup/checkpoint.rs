@@ -3,7 +3,7 @@
 //! A deploy takes its checkpoint before it writes anything, and records it in its own transaction. So no migration runs
 //! without one, and a deploy that is interrupted leaves only copies that expire. [`undo`](super::restore::undo) goes back.
 
-use super::restore::{has_completed, members};
+use super::restore::{has_completed, members, no_such_stack};
 use super::{coverage, unit_of};
 use crate::control::{Deployment, Refusal, Refused, present_revision};
 use crate::database::is_database;
@@ -253,7 +253,7 @@ pub fn of_volume<'a>(
 /// the newest. It never passes over one whose copies are gone, because the user would lose more than the last step.
 pub fn last(view: &View, stack: &str) -> Result<u64, Refusal> {
     if !members(view).contains_key(stack) {
-        return Err(Refusal::NotFound(format!("no such stack: {stack}; \"swarm stack ls\" lists the stacks")));
+        return Err(no_such_stack(view, stack, "\"swarm stack ls\" lists the stacks"));
     }
     let restores = view.restores().iter().flat_map(|run| &run.stacks);
     let mut unfinished = restores.filter(|it| it.name == stack && (it.is_holding || !it.step.has_ended()));

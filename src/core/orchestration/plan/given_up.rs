@@ -91,9 +91,13 @@ pub(super) fn given_up(view: &View, service: &Service) -> Option<String> {
         false => "will not be restarted",
     };
     let (count, why, name) = (ended.len(), why(view, service, &ended), &service.spec.name);
-    Some(format!(
-        "{count} of {expected} {what} {how}: {why}; run \"swarm service update --force {name}\" to start again"
-    ))
+    let fact = format!("{count} of {expected} {what} {how}: {why}");
+    // A trial is gone by the time that a user reads this.
+    let origin = crate::model::stack_of(&service.spec.labels).and_then(|stack| view.data_origin(stack));
+    if origin.is_some_and(|origin| origin.is_trial) {
+        return Some(fact);
+    }
+    Some(format!("{fact}; run \"swarm service update --force {name}\" to start again"))
 }
 
 /// Why none of the tasks is followed by another, and the last error among them.

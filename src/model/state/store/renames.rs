@@ -35,4 +35,14 @@ impl View {
         }
         (name != former).then_some(name)
     }
+
+    /// For a user who names a stack that does not exist, if that is because it was renamed.
+    pub fn rename_notice(&self, former: &str) -> Option<String> {
+        let to = self
+            .renamed_to(former)
+            .filter(|to| self.stack_by_name(to).is_some() && self.stack_by_name(former).is_none())?;
+        Some(format!(
+            "stack {former} was renamed to {to}; use that name, and write \"name: {to}\" at the top of its file"
+        ))
+    }
 }

@@ -234,14 +234,7 @@ impl Checkout {
         let (contents, mut hasher) = (packer.contents, digest_io::IoWrapper(Sha256::new()));
         (&layer).rewind().and_then(|()| io::copy(&mut &layer, &mut hasher)).map_err(failed)?;
         let diff_id = format!("sha256:{}", hex::encode(hasher.0.finalize()));
-        // Without an architecture, it is for every node. With its name, it is never another stack's image.
-        let config = json!({
-            "architecture": "",
-            "os": "linux",
-            "config": { "Labels": { LABEL_FILES_IMAGE: image_name } },
-            "rootfs": { "type": "layers", "diff_ids": [diff_id] },
-        });
-        Ok(Bundle { name: image_name, config: config.to_string().into_bytes(), diff_id, layer, file, contents })
+        Ok(Bundle { config: image_config(&image_name, &diff_id), name: image_name, diff_id, layer, file, contents })
     }
 }
 
@@ -279,7 +272,29 @@ pub struct Bundle {
     pub contents: Contents,
 }
 
+/// Without an architecture, the image is for every node. With its name, it is never another stack's image.
+fn image_config(name: &str, diff_id: &str) -> Vec<u8> {
+    let config = json!({
+        "architecture": "",
+        "os": "linux",
+        "config": { "Labels": { LABEL_FILES_IMAGE: name } },
+        "rootfs": { "type": "layers", "diff_ids": [diff_id] },
+    });
+    config.to_string().into_bytes()
+}
+
 impl Bundle {
+    /// Becomes the image `deployed` if that has the same content, whatever its name. The stack may have been renamed since.
+    pub fn or_deployed(mut self, deployed: &str) -> Self {
+        let Some((name, digest)) = deployed.split_once("@sha256:") else { return self };
+        let config = image_config(name, &self.diff_id);
+        if hex::encode(Sha256::digest(&config)) == digest {
+            self.name = name.to_owned();
+            self.config = config;
+        }
+        self
+    }
+
     pub fn reference(&self) -> String {
         format!("{}@sha256:{}", self.name, hex::encode(Sha256::digest(&self.config)))
     }

@@ -114,7 +114,8 @@ impl<'a> Rollout<'a> {
         }
         let never_built = build::never_built(client, building).await?;
         let pins = build::last_built(client, stack, &never_built, true, options.extras.pins.clone()).await?;
-        let body = options.body(client, stack, &pins).await?;
+        let mut body = options.body(client, stack, &pins).await?;
+        build::keep_unchanged(&mut body, stack, &self.deployed.services);
         // A move checks its plan before it has copied the external volumes.
         let arriving = (ACCEPT, self.checkout.is_moving_in.then_some(Code::VolumeMissing.name()));
         let report = client.post(&path(&stack.name, "/deploy"), &[DRY_RUN, arriving], Some(&body)).await;
@@ -128,7 +129,10 @@ impl<'a> Rollout<'a> {
         let mounted: BTreeSet<&String> = mounted.map(|files| &files.image).collect();
         let bundles = self.plan.bundles.iter().filter(|bundle| mounted.contains(&bundle.reference()));
         let uploads = try_join_all(bundles.map(|bundle| bundle.upload(client, &stack.name)));
-        Ok(tokio::try_join!(deploy::prepare(client, &self.options, stack, &self.project.places, building), uploads)?.0)
+        let (mut request, _) =
+            tokio::try_join!(deploy::prepare(client, &self.options, stack, &self.project.places, building), uploads)?;
+        build::keep_unchanged(&mut request.body, stack, &self.deployed.services);
+        Ok(request)
     }
 
     /// Prints the changes, makes them, and returns the manager's response.

@@ -34,8 +34,7 @@ pub struct Fill {
 pub fn plan(view: &View, from: &str, to: &str, deploy: &[Txn]) -> Result<Fill, Refusal> {
     let cannot = |why: String| Refusal::NotNow(format!("cannot copy the data of {from}: {why}"));
     let originals = members(view).remove(from);
-    let originals = originals
-        .ok_or_else(|| Refusal::NotFound(format!("no such stack: {from}; \"swarm stack ls\" lists the stacks")))?;
+    let originals = originals.ok_or_else(|| super::no_such_stack(view, from, "\"swarm stack ls\" lists the stacks"))?;
     if originals.iter().any(|service| view.holder(service.id).is_some()) {
         return Err(cannot("a restore is replacing it, or has left it incomplete".to_owned()));
     }

@@ -33,6 +33,11 @@ pub fn find(view: &View, id: u64) -> Result<&RestoreRun, Refusal> {
     found.ok_or_else(|| Refusal::NotFound(format!("no such restore: {id}; \"swarm backup restores\" lists the latest")))
 }
 
+/// `advice` is for a stack that was not renamed.
+pub fn no_such_stack(view: &View, name: &str, advice: &str) -> Refusal {
+    Refusal::NotFound(view.rename_notice(name).unwrap_or_else(|| format!("no such stack: {name}; {advice}")))
+}
+
 /// The run under way for this order. A client that has lost its connection asks again.
 pub fn under_way<'a>(view: &'a View, order: &RestoreOrder) -> Option<&'a RestoreRun> {
     view.restores().iter().find(|run| run.ended.is_none() && run.order == *order).map(|run| &**run)

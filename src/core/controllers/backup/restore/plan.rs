@@ -142,9 +142,9 @@ pub(super) fn of_stack<'a>(
     warnings: &mut Vec<String>,
 ) -> Result<(Vec<&'a Service>, Chosen), Refusal> {
     let name = &order.stack;
-    let services = members(view).remove(name.as_str()).ok_or_else(|| {
-        Refusal::NotFound(format!("no such stack: {name}; if it was removed, deploy it again and then restore it"))
-    })?;
+    let services = members(view)
+        .remove(name.as_str())
+        .ok_or_else(|| super::no_such_stack(view, name, "if it was removed, deploy it again and then restore it"))?;
     let chosen = match order.checkpoint {
         Some(number) => undo::chosen(view, name, checkpoint::find(view, name, number)?),
         None => Survey::new(view, order)?.whole_stack(catalog, warnings)?,

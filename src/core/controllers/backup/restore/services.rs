@@ -91,7 +91,10 @@ pub(super) fn affected_by<Content>(
         {
             // The data may have the schema of the release that was rolled back, which this version could damage.
             found.completed.push(name.clone());
-            found.missed.push((name.clone(), "was rolled back"));
+            let renames = view.renames_of(unit_of(service));
+            let is_from_rename = renames.first().is_some_and(|rename| rename.index > service.spec_written.index);
+            let reason = if is_from_rename { "last ran before its stack was renamed" } else { "was rolled back" };
+            found.missed.push((name.clone(), reason));
         } else if is_migration(view, service) {
             found.reruns.push(name.clone());
             held.insert(service.id);

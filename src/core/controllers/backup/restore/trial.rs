@@ -6,7 +6,7 @@
 
 use super::copy::Original;
 use super::fill::{self, Fill};
-use super::services::{is_migration, members};
+use super::services::{has_completed, is_migration, members};
 use crate::backup::{checkpoint, coverage};
 use crate::control::{Deployment, Refusal, Refused, copied_name, find_stack};
 use crate::database::is_database;
@@ -65,7 +65,8 @@ pub fn plan(
     let services: Vec<Service> = needed(&after, &all).into_iter().map(|service| for_trial(&after, service)).collect();
     let services: Vec<&Service> = services.iter().collect();
     let is_unchanged = |new: &&&Service| view.service(new.id).is_some_and(|old| old.spec_version == new.spec_version);
-    let skipped = services.iter().filter(|service| service.spec.can_complete()).filter(is_unchanged);
+    // Not all that can complete: a database without `restart` could, and the migration needs it.
+    let skipped = services.iter().filter(|service| has_completed(&after, service)).filter(is_unchanged);
     let skipped: Vec<String> = skipped.map(|service| service.spec.name.clone()).collect();
     // The services that are left out still decide what is data. A task would put its project files into a shared volume.
     let mounts = all.iter().flat_map(|service| service.task_spec().container.mounts).filter(|mount| !mount.read_only);
@@ -103,7 +104,8 @@ fn needed<'a>(view: &View, all: &[&'a Service]) -> Vec<&'a Service> {
     let may_use_any = all.iter().any(|service| is_migration(view, service) && service.spec.depends_on.is_empty());
     let is_root = |service: &&Service| {
         let spec = &service.spec;
-        let could_be_used = may_use_any && spec.depends_on.is_empty() && !spec.can_complete();
+        let could_be_used =
+            may_use_any && spec.depends_on.is_empty() && !has_completed(view, service) && !spec.mode.is_job();
         spec.schedule.is_none() && (is_migration(view, service) || is_database(&spec.task.container) || could_be_used)
     };
     let mut found: Vec<&Service> = all.iter().copied().filter(is_root).collect();
@@ -177,7 +179,7 @@ pub fn end_at(view: &View, copy: &str, time: WallTime, now: WallTime) -> Result<
 
 /// The trial's migrations that run. Each has the time that it took, once it has completed.
 pub fn migrations<'a>(view: &'a View, copy: &str) -> Vec<(&'a Service, Option<Duration>)> {
-    let runs = |service: &&Service| service.spec.can_complete() && service.one_shot.skipped.is_none();
+    let runs = |service: &&Service| is_migration(view, service) && service.one_shot.skipped.is_none();
     let timed = |service: &'a Service| {
         let completed = view.tasks_of_service(service.id).filter(|task| task.status.state == TaskState::Complete);
         // A very short run is only reported when it has ended.

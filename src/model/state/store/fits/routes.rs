@@ -44,6 +44,11 @@ pub(in crate::state::store) fn routes(view: &View, spec: &ServiceSpec, id: Servi
         }
         options(view, at, route)?;
         for (other, theirs) in view.routes_sharing_host(route).into_iter().filter(|(other, _)| other.id != id) {
+            // The advice to remove the other route would take down the user's own site.
+            let stack = stack_of(&spec.labels).filter(|stack| view.renamed_to(stack) == stack_of(&other.spec.labels));
+            if let Some(notice) = stack.and_then(|stack| view.rename_notice(stack)) {
+                return Err(Refusal::Exists(format!("Swarm.Routes[{at}]: {notice}")));
+            }
             coexist((spec, route), (&other.spec, theirs))
                 .map_err(|why| Refusal::Exists(format!("Swarm.Routes[{at}]: {why}")))?;
         }

@@ -3,14 +3,17 @@
 use super::super::location::Location;
 use crate::client::{Client, decode, filter};
 use crate::commands::service::converge::{self, Waiting};
-use crate::commands::stack::{list, of_stack};
+use crate::commands::stack::{list, of_stack, path};
 use crate::commands::{service, tasks};
 use crate::error::{CliError, Result};
 use crate::json::text;
+use crate::output::warnings::warn;
+use api_types::ErrorCode;
 use api_types::progress::ProgressQuery;
 use api_types::services::Service;
 use serde_json::Value;
 use std::collections::BTreeSet;
+use swarm_model::warning::WarningCode;
 
 pub struct Services {
     pub client: Client,
@@ -68,6 +71,13 @@ impl Services {
     pub async fn fetch(client: &Client, project: &str) -> Result<Self> {
         let filters = filter::with(&[], &[("label", &of_stack(project))])?;
         let listed: Vec<Service> = decode(service::list::fetch(client, filters.as_deref()).await?.into())?;
+        // The application may well be running, so an empty list would mislead.
+        if listed.is_empty()
+            && let Err(CliError::Daemon { code: Some(ErrorCode::StackRenamed), message, .. }) =
+                client.get(&path(project, "")).await
+        {
+            warn(WarningCode::LikelyMistake, message);
+        }
         let (mut all, one_offs): (Vec<_>, _) = listed.into_iter().partition(|service| !service.is_one_off());
         all.sort_by(|one, other| name(one).cmp(name(other)));
         Ok(Self { client: client.clone(), project: project.to_owned(), all, one_offs })

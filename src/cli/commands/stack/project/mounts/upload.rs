@@ -23,7 +23,7 @@ impl Packing<'_> {
     /// If an earlier release made the `deployed` image from the same content, that is the bundle, because a new digest
     /// would restart the services.
     pub fn bundle(&self, deployed: Option<&str>, warnings: &mut Vec<Warning>) -> Result<(Bundle, Style)> {
-        let bundle = self.pack(Style::Current, false)?;
+        let bundle = self.pack(Style::Current, false)?.or_deployed(deployed.unwrap_or_default());
         let Some(image) = deployed.filter(|image| *image != bundle.reference()) else {
             return Ok((bundle, Style::Current));
         };
@@ -31,7 +31,11 @@ impl Packing<'_> {
         let unrecorded = [Style::OnDisk, Style::GroupWritable].into_iter().filter(|_| self.source.record.is_none());
         for style in with_journals.into_iter().chain(unrecorded) {
             // With its journals it may exceed a limit, and then it is not what was uploaded.
-            let Some(same) = self.pack(style, true).ok().filter(|old| old.reference() == image) else { continue };
+            let Some(same) =
+                self.pack(style, true).ok().map(|old| old.or_deployed(image)).filter(|old| old.reference() == image)
+            else {
+                continue;
+            };
             if style != Style::Current && bundle.contents.has_owners {
                 let LocalMount { place, name, .. } = self.source.first;
                 warnings.push(WarningCode::FileKept.with(format!(

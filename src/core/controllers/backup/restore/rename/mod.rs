@@ -30,9 +30,8 @@ pub fn plan(view: &View, run: &mut RestoreRun) -> Result<(), Refusal> {
     feature::require_level(view, 5, "renaming a stack")?;
     let names = Names::new(view, from, to);
     let services = members(view).remove(from.as_str()).filter(|all| stack_of(&all[0].spec.labels).is_some());
-    let services = services.ok_or_else(|| {
-        Refusal::NotFound(format!("no such stack: {from}; \"swarm stack ls\" lists the stacks that are deployed"))
-    })?;
+    let services = services
+        .ok_or_else(|| super::no_such_stack(view, from, "\"swarm stack ls\" lists the stacks that are deployed"))?;
     check_new_name(view, to, &services)?;
     check_at_rest(view, from, &services).map_err(|why| cannot(from, &why))?;
 
