@@ -234,7 +234,15 @@ impl Checkout {
         let (contents, mut hasher) = (packer.contents, digest_io::IoWrapper(Sha256::new()));
         (&layer).rewind().and_then(|()| io::copy(&mut &layer, &mut hasher)).map_err(failed)?;
         let diff_id = format!("sha256:{}", hex::encode(hasher.0.finalize()));
-        Ok(Bundle { config: image_config(&image_name, &diff_id), name: image_name, diff_id, layer, file, contents })
+        Ok(Bundle {
+            config: image_config(&image_name, &diff_id),
+            name: image_name,
+            has_former_name: false,
+            diff_id,
+            layer,
+            file,
+            contents,
+        })
     }
 }
 
@@ -263,6 +271,8 @@ pub struct Contents {
 #[derive(Debug)]
 pub struct Bundle {
     name: String,
+    /// The cluster has it under a name that may be another stack's by now, so it is not uploaded.
+    has_former_name: bool,
     config: Vec<u8>,
     diff_id: String,
     /// A tar archive.
@@ -288,7 +298,8 @@ impl Bundle {
     pub fn or_deployed(mut self, deployed: &str) -> Self {
         let Some((name, digest)) = deployed.split_once("@sha256:") else { return self };
         let config = image_config(name, &self.diff_id);
-        if hex::encode(Sha256::digest(&config)) == digest {
+        if name != self.name && hex::encode(Sha256::digest(&config)) == digest {
+            self.has_former_name = true;
             self.name = name.to_owned();
             self.config = config;
         }
@@ -301,6 +312,9 @@ impl Bundle {
 
     /// The name is never published, so the cluster keeps a version only for as long as a revision needs it.
     pub async fn upload(&self, client: &Client, stack: &str) -> Result<()> {
+        if self.has_former_name {
+            return Ok(());
+        }
         cluster::upload_layer(client, &self.name, stack, &self.config, (&self.diff_id, &self.layer)).await
     }
 }
