@@ -296,6 +296,11 @@ fn the_standby_of_data_that_is_gone_outlives_a_release_or_a_restore() {
     let trashed = ReplacedCopy { by_promotion: false, ..record.replaced[0].clone() };
     let record = Volume { replaced: vec![trashed], ..record };
     assert_eq!(group::orphaned(&scene.view(), &record).count(), 0);
+
+    let moving = VolumeMove { to: NodeId(1), phase: MovePhase::Copy, started: scene.now(), restore: None };
+    let mut restored_again = Volume { moving: Some(moving), standby: Some(Standby::default()), ..record.clone() };
+    crate::volume_move::plan::note_replaced(&scene.view(), &mut restored_again);
+    assert_eq!(group::orphaned(&scene.view(), &restored_again).count(), 0);
     scene.lose_source();
     assert!(group::orphaned(&scene.view(), &record).eq([7]));
 }

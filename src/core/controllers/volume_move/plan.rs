@@ -111,7 +111,9 @@ pub fn kept_name(name: &str, started: WallTime) -> String {
 
 /// Adds the copy that the record's restore will rename to [`Volume::replaced`], and drops those that are gone.
 pub(crate) fn note_replaced(view: &View, record: &mut Volume) {
-    let Some(moving) = record.moving.as_ref().filter(|_| record.standby.is_some()) else { return };
+    // A node may have a standby that the record no longer names.
+    let may_have_standby = record.standby.is_some() || crate::feature::level(view) >= 5;
+    let Some(moving) = record.moving.as_ref().filter(|_| may_have_standby) else { return };
     let found = view.copies(&record.name).find(|(node, _)| *node == moving.to);
     let has_trash = view.node(moving.to).is_some_and(|node| crate::feature::supported_by(node) >= 5);
     let new = crate::model::ReplacedCopy {
@@ -119,7 +121,13 @@ pub(crate) fn note_replaced(view: &View, record: &mut Volume) {
         lineage: found.map_or(0, |(_, copy)| copy.stamp.lineage),
         by_promotion: record.promotion().is_some() && !has_trash,
     };
-    record.replaced.retain(|it| copies::with_data(view, &it.name).next().is_some());
+    // The store does not list the trash. A standby may still have such a lineage, as after two restores within one round.
+    let is_in_trash = |old: &crate::model::ReplacedCopy| {
+        !old.by_promotion
+            && old.lineage != new.lineage
+            && record.given_up.iter().any(|copy| copy.lineage == old.lineage)
+    };
+    record.replaced.retain(|old| is_in_trash(old) || copies::with_data(view, &old.name).next().is_some());
     record.replaced.push(new);
 }
 

@@ -106,7 +106,7 @@ pub struct Volume {
     /// The promotion that the current data came from. Feature level 4.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub promoted: Option<super::Promotion>,
-    /// Only of a volume that has had a standby. Feature level 4.
+    /// At feature level 4, only of a volume that has had a standby.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub replaced: Vec<super::ReplacedCopy>,
     /// The replicas that share it have been on its node together, and follow it from then on. Feature level 5.
