@@ -23,6 +23,8 @@ ROUNDS = 5
 # pgbench's tables then have 1 GB.
 SCALE = 68
 LOAD_SECONDS = 3
+# Above this scale pg_restore takes minutes, so it runs only in the first round.
+SCALE_OF_EVERY_RESTORE = 100
 
 PROJECT = """
 x-common: &common
@@ -73,6 +75,7 @@ class Shop:
         run(f"mkfs.{file_system}", "-q", image)
         run("mount", "-o", "loop", image, disk)
         cleanup.callback(run, "umount", disk)
+        self.disk = disk
         self.node = Node(f"undo{file_system}", binary, disk, cleanup)
         self.node.swarm("image", "load", "-i", work / "postgres.tar")
         self.file = work / "compose.yaml"
@@ -109,7 +112,10 @@ class Shop:
         self.query("CHECKPOINT")
         return took
 
-    def round(self) -> Round:
+    def round(self, pg_restore: float | None) -> Round:
+        """Times pg_restore too, unless its time is given."""
+        # The image file would otherwise keep the blocks of every deleted copy.
+        run("fstrim", self.disk)
         load = ("pgbench", "--no-vacuum", "--client=2", f"--rate={TRANSACTIONS_PER_SECOND}", "--time=36000")
         self.node.swarm("exec", "--detach", self.container(), *load)
         time.sleep(LOAD_SECONDS)
@@ -125,13 +131,15 @@ class Shop:
         if self.has_release(self.release) or not self.has_release(self.release - 1):
             sys.exit("the undo did not take back exactly the last migration")
         self.node.swarm("volume", "rm", "--now", *self.node.swarm("volume", "ls", "--trash", "--quiet").split())
-        return Round(frozen, with_checkpoint - without, undo, self.time_pg_restore())
+        return Round(frozen, with_checkpoint - without, undo, pg_restore or self.time_pg_restore())
 
 
 def measure(file_system: str, binary: Path, scale: int, work: Path) -> None:
     with ExitStack() as cleanup:
         shop = Shop(file_system, binary, scale, work, cleanup)
-        rounds = [shop.round() for _ in range(ROUNDS)]
+        rounds = [shop.round(None)]
+        pg_restore = rounds[0].pg_restore if scale > SCALE_OF_EVERY_RESTORE else None
+        rounds += [shop.round(pg_restore) for _ in range(ROUNDS - 1)]
     print_row(
         [
             file_system,

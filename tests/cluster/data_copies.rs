@@ -102,6 +102,7 @@ fn staging_is_filled_and_refreshed_and_has_its_own_secret_and_no_backups_or_sche
     assert_eq!(laptop.sh("swarm volume files -o - shop_data rows"), "second");
     laptop.sh("swarm stack checkpoint shop");
     assert_eq!(laptop.sh("swarm volume files -o ../rows shop_data /rows && cat ../rows"), "third");
+    assert!(laptop.fails("swarm volume files -o ../rows shop_data /rows", 1).contains("../rows exists"));
     for source in ["--checkpoint 1", "--target offsite"] {
         let files = format!("swarm volume files {source} shop_data");
         assert_eq!(laptop.sh(&format!("{files} -q | xargs")), "mails migrations rows");
@@ -178,6 +179,8 @@ fn a_renamed_stack_keeps_its_data_history_backups_and_token() {
     let names = laptop.sh("for kind in service network secret; do swarm $kind ls --format '{{.Name}}'; done");
     assert!(!names.contains("shop"), "{names}");
 
+    let pinned = "sed 's/{data: {}}/{data: {name: shop_data}}/' compose.yaml > old.yaml; KEY=live swarm deploy -p store -f old.yaml";
+    assert!(laptop.fails(pinned, 1).contains("store_data"));
     let old_name = laptop.fails("KEY=live swarm deploy", 1);
     assert!(old_name.contains("it was renamed to store"), "{old_name}");
     let tasks = "swarm stack ps -q --filter desired-state=running store | sort";
@@ -200,4 +203,22 @@ fn a_renamed_stack_keeps_its_data_history_backups_and_token() {
 
     laptop.sh("export KEY=live; swarm compose -p store down; swarm deploy -p store");
     assert_eq!(laptop.sh("swarm service exec store_db hostname"), hostname);
+}
+
+#[test]
+fn a_retry_of_a_failed_migration_does_not_hide_the_data_from_before_it() {
+    prereq::require!("git");
+    let cluster = Cluster::up("retry", 1);
+    let laptop = production(&cluster, "");
+    migration(&laptop, 2, "echo damaged > /data/rows; exit 1");
+    assert!(laptop.fails("KEY=live swarm deploy", 1).contains("--checkpoint 1 shop"));
+    let again = laptop.fails("KEY=live swarm deploy", 1);
+    assert!(again.contains("first failed attempt, run \"swarm stack restore --checkpoint 1 shop"), "{again}");
+    let refused = laptop.fails("swarm undo --yes shop", 1);
+    assert!(refused.contains("Checkpoint 1 of") && refused.contains("checkpoint 2 of"), "{refused}");
+    laptop.sh("swarm stack restore --yes --checkpoint 1 shop");
+    assert!(state(&laptop, "shop").starts_with("first "));
+
+    migration(&laptop, 3, "");
+    laptop.sh("KEY=live swarm deploy && swarm undo --yes shop");
 }

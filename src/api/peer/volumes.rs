@@ -50,8 +50,8 @@ pub async fn copy_volumes(
     capture: Capture,
     reason: trash::Reason,
 ) -> Result<trash::Captured, Failure> {
-    let Capture { volumes, max_freeze } = capture;
-    match on_trash(ports, node, trash::Operation::Capture { volumes, max_freeze, reason }).await? {
+    let Capture { volumes, max_freeze, spared } = capture;
+    match on_trash(ports, node, trash::Operation::Capture { volumes, max_freeze, reason, spared }).await? {
         trash::Reply::Captured(captured) => Ok(captured),
         other => Err(Failure::Internal(format!("unexpected reply to a checkpoint: {other:?}"))),
     }

@@ -111,6 +111,8 @@ pub enum Operation {
         volumes: Vec<(String, CurrentCopy)>,
         max_freeze: Duration,
         reason: Reason,
+        /// The IDs of entries that must not give way to the copies.
+        spared: Vec<String>,
     },
     /// Lists what is at `path` in the entry `id`.
     Files {
@@ -120,6 +122,7 @@ pub enum Operation {
     /// These copies are now part of a recorded checkpoint, so [earlier ones](retired_by) may go.
     Retire {
         ids: Vec<String>,
+        spared: Vec<String>,
     },
     Delete {
         ids: Vec<String>,

@@ -280,7 +280,10 @@ fn remove_and_undelete(site: &Site, project: &mut Project, _: u64) {
     let caller = project.administrator();
     succeeds(site, &caller, &format!("compose -p {} stop", project.name));
     succeeds(site, &caller, &format!("volume rm --force --node {} {volume}", site.hostname(project.data_host)));
-    succeeds(site, &caller, &format!("volume undelete {volume}"));
+    // A rename and back has left another entry of this name.
+    let trash = site.must(site.manager(), "volume ls --trash --format {{.ID}}={{.Name}}");
+    let newest = trash.lines().rev().find_map(|line| line.strip_suffix(&format!("={volume}")));
+    succeeds(site, &caller, &format!("volume undelete {}", newest.unwrap_or(&volume)));
     waits(site, project, &caller, &format!("compose -p {} start", project.name));
 }
 

@@ -125,7 +125,8 @@ impl Taken {
 
     /// To be called once the deploy or the checkpoint is recorded. `number` is that of the checkpoint.
     pub async fn keep(&self, call: &Call, number: u64) -> TakenCheckpoint {
-        self.tell_nodes(call, |ids| Operation::Retire { ids }).await;
+        let spared = self.plan.captures.values().next().map(|capture| capture.spared.clone()).unwrap_or_default();
+        self.tell_nodes(call, |ids| Operation::Retire { ids, spared: spared.clone() }).await;
         let frozen = self.captured.values().map(|copies| copies.frozen).max().unwrap_or_default();
         let mut volumes: Vec<String> = self.checkpoint.volumes.iter().map(|volume| volume.name.clone()).collect();
         volumes.sort();
@@ -138,7 +139,7 @@ impl Taken {
     }
 
     /// A node that misses this keeps some copies until they expire.
-    async fn tell_nodes(&self, call: &Call, operation: fn(Vec<String>) -> Operation) {
+    async fn tell_nodes(&self, call: &Call, operation: impl Fn(Vec<String>) -> Operation) {
         for (node, copies) in &self.captured {
             let ids = copies.entries.iter().map(|entry| entry.id.clone()).collect();
             if let Err(error) = on_trash(&call.unscoped, *node, operation(ids)).await {

@@ -74,6 +74,23 @@ pub async fn never_built<'a>(client: &Client, services: Vec<&'a StackService>) -
     Ok(found)
 }
 
+/// The images without a name in their file whose last build has the name that the stack gave it before a rename.
+pub async fn renamed_builds(client: &Client, stack: &Stack, deployed: &[Service]) -> Result<Pins> {
+    let mut pins = Pins::new();
+    for service in stack.services.iter().filter(|service| service.build.as_ref().is_some_and(|build| !build.has_image))
+    {
+        let old = deployed.iter().find(|old| old.spec.name == service.spec.name);
+        let name = old.and_then(|old| old.container().image.split_once('@')).map(|(name, _)| name);
+        if let Some(name) = name.filter(|name| name != image(service))
+            && own_build(client, service).await?.is_none()
+            && let Some(reference) = cluster::lookup_for(client, name, Some(&stack.name)).await?
+        {
+            pins.insert(image(service).clone(), reference);
+        }
+    }
+    Ok(pins)
+}
+
 /// Builds and uploads the images of `services`.
 pub async fn build(
     client: &Client,

@@ -73,6 +73,8 @@ pub struct DeployArgs {
 pub(super) struct Extras {
     #[serde(skip)]
     pub pins: Pins,
+    /// The last builds of images that a rename of the stack has given new names. They count until the next build.
+    pub renamed_builds: Pins,
     #[serde(skip)]
     pub is_moving_in: bool,
     /// See [`Waiting::skips_watch`].
@@ -94,6 +96,13 @@ pub(super) struct Extras {
     pub source: Option<swarm_model::hazard::SourceReport>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub data_from: Option<String>,
+}
+
+impl Extras {
+    /// The images that need no lookup.
+    pub fn known_builds(&self) -> Pins {
+        self.renamed_builds.clone().into_iter().chain(self.pins.clone()).collect()
+    }
 }
 
 #[derive(Debug, Args)]
@@ -186,7 +195,7 @@ pub(super) async fn prepare<'a>(
     building: &[&StackService],
 ) -> Result<Request<'a>> {
     let commit = args.files.compose_files.first().and_then(|file| git::commit_of(file));
-    let pins = build::last_built(client, stack, building, false, args.extras.pins.clone()).await?;
+    let pins = build::last_built(client, stack, building, false, args.extras.known_builds()).await?;
     let mut body = args.body(client, stack, &pins).await?;
     if args.with_registry_auth {
         set(&mut body, "/RegistryAuth", credentials(stack).await);

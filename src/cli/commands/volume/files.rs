@@ -4,7 +4,7 @@ use crate::client::{Client, decode, segment};
 use crate::commands::backup::recover::moment;
 use crate::commands::backup::scheduled::seconds;
 use crate::commands::backup::target::FormatArgs;
-use crate::error::Result;
+use crate::error::{CliError, Result};
 use crate::output::table::Table;
 use crate::output::warnings::warn;
 use crate::output::{archive, escape};
@@ -73,6 +73,10 @@ pub async fn run(client: &Client, args: FilesArgs) -> Result<()> {
 
 async fn copy(client: &Client, route: &str, args: &FilesArgs, listed: &VolumeFiles, output: &Path) -> Result<()> {
     let output = Some(output).filter(|path| *path != Path::new("-"));
+    // It may be the very file that the user wants to compare with.
+    if let Some(path) = output.filter(|path| path.is_file()) {
+        return Err(CliError::hinted(format!("{} exists", path.display()), "remove it, or choose another name"));
+    }
     if listed.kind == FileKind::Directory {
         archive::check(output)?;
         eprintln!("It is a directory, so it is written as a tar archive.");

@@ -40,6 +40,8 @@ pub struct Plan {
 pub struct Capture {
     pub volumes: Vec<(String, CurrentCopy)>,
     pub max_freeze: Duration,
+    /// The IDs of earlier checkpoints' copies that must not give way to these. See [`before_attempts`].
+    pub spared: Vec<String>,
 }
 
 /// Whether a checkpoint's copy of a volume can be restored.
@@ -89,12 +91,16 @@ pub fn plan(view: &View, stack: &str, deploy: &[Txn]) -> Result<Option<Plan>, St
         return Ok(None);
     }
 
+    let first = view.stack_by_name(stack).and_then(|record| before_attempts(record, u64::MAX, u64::MAX));
+    let spared: Vec<String> = first.iter().flat_map(|first| &first.volumes).map(|volume| volume.copy.clone()).collect();
     let mut captures: BTreeMap<NodeId, Capture> = BTreeMap::new();
     for record in records {
         let current = copyable(view, record)?;
-        let capture = captures
-            .entry(record.node)
-            .or_insert_with(|| Capture { volumes: Vec::new(), max_freeze: max_freeze(&services) });
+        let capture = captures.entry(record.node).or_insert_with(|| Capture {
+            volumes: Vec::new(),
+            max_freeze: max_freeze(&services),
+            spared: spared.clone(),
+        });
         capture.volumes.push((record.name.clone(), current.clone()));
     }
     Ok(Some(Plan {
@@ -195,6 +201,26 @@ impl Plan {
     }
 }
 
+/// If releases have failed since the last good one before `revision`: the first of their checkpoints, of those before the
+/// checkpoint `number`. A failed migration may have done part of its work, so only that one is known to lack all of it.
+fn before_attempts(record: &Stack, number: u64, revision: u64) -> Option<&Checkpoint> {
+    let outcome = |revision: &StackRevision| {
+        revision.release.as_ref().filter(|release| !release.is_automatic).map(|release| release.outcome)
+    };
+    let earlier = record.revisions.iter().filter(|earlier| earlier.number < revision);
+    let failed = earlier
+        .take_while(|earlier| outcome(earlier) != Some(Outcome::Good))
+        .filter(|earlier| outcome(earlier) == Some(Outcome::Failed));
+    let failed: Vec<u64> = failed.map(|revision| revision.number).collect();
+    let is_of_attempt = |checkpoint: &&Checkpoint| checkpoint.release.is_some_and(|release| failed.contains(&release));
+    record.checkpoints.iter().filter(|checkpoint| checkpoint.number < number).take_while(is_of_attempt).last()
+}
+
+/// The checkpoint from before the failed attempts at the release that has taken `checkpoint`.
+pub fn first_attempt<'a>(record: &'a Stack, checkpoint: &Checkpoint) -> Option<&'a Checkpoint> {
+    before_attempts(record, checkpoint.number, checkpoint.release?).filter(|first| !first.has_expired(checkpoint.time))
+}
+
 /// The number that the stack's next checkpoint gets.
 pub fn next_number(view: &View, stack: &str) -> u64 {
     view.stack_by_name(stack).and_then(|record| record.checkpoints.first()).map_or(1, |newest| newest.number + 1)
@@ -258,7 +284,20 @@ pub fn last(view: &View, stack: &str) -> Result<u64, Refusal> {
     let restores = view.restores().iter().flat_map(|run| &run.stacks);
     let mut unfinished = restores.filter(|it| it.name == stack && (it.is_holding || !it.step.has_ended()));
     let resumed = unfinished.find_map(|restore| restore.checkpoint.as_ref());
-    let newest = view.stack_by_name(stack).and_then(|record| record.checkpoints.first());
+    let record = view.stack_by_name(stack);
+    let newest = record.and_then(|record| record.checkpoints.first());
+    if let Some((record, newest)) = record.zip(newest).filter(|_| resumed.is_none())
+        && let Some(first) = first_attempt(record, newest)
+    {
+        return Err(Refusal::NotNow(format!(
+            "the last release of {stack} followed one that failed. Checkpoint {} of {} is from before both, and checkpoint {} of {} \
+             has whatever the failed one did to the data; choose one with \"swarm stack restore --checkpoint NUMBER {stack}\"",
+            first.number,
+            first.time.rfc3339(),
+            newest.number,
+            newest.time.rfc3339()
+        )));
+    }
     resumed.or(newest).map(|checkpoint| checkpoint.number).ok_or_else(|| {
         Refusal::NotFound(format!(
             "stack {stack} has no checkpoint; \"swarm stack rollback {stack}\" takes back a release and keeps the data, and \

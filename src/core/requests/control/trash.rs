@@ -18,7 +18,7 @@ pub fn entries(listings: &Listings) -> impl Iterator<Item = (NodeId, &Entry)> {
     listings.iter().flat_map(|(node, listed)| listed.iter().flatten().map(|entry| (*node, entry)))
 }
 
-/// The entry with the ID `wanted`, or else the volume of that name which was removed last.
+/// The entry with the ID `wanted`, or else the only removed volume of that name.
 pub fn choose<'a>(view: &View, listings: &'a Listings, wanted: &str) -> Result<(NodeId, &'a Entry), Refusal> {
     if let Some(found) = entries(listings).find(|(_, entry)| entry.id == wanted) {
         return Ok(found);
@@ -40,7 +40,13 @@ pub fn choose<'a>(view: &View, listings: &'a Listings, wanted: &str) -> Result<(
         let nodes = Vec::from_iter(nodes).join(", ");
         return Err(Refusal::NotNow(format!("the trash has copies of volume {wanted} on {nodes}; {BY_ID}")));
     }
-    removed().max_by_key(|(_, entry)| entry.time).ok_or_else(|| {
+    // The last one may be the empty volume of a deploy that came after the mistake.
+    if removed().count() > 1 {
+        let all: Vec<String> =
+            removed().map(|(_, entry)| format!("{} of {}", entry.id, entry.time.rfc3339())).collect();
+        return Err(Refusal::NotNow(format!("the trash has several volumes {wanted}: {}; {BY_ID}", all.join(", "))));
+    }
+    removed().next().ok_or_else(|| {
         Refusal::NotFound(match entries(listings).any(|(_, entry)| entry.volume == wanted) {
             true => format!("the trash has no removed volume {wanted}, only earlier copies of it; {BY_ID}"),
             false => format!("the trash has no volume {wanted}; it keeps a service's data for {RETENTION_DAYS} days, unless the disk is low"),
@@ -55,9 +61,6 @@ pub fn choose_to_delete<'a>(view: &View, listings: &'a Listings, wanted: &str) -
         return Err(Refusal::NotNow(format!(
             "volume {wanted} is on {node}; pass --node {node} to delete its data, or name an entry of the trash by its ID"
         )));
-    }
-    if entries(listings).filter(|(_, entry)| entry.volume == wanted && entry.reason == Reason::Removed).count() > 1 {
-        return Err(Refusal::NotNow(format!("the trash has several volumes {wanted}; {BY_ID}")));
     }
     choose(view, listings, wanted)
 }
@@ -85,10 +88,16 @@ pub fn idle_volumes(view: &View, txns: &[Txn]) -> BTreeMap<String, Vec<NodeId>> 
 pub fn reminder(listings: &Listings, volume: &str) -> Option<Warning> {
     let removed = entries(listings).filter(|(_, entry)| entry.volume == volume && entry.reason == Reason::Removed);
     let removed: Vec<(NodeId, &Entry)> = removed.collect();
-    let (node, Entry { id, time, .. }) = removed.iter().max_by_key(|(_, entry)| entry.time)?;
-    let key = if removed.iter().all(|(other, _)| other == node) { volume } else { id };
+    let (_, Entry { id, time, .. }) = removed.iter().max_by_key(|(_, entry)| entry.time)?;
+    if removed.len() > 1 {
+        return Some(WarningCode::Trash.with(format!(
+            "volume {volume} starts empty, and the trash has {} earlier volumes of that name, the last as {id}; \"swarm volume ls \
+             --trash\" lists them, and \"swarm volume undelete ID\" brings one back",
+            removed.len()
+        )));
+    }
     Some(WarningCode::Trash.with(format!(
-        "volume {volume} starts empty, and the data that it had until {} is in the trash; \"swarm volume undelete {key}\" \
+        "volume {volume} starts empty, and the data that it had until {} is in the trash; \"swarm volume undelete {volume}\" \
          brings that back",
         time.rfc3339()
     )))
@@ -112,7 +121,7 @@ mod tests {
     use crate::WallTime;
 
     #[test]
-    fn a_name_means_the_last_removal_and_never_a_guess_between_nodes() {
+    fn a_name_means_the_only_removal_and_is_never_a_guess() {
         let entry = |id: &str, reason, time| Entry {
             id: id.to_owned(),
             volume: "db".to_owned(),
@@ -126,7 +135,11 @@ mod tests {
             Listings::from([(NodeId(1), Ok(first)), (NodeId(2), Ok(vec![entry("d", Reason::Replaced, 4)]))]);
         let chosen =
             |listings: &Listings, wanted| choose(&View::default(), listings, wanted).map(|(_, it)| it.id.clone());
-        assert_eq!(["db", "a", "c", "d"].map(|wanted| chosen(&listings, wanted).unwrap()), ["b", "a", "c", "d"]);
+        assert_eq!(["a", "c", "d"].map(|wanted| chosen(&listings, wanted).unwrap()), ["a", "c", "d"]);
+        assert!(chosen(&listings, "db").unwrap_err().to_string().contains("a of 1970"));
+        let only =
+            Listings::from([(NodeId(1), Ok(vec![entry("a", Reason::Removed, 1), entry("c", Reason::Checkpoint, 3)]))]);
+        assert_eq!(chosen(&only, "db").unwrap(), "a");
         assert!(matches!(chosen(&listings, "other"), Err(Refusal::NotFound(_))));
 
         assert!(matches!(choose_to_delete(&View::default(), &listings, "db"), Err(Refusal::NotNow(_))));

@@ -55,7 +55,7 @@ pub(super) fn is_external(mount: &Mount) -> bool {
 /// Whether the volume has data, or may have. Nodes report with a delay, so one that has a record counts unless it is
 /// known to be empty and no task could be writing to it.
 pub(super) fn may_have_data(view: &View, name: &str) -> bool {
-    let is_unknown = view.volume_by_name(name).is_some_and(|record| {
+    let is_unknown = view.volume_by_name(name).filter(|record| !copies::is_gone(view, record)).is_some_and(|record| {
         let is_empty = record.current.as_ref().is_some_and(|current| current.is_empty);
         !is_empty || !crate::volume::is_idle(view, name)
     });

@@ -42,11 +42,12 @@ impl BoundBackups {
         volumes: &[(String, CurrentCopy)],
         max_freeze: Duration,
         reason: Reason,
+        spared: Vec<String>,
     ) -> Result<Captured, Failure> {
         let _turn = self.checkpoint_lock.lock().await;
         let directories = self.current_copies(volumes).await?;
         let size_bytes = self.size_of(directories.clone()).await?;
-        let evicted = self.on_disk(move |transfers| transfers.make_room(reason, size_bytes)).await?;
+        let evicted = self.on_disk(move |transfers| transfers.make_room(reason, size_bytes, &spared)).await?;
         self.report_evictions(&evicted);
 
         let names: BTreeSet<String> = volumes.iter().map(|(name, _)| name.clone()).collect();
@@ -95,14 +96,14 @@ impl BoundBackups {
     async fn operate_trash(&self, operation: Operation) -> Result<Reply, Failure> {
         match operation {
             Operation::List { sizes } => self.list_trash(sizes).await.map(Reply::Listed),
-            Operation::Capture { volumes, max_freeze, reason } => {
-                self.capture_checkpoint(&volumes, max_freeze, reason).await.map(Reply::Captured)
+            Operation::Capture { volumes, max_freeze, reason, spared } => {
+                self.capture_checkpoint(&volumes, max_freeze, reason, spared).await.map(Reply::Captured)
             }
             Operation::Files { id, path } => {
                 self.on_disk(move |transfers| transfers.list_trashed(&id, &path)).await.map(Reply::Files)
             }
-            Operation::Retire { ids } => {
-                self.on_disk(move |transfers| transfers.retire_checkpoints(&ids)).await.map(|()| Reply::Done)
+            Operation::Retire { ids, spared } => {
+                self.on_disk(move |transfers| transfers.retire_checkpoints(&ids, &spared)).await.map(|()| Reply::Done)
             }
             Operation::Delete { ids } => {
                 let volumes = self.engine.volumes.clone();

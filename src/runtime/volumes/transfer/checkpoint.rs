@@ -51,12 +51,14 @@ impl Transfers {
 
     /// Makes room for copies of volumes of this size, and returns the entries that it has evicted. Only the copies of earlier
     /// checkpoints give way, only to a new one, and only if that is enough: the rest of the trash may exist nowhere else.
-    pub fn make_room(&self, reason: Reason, size_bytes: u64) -> Result<Vec<Entry>> {
+    pub fn make_room(&self, reason: Reason, size_bytes: u64, spared: &[String]) -> Result<Vec<Entry>> {
         let needed_bytes = if self.copies_are_free()? { 0 } else { size_bytes };
         let shortage = || self.volumes.space().map(|space| space.shortage(needed_bytes));
 
         let mut earlier: Vec<Entry> = self.volumes.trash()?.into_iter().map(|trashed| trashed.entry).collect();
-        earlier.retain(|entry| entry.reason == Reason::Checkpoint && reason == Reason::Checkpoint);
+        earlier.retain(|entry| {
+            entry.reason == Reason::Checkpoint && reason == Reason::Checkpoint && !spared.contains(&entry.id)
+        });
         if earlier.iter().filter_map(|entry| entry.size_bytes).sum::<u64>() < shortage()? {
             earlier.clear();
         }
@@ -78,8 +80,9 @@ impl Transfers {
     }
 
     /// Deletes the copies of earlier checkpoints that are [too many](retired_by) beside those with these IDs.
-    pub fn retire_checkpoints(&self, ids: &[String]) -> Result<()> {
-        let entries: Vec<Entry> = self.volumes.trash()?.into_iter().map(|trashed| trashed.entry).collect();
+    pub fn retire_checkpoints(&self, ids: &[String], spared: &[String]) -> Result<()> {
+        let mut entries: Vec<Entry> = self.volumes.trash()?.into_iter().map(|trashed| trashed.entry).collect();
+        entries.retain(|entry| !spared.contains(&entry.id));
         let has_reflinks = self.has_reflinks()?;
         for newest in entries.iter().filter(|entry| ids.contains(&entry.id)) {
             for retired in retired_by(newest, &entries, has_reflinks) {

@@ -45,6 +45,7 @@ impl<'a> Rollout<'a> {
         let mut checkout = Checkout::new(project.files.sources.disk.root());
         checkout.work_tree.clone_from(&project.files.sources.disk.fallback);
         options.extras.source = Some(source::report(project, &checkout.repository)?);
+        options.extras.renamed_builds = build::renamed_builds(client, &project.stack, &deployed.services).await?;
         options.extras.planned_on = Some(deployed.version);
         Ok(Self { client, project, options, deployed, checkout, stack: project.stack.clone(), plan: Plan::default() })
     }
@@ -112,8 +113,9 @@ impl<'a> Rollout<'a> {
                 first.spec.name
             ));
         }
+        building.retain(|service| !options.extras.renamed_builds.contains_key(&service.spec.task.container.image));
         let never_built = build::never_built(client, building).await?;
-        let pins = build::last_built(client, stack, &never_built, true, options.extras.pins.clone()).await?;
+        let pins = build::last_built(client, stack, &never_built, true, options.extras.known_builds()).await?;
         let mut body = options.body(client, stack, &pins).await?;
         build::keep_unchanged(&mut body, stack, &self.deployed.services);
         // A move checks its plan before it has copied the external volumes.

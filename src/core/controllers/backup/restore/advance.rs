@@ -294,7 +294,8 @@ impl Step<'_> {
                 return;
             }
         }
-        if services.is_empty() {
+        // A trial is removed as soon as its migrations have ended.
+        if services.is_empty() && !self.order.is_fill {
             self.stack.errors.push(format!("{} was removed during the restore", self.stack.name));
         }
         self.stack.errors.extend(old_copies.iter().map(|name| {

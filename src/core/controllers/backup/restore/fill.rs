@@ -34,7 +34,13 @@ pub struct Fill {
 pub fn plan(view: &View, from: &str, to: &str, deploy: &[Txn]) -> Result<Fill, Refusal> {
     let cannot = |why: String| Refusal::NotNow(format!("cannot copy the data of {from}: {why}"));
     let originals = members(view).remove(from);
-    let originals = originals.ok_or_else(|| super::no_such_stack(view, from, "\"swarm stack ls\" lists the stacks"))?;
+    let originals = originals.ok_or_else(|| {
+        let advice = view.renamed_to(from).map(|to| format!("it was renamed, so pass --data-from {to}"));
+        Refusal::NotFound(format!(
+            "no such stack: {from}; {}",
+            advice.as_deref().unwrap_or("\"swarm stack ls\" lists the stacks")
+        ))
+    })?;
     if originals.iter().any(|service| view.holder(service.id).is_some()) {
         return Err(cannot("a restore is replacing it, or has left it incomplete".to_owned()));
     }

@@ -25,6 +25,10 @@ pub(super) fn plan(view: &View, run: &mut RestoreRun, number: u64) -> Result<(),
     let mut stack =
         StackRestore { name: name.clone(), volumes, checkpoint: Some(checkpoint.clone()), ..StackRestore::default() };
     hold_running(view, &mut stack);
+    let revision = view.stack_by_name(name).and_then(|record| record.revision(checkpoint.revision));
+    let one_shots = revision.iter().flat_map(|revision| &revision.services).filter(|spec| spec.runs_with_release());
+    stack.reruns =
+        one_shots.map(|spec| spec.name.clone()).filter(|name| !checkpoint.completed.contains(name)).collect();
     let left_out = left_out(view, &stack).into_iter();
     run.warnings
         .extend(left_out.map(|(_, data)| format!("{data} is not in the checkpoint, and keeps its present data")));

@@ -175,8 +175,16 @@ fn data_remedy(view: &View, stack: &str, failed: &StackRevision) -> String {
 
 /// It names the checkpoint, because a notification may be read after later deploys.
 fn checkpoint_remedy(view: &View, stack: &str, failed: &StackRevision) -> Option<String> {
-    let mut checkpoints = view.stack_by_name(stack)?.checkpoints.iter();
-    let Checkpoint { number, .. } = checkpoints.find(|checkpoint| checkpoint.release == Some(failed.number))?;
+    let record = view.stack_by_name(stack)?;
+    let own = record.checkpoints.iter().find(|checkpoint| checkpoint.release == Some(failed.number))?;
+    let number = own.number;
+    if let Some(first) = crate::backup::checkpoint::first_attempt(record, own) {
+        return Some(format!(
+            "To return to the data from before the first failed attempt, run \"swarm stack restore --checkpoint {} {stack}\". \
+             Checkpoint {number} is from just before this one",
+            first.number
+        ));
+    }
     Some(format!("To return to the data from before it, run \"swarm stack restore --checkpoint {number} {stack}\""))
 }
 

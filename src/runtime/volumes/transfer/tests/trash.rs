@@ -190,10 +190,11 @@ fn a_new_checkpoint_evicts_earlier_ones_only_if_that_makes_room_and_never_a_remo
     host.used("db", &"x".repeat(4 * MIB));
     let earlier = host.checkpoint("db", 1);
 
-    let refused = host.transfers.make_room(Reason::Checkpoint, 8 * MIB as u64);
+    let refused = host.transfers.make_room(Reason::Checkpoint, 8 * MIB as u64, &[]);
     assert!(matches!(refused, Err(TransferError::NoRoom { .. })) && host.ids().len() == 2, "{refused:?}");
-    host.transfers.make_room(Reason::Fill, 4 * MIB as u64).unwrap_err();
-    assert_eq!(host.transfers.make_room(Reason::Checkpoint, 4 * MIB as u64).unwrap(), [earlier]);
+    host.transfers.make_room(Reason::Fill, 4 * MIB as u64, &[]).unwrap_err();
+    host.transfers.make_room(Reason::Checkpoint, 4 * MIB as u64, std::slice::from_ref(&earlier.id)).unwrap_err();
+    assert_eq!(host.transfers.make_room(Reason::Checkpoint, 4 * MIB as u64, &[]).unwrap(), [earlier]);
     assert_eq!(host.ids(), [removed.id]);
 }
 
@@ -225,7 +226,10 @@ fn a_recorded_checkpoint_retires_the_earliest_of_its_volume() {
     let host = Host::new();
     host.used("db", "rows");
     let ids: Vec<String> = (1..=11).map(|time| host.checkpoint("db", time).id).collect();
-    host.transfers.retire_checkpoints(&ids[10..]).unwrap();
+    let before = host.transfers.volumes.trash().unwrap().len();
+    host.transfers.retire_checkpoints(&ids[10..], &ids[..2]).unwrap();
+    assert_eq!(host.transfers.volumes.trash().unwrap().len(), before);
+    host.transfers.retire_checkpoints(&ids[10..], &[]).unwrap();
     assert_eq!(host.ids(), ids[1..]);
     assert!(host.volumes.trash().unwrap().iter().all(|trashed| trashed.entry.reason == Reason::Checkpoint));
 }
