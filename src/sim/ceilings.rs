@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 /// Each exemption, with the runs of 1,000 that need it. To renew a figure, halve that of `sim --seeds 0..2000`.
 const EXPECTED: &[(&str, u32)] = &[
+    ("a demoted manager is needed for the quorum", 0),
     ("a disk was lost before its new volume was reported", 0),
     ("a new volume's node must suit several services", 0),
     ("a pod's data is on several nodes", 1),

@@ -476,8 +476,13 @@ impl Checks {
     pub fn looked(&mut self, view: &View, missed: &[Txn], waits: bool) {
         // Room on another node does not wake a service that waits to replace a volume. It looks again after 2 s.
         let is_polled = |first: &&Change| {
-            let is_release =
-                matches!(first, Change::Replace(Object::Volume(it)) if it.is_released() && it.name.starts_with("ring"));
+            // A record that no task has used is deleted at once.
+            let released = match first {
+                Change::Replace(Object::Volume(new)) if new.is_released() => Some(new),
+                Change::Delete(swarm_core::store::ObjectRef::Volume(id)) => view.volume(*id),
+                _ => None,
+            };
+            let is_release = released.is_some_and(|record| record.name.starts_with("ring"));
             self.exemptions
                 .excuse([("the release of a replaceable volume waits for its next poll", is_release && waits)])
         };

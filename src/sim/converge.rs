@@ -208,6 +208,20 @@ impl World {
             let manager = node.spec.role == NodeRole::Manager;
             let is_voter = node.raft.is_some_and(|raft| raft.voter);
             let lives = self.hosts[host].daemon.is_some();
+            // The hosts that stay off were chosen before a demotion that was still on its way.
+            let others = view.nodes().filter(|other| other.id != node.id && other.raft.is_some_and(|raft| raft.voter));
+            let is_alive: Vec<bool> = others
+                .map(|other| self.nodes.get(&other.id).is_some_and(|host| self.hosts[*host].daemon.is_some()))
+                .collect();
+            let is_needed =
+                lives && is_voter && !manager && 2 * is_alive.iter().filter(|alive| **alive).count() <= is_alive.len();
+            if self
+                .check
+                .exemptions
+                .excuse([("a demoted manager is needed for the quorum", is_needed && !is_alive.is_empty())])
+            {
+                continue;
+            }
             if lives && (manager != is_voter || manager != self.has_manager(host)) {
                 found.push(format!("h{host} is to be {:?}, it is {:?}", node.spec.role, node.raft));
             }

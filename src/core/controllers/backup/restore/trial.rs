@@ -1,7 +1,7 @@
 //! A trial runs the migrations of a deploy on a copy of the stack's data: `swarm deploy --rehearse`.
 //!
 //! It is a [copy](Deployment::copy) of what the deploy would make, with only the migrations, the databases and what those
-//! need, and it gets its data by a [fill](super::fill). It is a preview whose client keeps renewing its short time, so the
+//! need, and it gets its data by a [fill]. It is a preview whose client keeps renewing its short time, so the
 //! cluster removes it with its volumes however the client ends.
 
 use super::copy::Original;

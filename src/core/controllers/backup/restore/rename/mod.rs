@@ -1,7 +1,7 @@
 //! The rename of a stack: a restore of its own present data under new names.
 //!
 //! The run holds the services from the start. Once they have stopped, the nodes copy the volumes as for a [fill](super::fill),
-//! and moves install the copies under their new names. Only then does [one transaction](switch) rename everything else, so a
+//! and moves install the copies under their new names. Only then does one transaction rename everything else, so a
 //! failure at any earlier step starts the old stack on its old volumes. Those go into the trash last.
 
 mod names;
