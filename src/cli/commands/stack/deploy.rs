@@ -74,6 +74,7 @@ pub(super) struct Extras {
     #[serde(skip)]
     pub pins: Pins,
     /// The last builds of images that a rename of the stack has given new names. They count until the next build.
+    #[serde(skip)]
     pub renamed_builds: Pins,
     #[serde(skip)]
     pub is_moving_in: bool,
