@@ -49,7 +49,9 @@ pub async fn restore(ports: Ports, request: restorer::Request) -> Result<restore
     match request {
         restorer::Request::List(location) => on(own, history(&ports, location)).await.map(restorer::Response::Listed),
         restorer::Request::Copy(node, capture) => {
-            on(node, copy_volumes(&ports, node, capture, Reason::Fill)).await.map(restorer::Response::Copied)
+            on(node, copy_volumes(&ports, node, capture, Reason::Fill, Vec::new()))
+                .await
+                .map(restorer::Response::Copied)
         }
         restorer::Request::LoadImage(location, image) => {
             on(own, load_image(&ports, location, &image.snapshot, &image.name, &image.id)).await?;

@@ -43,14 +43,15 @@ pub async fn on_trash(ports: &Ports, node: NodeId, operation: trash::Operation) 
     peer.json(peer.request(Method::POST, "/trash".to_owned(), to_json(&operation)?.to_string().into()).await?).await
 }
 
-/// Has a node copy volumes into its trash.
+/// Has a node copy volumes into its trash. The entries with the IDs `spared` do not give way to them.
 pub async fn copy_volumes(
     ports: &Ports,
     node: NodeId,
     capture: Capture,
     reason: trash::Reason,
+    spared: Vec<String>,
 ) -> Result<trash::Captured, Failure> {
-    let Capture { volumes, max_freeze, spared } = capture;
+    let Capture { volumes, max_freeze } = capture;
     match on_trash(ports, node, trash::Operation::Capture { volumes, max_freeze, reason, spared }).await? {
         trash::Reply::Captured(captured) => Ok(captured),
         other => Err(Failure::Internal(format!("unexpected reply to a checkpoint: {other:?}"))),

@@ -58,8 +58,9 @@ impl Taken {
         kind: Reason,
     ) -> Result<Self, String> {
         let captures = Vec::from_iter(plan.captures.clone());
+        let spared = &plan.spared;
         let responses = fan_out::each(captures, |(node, capture)| async move {
-            (node, copy_volumes(&call.unscoped, node, capture, kind).await)
+            (node, copy_volumes(&call.unscoped, node, capture, kind, spared.clone()).await)
         });
         let mut captured = BTreeMap::new();
         let mut error = None;
@@ -125,8 +126,7 @@ impl Taken {
 
     /// To be called once the deploy or the checkpoint is recorded. `number` is that of the checkpoint.
     pub async fn keep(&self, call: &Call, number: u64) -> TakenCheckpoint {
-        let spared = self.plan.captures.values().next().map(|capture| capture.spared.clone()).unwrap_or_default();
-        self.tell_nodes(call, |ids| Operation::Retire { ids, spared: spared.clone() }).await;
+        self.tell_nodes(call, |ids| Operation::Retire { ids, spared: self.plan.spared.clone() }).await;
         let frozen = self.captured.values().map(|copies| copies.frozen).max().unwrap_or_default();
         let mut volumes: Vec<String> = self.checkpoint.volumes.iter().map(|volume| volume.name.clone()).collect();
         volumes.sort();

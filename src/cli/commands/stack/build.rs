@@ -74,13 +74,20 @@ pub async fn never_built<'a>(client: &Client, services: Vec<&'a StackService>) -
     Ok(found)
 }
 
+/// The deployed services that are built and whose file names no image, each with the image that it has now.
+fn unnamed_builds<'a>(stack: &'a Stack, deployed: &'a [Service]) -> impl Iterator<Item = (&'a StackService, &'a str)> {
+    let unnamed = stack.services.iter().filter(|service| service.build.as_ref().is_some_and(|build| !build.has_image));
+    unnamed.filter_map(|service| {
+        let old = deployed.iter().find(|old| old.spec.name == service.spec.name)?;
+        Some((service, old.container().image.as_str()))
+    })
+}
+
 /// The images without a name in their file whose last build has the name that the stack gave it before a rename.
 pub async fn renamed_builds(client: &Client, stack: &Stack, deployed: &[Service]) -> Result<Pins> {
     let mut pins = Pins::new();
-    for service in stack.services.iter().filter(|service| service.build.as_ref().is_some_and(|build| !build.has_image))
-    {
-        let old = deployed.iter().find(|old| old.spec.name == service.spec.name);
-        let name = old.and_then(|old| old.container().image.split_once('@')).map(|(name, _)| name);
+    for (service, running) in unnamed_builds(stack, deployed) {
+        let name = running.split_once('@').map(|(name, _)| name);
         if let Some(name) = name.filter(|name| name != image(service))
             && own_build(client, service).await?.is_none()
             && let Some(reference) = cluster::lookup_for(client, name, Some(&stack.name)).await?
@@ -205,13 +212,12 @@ pub fn pin(body: &mut Value, pins: &Pins) {
 pub fn keep_unchanged(body: &mut Value, stack: &Stack, deployed: &[Service]) {
     let path = format!("{CONTAINER}/Image");
     let digest = |image: &str| image.split_once('@').map(|(_, digest)| digest.to_owned());
-    let unnamed = stack.services.iter().filter(|service| service.build.as_ref().is_some_and(|build| !build.has_image));
-    let unnamed: Vec<&str> = unnamed.map(|service| service.spec.name.as_str()).collect();
-    for spec in list_mut(body, "/Services").iter_mut().filter(|spec| unnamed.contains(&text(spec, "/Name"))) {
-        let Some(old) = deployed.iter().find(|old| old.spec.name == text(spec, "/Name")) else { continue };
-        let running = &old.container().image;
-        if digest(running).is_some() && digest(running) == digest(text(spec, &path)) {
-            set(spec, &path, running.as_str());
+    for (service, running) in unnamed_builds(stack, deployed) {
+        let spec = list_mut(body, "/Services").iter_mut().find(|spec| text(spec, "/Name") == service.spec.name);
+        if let Some(spec) =
+            spec.filter(|spec| digest(running).is_some() && digest(running) == digest(text(spec, &path)))
+        {
+            set(spec, &path, running);
         }
     }
 }

@@ -28,6 +28,8 @@ pub struct Plan {
     /// The stack has no services, as after `compose down`. With no code to return to, the copies make no checkpoint, and are
     /// only entries of the trash.
     pub is_data_only: bool,
+    /// The IDs of earlier checkpoints' copies that must not give way to these. See [`before_attempts`].
+    pub spared: Vec<String>,
     stack: String,
     /// See [`Stack::deployed_version`].
     version: Option<u64>,
@@ -40,8 +42,6 @@ pub struct Plan {
 pub struct Capture {
     pub volumes: Vec<(String, CurrentCopy)>,
     pub max_freeze: Duration,
-    /// The IDs of earlier checkpoints' copies that must not give way to these. See [`before_attempts`].
-    pub spared: Vec<String>,
 }
 
 /// Whether a checkpoint's copy of a volume can be restored.
@@ -96,16 +96,15 @@ pub fn plan(view: &View, stack: &str, deploy: &[Txn]) -> Result<Option<Plan>, St
     let mut captures: BTreeMap<NodeId, Capture> = BTreeMap::new();
     for record in records {
         let current = copyable(view, record)?;
-        let capture = captures.entry(record.node).or_insert_with(|| Capture {
-            volumes: Vec::new(),
-            max_freeze: max_freeze(&services),
-            spared: spared.clone(),
-        });
+        let capture = captures
+            .entry(record.node)
+            .or_insert_with(|| Capture { volumes: Vec::new(), max_freeze: max_freeze(&services) });
         capture.volumes.push((record.name.clone(), current.clone()));
     }
     Ok(Some(Plan {
         captures,
         is_data_only,
+        spared,
         stack: stack.to_owned(),
         version: view.stack_by_name(stack).map(|record| record.deployed_version()),
         index: view.index(),

@@ -9,7 +9,7 @@ use crate::store::{Txn, View};
 use crate::trash::{Entry, RETENTION_DAYS, Reason};
 use crate::warning::{Warning, WarningCode};
 use crate::{NodeId, VolumeId, copies, volume};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 const BY_ID: &str = "choose an ID from \"swarm volume ls --trash\"";
 
@@ -35,15 +35,11 @@ pub fn choose<'a>(view: &View, listings: &'a Listings, wanted: &str) -> Result<(
     }
 
     let removed = || entries(listings).filter(|(_, entry)| entry.volume == wanted && entry.reason == Reason::Removed);
-    let nodes: BTreeSet<String> = removed().map(|(node, _)| view.node_name(node)).collect();
-    if nodes.len() > 1 {
-        let nodes = Vec::from_iter(nodes).join(", ");
-        return Err(Refusal::NotNow(format!("the trash has copies of volume {wanted} on {nodes}; {BY_ID}")));
-    }
     // The last one may be the empty volume of a deploy that came after the mistake.
     if removed().count() > 1 {
-        let all: Vec<String> =
-            removed().map(|(_, entry)| format!("{} of {}", entry.id, entry.time.rfc3339())).collect();
+        let all: Vec<String> = removed()
+            .map(|(node, entry)| format!("{} of {} on {}", entry.id, entry.time.rfc3339(), view.node_name(node)))
+            .collect();
         return Err(Refusal::NotNow(format!("the trash has several volumes {wanted}: {}; {BY_ID}", all.join(", "))));
     }
     removed().next().ok_or_else(|| {

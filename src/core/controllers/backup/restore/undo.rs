@@ -26,9 +26,8 @@ pub(super) fn plan(view: &View, run: &mut RestoreRun, number: u64) -> Result<(),
         StackRestore { name: name.clone(), volumes, checkpoint: Some(checkpoint.clone()), ..StackRestore::default() };
     hold_running(view, &mut stack);
     let revision = view.stack_by_name(name).and_then(|record| record.revision(checkpoint.revision));
-    let one_shots = revision.iter().flat_map(|revision| &revision.services).filter(|spec| spec.runs_with_release());
-    stack.reruns =
-        one_shots.map(|spec| spec.name.clone()).filter(|name| !checkpoint.completed.contains(name)).collect();
+    let specs = revision.iter().flat_map(|revision| &revision.services);
+    stack.reruns = specs.filter(|spec| runs_again(checkpoint, spec)).map(|spec| spec.name.clone()).collect();
     let left_out = left_out(view, &stack).into_iter();
     run.warnings
         .extend(left_out.map(|(_, data)| format!("{data} is not in the checkpoint, and keeps its present data")));
@@ -179,6 +178,10 @@ pub fn switch(view: &View, stack: &mut StackRestore, now: WallTime) -> Result<Tx
     Ok(txn)
 }
 
+fn runs_again(checkpoint: &Checkpoint, spec: &ServiceSpec) -> bool {
+    spec.runs_with_release() && !checkpoint.completed.contains(&spec.name)
+}
+
 /// Exactly the one-shots that had completed at the checkpoint count as completed after `rollback`. The others run again.
 fn settle_one_shots(view: &View, stack: &mut StackRestore, checkpoint: &Checkpoint, rollback: &mut Txn) {
     for change in &mut rollback.changes {
@@ -189,9 +192,7 @@ fn settle_one_shots(view: &View, stack: &mut StackRestore, checkpoint: &Checkpoi
     let written: Vec<&Service> = written_services(std::slice::from_ref(rollback)).collect();
     let present = members(view).remove(stack.name.as_str()).unwrap_or_default();
     let unchanged = present.into_iter().filter(|service| written.iter().all(|new| new.id != service.id));
-    let is_pending = |service: &&Service| {
-        service.spec.runs_with_release() && !service.removing && !checkpoint.completed.contains(&service.spec.name)
-    };
+    let is_pending = |service: &&Service| runs_again(checkpoint, &service.spec) && !service.removing;
     let pending: Vec<&Service> = unchanged.chain(written.iter().copied()).filter(is_pending).collect();
     stack.reruns = pending.iter().map(|service| service.spec.name.clone()).collect();
     hold(stack, written.iter().chain(&pending).map(|service| service.id));

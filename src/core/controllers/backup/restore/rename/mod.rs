@@ -192,11 +192,9 @@ pub(super) fn captures(view: &View, stack: &StackRestore) -> Result<BTreeMap<Nod
         let name = &volume.source.volume;
         let record = view.volume_by_name(name).filter(|record| record.node == volume.node);
         let current = checkpoint::copyable(view, record.ok_or_else(|| format!("volume {name} has left its node"))?)?;
-        let capture = captures.entry(volume.node).or_insert_with(|| Capture {
-            volumes: Vec::new(),
-            max_freeze: checkpoint::max_freeze(&[]),
-            spared: Vec::new(),
-        });
+        let capture = captures
+            .entry(volume.node)
+            .or_insert_with(|| Capture { volumes: Vec::new(), max_freeze: checkpoint::max_freeze(&[]) });
         capture.volumes.push((name.clone(), current.clone()));
     }
     Ok(captures)
