@@ -181,12 +181,20 @@ fn local_instant(shown: OffsetDateTime, offset_at: impl Fn(i64) -> UtcOffset) ->
     valid.min().unwrap_or(before.min(after))
 }
 
+/// A duration in Go's units, or a number of days, which is the usual unit for backups and previews.
+pub fn parse_long_duration_ns(text: &str) -> std::result::Result<i64, String> {
+    match text.strip_suffix('d').and_then(|days| days.parse::<i64>().ok()) {
+        Some(days) => days.checked_mul(24 * 3600 * 1_000_000_000).ok_or_else(|| "the duration is too long".to_owned()),
+        None => parse_duration_ns(text),
+    }
+}
+
 fn parse_moment_in(text: &str, now: OffsetDateTime, offset_at: impl Fn(i64) -> UtcOffset) -> Result<String> {
     let seconds = |at: OffsetDateTime| {
         let ns = at.unix_timestamp_nanos();
         format!("{}.{:09}", ns.div_euclid(1_000_000_000), ns.rem_euclid(1_000_000_000))
     };
-    if let Ok(ns) = parse_duration_ns(text) {
+    if let Ok(ns) = parse_long_duration_ns(text) {
         return Ok(seconds(now - time::Duration::nanoseconds(ns)));
     }
     let looks_unix = !text.is_empty() && text.chars().all(|c| c.is_ascii_digit() || c == '.');
@@ -315,6 +323,7 @@ mod tests {
         let now = OffsetDateTime::UNIX_EPOCH + time::Duration::seconds(1000);
         assert_eq!(parse_moment("10s", now).ok().as_deref(), Some("990.000000000"));
         assert_eq!(parse_moment("1970-01-01T00:01:00Z", now).ok().as_deref(), Some("60.000000000"));
+        assert_eq!(parse_moment("2d", now + time::Duration::days(2)).ok().as_deref(), Some("1000.000000000"));
         assert!(parse_moment("yesterday", now).is_err());
     }
 

@@ -7,7 +7,7 @@ use crate::error::{CliError, Result};
 use crate::json::{flag, set, text};
 use crate::output::table::{Output, Table, write_out};
 use crate::platform;
-use crate::units::{ago, parse_duration_ns};
+use crate::units::{ago, parse_long_duration_ns};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::{Args, Subcommand};
@@ -93,13 +93,9 @@ pub struct Names {
     names: Vec<String>,
 }
 
-/// Nanoseconds. Days are no unit of Go's, and the usual one here.
+/// Nanoseconds.
 pub(super) fn lifetime(text: &str) -> std::result::Result<i64, String> {
-    let days = text.strip_suffix('d').and_then(|days| days.parse::<i64>().ok());
-    let found = match days {
-        Some(days) => days.checked_mul(24 * 3600 * 1_000_000_000).ok_or("the duration is too long")?,
-        None => parse_duration_ns(text)?,
-    };
+    let found = parse_long_duration_ns(text)?;
     if found > 0 { Ok(found) } else { Err("the duration must be greater than zero".to_owned()) }
 }
 
