@@ -299,3 +299,36 @@ fn buildx_builds_a_stack_with_docker_and_in_a_container_on_our_daemon() {
     must(&format!("{ours} buildx rm ours"));
     assert_eq!(cluster.swarm(1, &["volume", "ls", "-q"]), "");
 }
+
+#[test]
+fn a_renamed_project_keeps_its_build_until_its_sources_change() {
+    prereq::require!("buildah", "busybox");
+    let (cluster, builder) = (Cluster::up("rebuilt", 1), Builder::new());
+    let shop = Shop::new(&cluster, &builder);
+    shop.write("index.html", "one");
+    shop.write(
+        "../compose.yaml",
+        "services:
+  web:
+    build: {context: app, network: none, secrets: [token]}
+    stop_grace_period: 0s
+    deploy: {update_config: {monitor: 1ms}}
+secrets: {token: {environment: TOKEN}}
+",
+    );
+    shop.run("deploy -p shop");
+    shop.run("stack rename shop store");
+    let tasks = || cluster.swarm(1, &["service", "ps", "-q", "store_web"]);
+    let before = tasks();
+
+    let plan = shop.command("deploy -p store --dry-run").output().expect("swarm runs");
+    assert_success("the dry run", &plan);
+    assert!(!String::from_utf8_lossy(&plan.stdout).contains("replace"), "{plan:?}");
+    for line in ["deploy -p store --no-build", "deploy -p store", "deploy -p store --no-build"] {
+        shop.run(line);
+        assert_eq!(tasks(), before, "{line}");
+    }
+    shop.write("index.html", "two");
+    shop.run("deploy -p store");
+    assert!(shop.image("store_web").starts_with("store-web:latest@sha256:"));
+}

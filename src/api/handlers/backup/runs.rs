@@ -214,8 +214,8 @@ fn write(view: &View, run: &RestoreRun, now: WallTime) -> Restore {
     let write_stack = |stack: &StackRestore| {
         let services =
             members.get(stack.name.as_str()).into_iter().flatten().filter(|_| stack.step == RestoreStep::Starting);
-        let waiting =
-            services.filter_map(|it| Some(format!("{}: {}", it.spec.name, advance::readiness(view, it, now)?.1)));
+        let waiting = services
+            .filter_map(|it| Some(format!("{}: {}", it.spec.name, advance::readiness(view, stack, it, now)?.1)));
         let held = || stack.held.iter().filter_map(|id| Some(view.service(*id)?.spec.name.clone()));
         let is_stopped = |name: &String| view.service_by_name(name).is_some_and(|service| service.stopped.is_some());
         let mut servers: Vec<String> = held().filter(|name| !stack.reruns.contains(name)).collect();

@@ -27,6 +27,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 const BLOCK_BYTES: usize = 64 << 10;
+/// A new file goes to the disk in pieces of this size while it is copied, so that a later sync has little left to wait for.
+const WRITE_BEHIND_BYTES: u64 = 8 << 20;
 
 /// The regular files of a shadow copy by the digest of their path, each with its source's stamp if that can be trusted.
 pub(super) type Stamps = HashMap<u128, Option<u128>>;
@@ -260,7 +262,8 @@ fn copy_file(
         if to.metadata()?.len() != source.size() {
             to.set_len(source.size())?;
         }
-        rewrite(&from, &copy.reader()?, &to, source.size(), check_space)?;
+        let old = exists.then(|| copy.reader()).transpose()?;
+        rewrite(&from, old.as_ref(), &to, source.size(), check_space)?;
     }
     Inode::open(parent, name)?.set_attributes(&source.attributes()?)?;
     Ok(stamp)
@@ -272,26 +275,40 @@ fn reflink(from: &File, to: &File) -> bool {
     unsafe { libc::ioctl(to.as_raw_fd(), libc::FICLONE, from.as_raw_fd()) == 0 }
 }
 
-/// Writes the blocks in which `from` differs from `old`, which is `to` opened for reading. Holes stay holes.
-fn rewrite(from: &File, old: &File, to: &File, size: u64, check_space: SpaceCheck<'_>) -> io::Result<()> {
+/// Writes the blocks in which `from` differs from `old`, which is `to` opened for reading, or `None` for a new file. Holes stay
+/// holes.
+fn rewrite(from: &File, old: Option<&File>, to: &File, size: u64, check_space: SpaceCheck<'_>) -> io::Result<()> {
     let next_data = |file: &File, offset: u64| match lseek(file, offset.cast_signed(), Whence::SeekData) {
         Err(Errno::ENXIO) => Ok(size),
         found => found.map(i64::cast_unsigned),
     };
     let (mut wanted, mut present, mut offset) = (vec![0; BLOCK_BYTES], vec![0; BLOCK_BYTES], 0);
+    let mut flushed = 0;
     loop {
-        offset = next_data(from, offset)?.min(next_data(old, offset)?);
+        offset = next_data(from, offset)?.min(old.map_or(Ok(size), |old| next_data(old, offset))?);
         let length = usize::try_from(size.saturating_sub(offset)).unwrap_or(usize::MAX).min(BLOCK_BYTES);
         // The source may have shrunk, and its stamp has then changed.
         let length = from.read_at(&mut wanted[..length], offset)?;
         if length == 0 {
             return Ok(());
         }
-        old.read_exact_at(&mut present[..length], offset)?;
+        if let Some(old) = old {
+            old.read_exact_at(&mut present[..length], offset)?;
+        }
         if wanted[..length] != present[..length] {
             check_space()?;
             to.write_all_at(&wanted[..length], offset)?;
         }
         offset += length as u64;
+        if old.is_none() && offset - flushed >= WRITE_BEHIND_BYTES {
+            start_writeback(to, flushed);
+            flushed = offset;
+        }
     }
+}
+
+/// From `offset` to the end of the file. It does not wait, and a later sync reports any error.
+fn start_writeback(file: &File, offset: u64) {
+    // SAFETY: the descriptor is open, and the call takes no pointer.
+    unsafe { libc::sync_file_range(file.as_raw_fd(), offset.cast_signed(), 0, libc::SYNC_FILE_RANGE_WRITE) };
 }

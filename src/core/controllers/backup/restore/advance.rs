@@ -21,6 +21,9 @@ const BLOCKED_TIME: Duration = Duration::from_secs(15);
 /// The same if some are failing. A database may take a while to replay its log, and its clients crash until then.
 const FAILING_TIME: Duration = Duration::from_secs(120);
 
+/// An undo returns to code and data that have run together, so it watches only for a service that cannot start at all.
+const UNDO_WATCH: Duration = Duration::from_secs(1);
+
 /// For each stack that is starting: since when its most hopeful service has had this readiness.
 pub type Stalls = BTreeMap<String, (Readiness, WallTime)>;
 
@@ -35,7 +38,7 @@ pub enum Readiness {
 }
 
 /// `None` if the restore need not wait for the service. Otherwise with the reason.
-pub fn readiness(view: &View, service: &Service, now: WallTime) -> Option<(Readiness, String)> {
+pub fn readiness(view: &View, stack: &StackRestore, service: &Service, now: WallTime) -> Option<(Readiness, String)> {
     let progress = progress::of_service(view, service, None, now);
     let reason = progress.reason.unwrap_or_else(|| "it has only just started".into());
     let readiness = match progress.state {
@@ -45,10 +48,16 @@ pub fn readiness(view: &View, service: &Service, now: WallTime) -> Option<(Readi
         State::Failed | State::RolledBack => Readiness::Failed,
         State::Blocked | State::Paused | State::Stopped => Readiness::Blocked,
         State::Watching if progress.has_restarted => Readiness::Failing,
+        State::Watching if stack.checkpoint.is_some() && has_run_for(view, service, UNDO_WATCH, now) => return None,
         State::Failing => Readiness::Failing,
         State::Working | State::Watching => Readiness::Starting,
     };
     Some((readiness, reason.text))
+}
+
+fn has_run_for(view: &View, service: &Service, time: Duration, now: WallTime) -> bool {
+    let mut tasks = view.tasks_of_service(service.id).filter(|task| task.is_wanted());
+    tasks.all(|task| task.up_since.is_some_and(|since| now.since(since) >= time))
 }
 
 /// Changes the run as far as `view` allows. Returns the changes of other objects that go with it.
@@ -270,8 +279,10 @@ impl Step<'_> {
     }
 
     fn wait(&mut self, services: &[&Service], stalls: &mut Stalls, now: WallTime) {
-        let unready: Vec<_> =
-            services.iter().filter_map(|it| Some((&it.spec.name, readiness(self.view, it, now)?))).collect();
+        let unready: Vec<_> = services
+            .iter()
+            .filter_map(|it| Some((&it.spec.name, readiness(self.view, self.stack, it, now)?)))
+            .collect();
         let old_copies: Vec<String> = rename::old_copies(self.view, self.stack)
             .filter(|_| self.order.is_rename)
             .map(|(volume, _)| volume.source.volume.clone())

@@ -232,3 +232,30 @@ fn a_removed_volume_leaves_the_list_and_is_not_lost_with_its_node() {
     world.apply(&control::remove_node(&world.view(), NodeId(1), true, Sensitive::new([0; 32]), world.now).unwrap());
     assert_eq!(listed(&world), ["shop_kept"]);
 }
+
+#[test]
+fn an_undo_watches_a_service_for_a_second_and_any_other_restore_for_the_whole_watch() {
+    let mut world = World::upgraded(1);
+    decide(&mut world, specs("shop", 1, &[])[..1].to_vec(), |_| {}).iter().for_each(|txn| world.apply(txn));
+    world.pass(MINUTE);
+    let view = world.view();
+    let db = view.service_by_name("shop_db").unwrap();
+    let up_since = view.tasks_of_service(db.id).find_map(|task| task.up_since).unwrap();
+    let checkpoint = Checkpoint {
+        number: 1,
+        reason: CheckpointReason::Request,
+        time: up_since,
+        index: 0,
+        revision: 1,
+        release: None,
+        completed: Vec::new(),
+        volumes: Vec::new(),
+        data_origin: None,
+    };
+    let waits = |stack: StackRestore| {
+        [500, 1000, 6000]
+            .map(|ms| advance::readiness(&view, &stack, db, up_since + Duration::from_millis(ms)).is_some())
+    };
+    assert_eq!(waits(StackRestore { checkpoint: Some(checkpoint), ..StackRestore::default() }), [true, false, false]);
+    assert_eq!(waits(StackRestore::default()), [true, true, false]);
+}
