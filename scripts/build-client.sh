@@ -35,7 +35,7 @@ compile_std() (
         cargo rustc --quiet --release --manifest-path "$source/Cargo.toml" -p std --crate-type rlib --features panic-unwind \
         --target "$target" --target-dir "$work"
     mkdir -p "$work/lib" "${libraries%/*}"
-    cp "$work/$target"/release/deps/*.{rlib,rmeta} "$work/lib"
+    cp "$work/$target"/release/build/*/*/out/*.{rlib,rmeta} "$work/lib"
     for object in ${suffix:+rsbegin rsend}; do
         rustc --target "$target" --emit obj -o "$work/lib/$object.o" "$source/rtstartup/$object.rs"
     done

@@ -99,9 +99,9 @@ build() {
 # put_tests CRATE PROGRAM [TEST]: its tests and the program that they start, stripped: the disk holds a copy.
 put_tests() {
     local crate=$1 program=$top/target/debug/$2 tests test
-    tests=$(sed -n "\|/src/$crate/Cargo.toml|s|.*\"executable\":\"[^\"]*/deps/\(${3-}[^\"]*\)\".*|\1|p" "$vm/built.json")
+    tests=$(sed -n "\|/src/$crate/Cargo.toml|s|.*\"executable\":\"\([^\"]*/out/${3-}[^\"/]*\)\".*|\1|p" "$vm/built.json")
     [ -n "$tests" ] || die "cargo built no tests of $crate"
-    for test in $tests; do put "$top/target/debug/deps/$test" "/tests/$crate-tests/${test%-*}"; done
+    for test in $tests; do put "$test" "/tests/$crate-tests/$(basename "${test%-*}")"; done
     put "$program"
     strip "$root/tests/$crate-tests"/* "$root$program"
 }
