@@ -71,6 +71,13 @@ pub fn advance(view: &View, run: &mut RestoreRun, stalls: &mut Stalls, now: Wall
             run.warnings.extend(step.leave_returned());
         }
         match before {
+            _ if run.order.is_rename
+                && let Some(why) = rename::obstacle(view, step.stack) =>
+            {
+                step.fail(why)
+            }
+            // Nobody would ask again for the migrations that a promotion repeats.
+            RestoreStep::Queued if run.order.scope == RestoreScope::Volumes && step.rival().is_some() => {}
             RestoreStep::Queued if run.order.is_rename && !rename::has_copies(view, step.stack) => {}
             RestoreStep::Queued if downloads < DOWNLOADS_MAX || step.stack.volumes.is_empty() => {
                 downloads += usize::from(!step.stack.volumes.is_empty());
@@ -159,18 +166,28 @@ struct Step<'a> {
 }
 
 impl Step<'_> {
+    /// The ID of another run that is replacing this stack's data.
+    fn rival(&self) -> Option<u64> {
+        let is_at_work = |other: &StackRestore| {
+            other.name == self.stack.name && (RestoreStep::Downloading..RestoreStep::Starting).contains(&other.step)
+        };
+        let mut others = self.view.restores().iter().filter(|run| run.id != self.id);
+        others.find(|run| run.stacks.iter().any(is_at_work)).map(|run| run.id)
+    }
+
     fn start(&mut self, started: WallTime) -> Result<(), Refusal> {
         let (view, name) = (self.view, self.stack.name.clone());
+        if let Some(id) = self.rival() {
+            return Err(Refusal::NotNow(format!(
+                "restore {id} is at work on {name}; wait, or run \"swarm backup cancel {id}\""
+            )));
+        }
         let others = view.restores().iter().filter(|run| run.id != self.id);
         let mut inherited = Vec::new();
         for (id, other) in others.flat_map(|run| run.stacks.iter().filter(|it| it.name == name).map(|it| (run.id, it)))
         {
             let is_holding = other.is_holding && other.held.iter().any(|id| view.service(*id).is_some());
-            if (RestoreStep::Downloading..RestoreStep::Starting).contains(&other.step) {
-                return Err(Refusal::NotNow(format!(
-                    "restore {id} is at work on {name}; wait, or run \"swarm backup cancel {id}\""
-                )));
-            } else if is_holding && self.order.scope != RestoreScope::Stack {
+            if is_holding && self.order.scope != RestoreScope::Stack {
                 return Err(Refusal::NotNow(format!(
                     "restore {id} has left {name} incomplete; run \"swarm stack restore {name}\""
                 )));
@@ -229,6 +246,9 @@ impl Step<'_> {
             let record = view.volume_by_name(&failed.name);
             let why = record.map(|it| it.error.as_str()).filter(|why| !why.is_empty()).unwrap_or("it was cancelled");
             let error = format!("volume {} was not restored: {why}", failed.name);
+            if self.order.is_rename {
+                self.txn.append(rename::forget(view, &failed, self.txn.wall));
+            }
             if self.order.scope.is_recovery() {
                 self.stack.errors.push(error);
             } else {
@@ -324,7 +344,11 @@ impl Step<'_> {
 
     /// Cancels the stack's moves, unless one may have replaced its volume already.
     fn fail(&mut self, error: String) {
-        if matches!(self.stack.step, RestoreStep::Downloading | RestoreStep::Stopping) {
+        if self.order.is_rename && self.stack.step < RestoreStep::Starting {
+            for volume in std::mem::take(&mut self.stack.volumes) {
+                self.txn.append(rename::forget(self.view, &volume, self.txn.wall));
+            }
+        } else if matches!(self.stack.step, RestoreStep::Downloading | RestoreStep::Stopping) {
             let cancel = |it: &VolumeRestore| cancel_move(self.view, &it.name, "", self.txn.wall).ok();
             let moving = self.stack.volumes.iter().filter(|it| is_moving(self.view, it));
             let all: Vec<Txn> = moving.filter_map(cancel).collect();

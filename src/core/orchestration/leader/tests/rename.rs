@@ -13,7 +13,7 @@ use crate::controller::{Driver, Effect, Input, Now};
 use crate::model::*;
 use crate::releases::Releases;
 use crate::store::{Change, Object, Txn};
-use crate::{Mono, WallTime, volume};
+use crate::{Mono, NodeId, WallTime, volume};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -70,6 +70,45 @@ fn no_volume_is_installed_before_its_copy_and_a_cancelled_rename_starts_the_old_
     world.pass(MINUTE);
     assert_eq!(running(&world), ["shop_db", "shop_web"]);
     assert!(world.view().renames().is_empty());
+}
+
+/// Its node has made the copies, and the moves have started.
+fn start_moves(world: &mut World) -> u64 {
+    let id = start(world, "shop", "store").unwrap();
+    let mut run = restore::find(&world.view(), id).unwrap().clone();
+    run.stacks[0].volumes.iter_mut().for_each(|volume| volume.source.snapshot = "copy".to_owned());
+    world.apply(&restore::store(&world.view(), run, Txn::default()));
+    assert_eq!(advance(world, id), RestoreStep::Downloading);
+    id
+}
+
+#[test]
+fn a_rename_that_is_cancelled_or_loses_its_node_leaves_nothing_in_the_way() {
+    let mut world = shop(&["shop_data"]);
+    let cancelled = start_moves(&mut world);
+    world.apply(&advance::cancel(&world.view(), cancelled, world.now).unwrap());
+    world.pass(MINUTE);
+
+    let id = start_moves(&mut world);
+    let status = NodeStatus { state: NodeState::Down, ..world.view().node(NodeId(1)).unwrap().status.clone() };
+    world.change(vec![Change::NodeStatus { node: NodeId(1), status }]);
+    assert_eq!(advance(&mut world, id), RestoreStep::Failed);
+    let view = world.view();
+    assert!(view.volume_by_name("store_data").is_none() && view.services().all(|it| view.holder(it.id).is_none()));
+}
+
+#[test]
+fn the_migrations_that_a_promotion_repeats_wait_for_another_restore() {
+    let mut world = shop(&["shop_data"]);
+    let other = start_moves(&mut world);
+    let order = RestoreOrder { scope: RestoreScope::Volumes, ..RestoreOrder::default() };
+    let mut reruns = restore::new_run(&world.view(), order, world.now).unwrap();
+    reruns.stacks.push(StackRestore { name: "shop".to_owned(), ..StackRestore::default() });
+    let id = reruns.id;
+    world.apply(&restore::store(&world.view(), reruns, Txn::default()));
+    assert_eq!(advance(&mut world, id), RestoreStep::Queued);
+    world.apply(&advance::cancel(&world.view(), other, world.now).unwrap());
+    assert_eq!(advance(&mut world, id), RestoreStep::Downloading);
 }
 
 #[test]

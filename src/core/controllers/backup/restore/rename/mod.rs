@@ -13,11 +13,12 @@ use super::services::{has_completed, is_updating, members};
 use super::undo;
 use crate::backup::checkpoint::{self, Capture};
 use crate::control::Refusal;
+use crate::control::volume::cancel_move;
 use crate::model::*;
-use crate::store::{ObjectRef, View};
+use crate::store::{Change, ObjectRef, Precondition, Txn, View};
 use crate::trash::{Captured, Disposal};
 use crate::volume_move::{Expected, ExpiredCopy};
-use crate::{NodeId, VolumeId, copies, feature, hazard, plan, spec};
+use crate::{NodeId, VolumeId, WallTime, copies, feature, hazard, plan, spec};
 use names::Names;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -41,7 +42,9 @@ pub fn plan(view: &View, run: &mut RestoreRun) -> Result<(), Refusal> {
         spec::volume_name(&name)?;
         let is_recorded = view.volume_by_name(&name).is_some_and(|other| !copies::is_removed(view, other));
         if is_recorded || copies::with_data(view, &name).next().is_some() {
-            return Err(Refusal::Exists(format!("volume {name} exists; remove it, or choose another name")));
+            return Err(Refusal::Exists(format!(
+                "volume {name} exists, as \"swarm volume ls --cluster\" shows; remove it on its node, or choose another name"
+            )));
         }
         stack.volumes.push(VolumeRestore {
             name,
@@ -178,6 +181,30 @@ fn has_stopped(view: &View, stack: &StackRestore) -> bool {
 
 fn is_copied(volume: &VolumeRestore) -> bool {
     !volume.source.snapshot.is_empty()
+}
+
+/// Why a rename that has not switched to the new name must end. Waiting would keep the stack stopped, and block its failover.
+pub(super) fn obstacle(view: &View, stack: &StackRestore) -> Option<String> {
+    let lost = stack
+        .volumes
+        .iter()
+        .find(|volume| view.is_node_lost(volume.node))
+        .filter(|_| stack.step < RestoreStep::Starting)?;
+    Some(format!("volume {} is on {}, which is down", lost.source.volume, view.node_name(lost.node)))
+}
+
+/// Ends the move to a volume's new name, together with its record. Without data, that would only block the next attempt.
+pub(super) fn forget(view: &View, volume: &VolumeRestore, now: WallTime) -> Txn {
+    let Some(record) = view.volume_by_name(&volume.name).filter(|record| record.current.is_none()) else {
+        // The record is that of a removed volume of this name, or the copy is installed already.
+        return cancel_move(view, &volume.name, "", now).unwrap_or_default();
+    };
+    let object = ObjectRef::Volume(record.id);
+    Txn {
+        preconditions: vec![Precondition::Version(object, record.meta.version)],
+        changes: vec![Change::Delete(object)],
+        ..Txn::default()
+    }
 }
 
 /// Whether the moves can start.
