@@ -19,7 +19,7 @@ use std::path::PathBuf;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex};
 use swarm_model::WallTime;
-use swarm_model::model::Promotion;
+use swarm_model::model::{CopyStamp, Promotion};
 use swarm_model::standby::{Generations, Listing, Manifest, Published};
 use swarm_model::trash::{Entry, Reason};
 use swarm_model::volume_move::Arrival;
@@ -163,7 +163,13 @@ impl Transfers {
         if self.swappable(name)?.is_some() {
             let is_aside = if generation.try_exists().map_err(failed("read", &generation))? {
                 let id = arrival.keep_as.clone().ok_or_else(exists)?;
-                let entry = Entry { id, ..trash::new_entry(name, Reason::GivenUp) };
+                // A move has carried such a copy's writes on to the volume that the standby was made of.
+                let is_old_copy = |stamp: &CopyStamp| stamp.handover.is_some() && stamp.lineage == published.lineage;
+                let reason = match self.volumes.held(name)? {
+                    Some(copy) if is_old_copy(&copy.stamp) => Reason::Replaced,
+                    _ => Reason::GivenUp,
+                };
+                let entry = Entry { id, ..trash::new_entry(name, reason) };
                 self.volumes.move_unused_to_trash(&place, &entry, &ready.watch).map_err(failed("move", &place))?
             } else {
                 // A cancelled promotion has made the generation the volume.

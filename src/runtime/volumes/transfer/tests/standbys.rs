@@ -1,8 +1,8 @@
 //! Rounds of a standby, and its promotion.
 
 use super::*;
-use swarm_model::WallTime;
-use swarm_model::model::Promotion;
+use swarm_model::model::{Handover, Promotion};
+use swarm_model::{NodeId, WallTime};
 
 const NAMES: [&str; 2] = ["data", "wal"];
 const LINEAGE: u64 = 7;
@@ -78,6 +78,21 @@ fn a_promoted_standby_is_exact_and_keeps_the_copy_that_it_replaces() {
     assert_eq!(describe(&target.data("data")), describe(&source.data("data")));
     assert_eq!(target.volumes.read("data").unwrap().labels["team"], "shop");
     assert_eq!(given_up(&target), ["the old host's"]);
+}
+
+#[test]
+fn a_promotion_lets_an_old_copy_of_its_own_data_expire() {
+    let (_source, target) = with_standby();
+    for (name, lineage) in [("data", LINEAGE), ("wal", LINEAGE + 100)] {
+        let data = target.create(name);
+        fs::write(data.join("rows"), format!("old {name}")).unwrap();
+        let handover = Some(Handover { move_id: "m0".to_owned(), to: NodeId(2) });
+        let stamp = CopyStamp { handover, ..CopyStamp::new(lineage, CopyOrigin::Local) };
+        crate::volumes::stamps::write(data.parent().unwrap(), &stamp).unwrap();
+        assert_eq!(promote(&target, name, "m1").unwrap(), "first");
+    }
+    assert_eq!(target.volumes.trash().unwrap().len(), 2);
+    assert_eq!(given_up(&target), ["old wal"]);
 }
 
 #[test]
