@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::journal::{Check, lock};
 use super::project::Project;
-use super::site::{Caller, Site, TARGET};
+use super::site::{Caller, Output, Site, TARGET};
 use crate::harness::Probe as _;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -47,7 +47,23 @@ pub fn retry<E>(limit: Duration, mut attempt: impl FnMut() -> Result<(), E>) -> 
 
 /// Runs a command that must succeed, and returns its output if it does.
 pub fn succeeds(site: &Site, caller: &Caller, line: &str) -> Option<String> {
-    let output = site.run(caller, line);
+    require_success(site, caller, line, site.run(caller, line))
+}
+
+/// As [`succeeds`], for a command that is refused during a run of the scheduled job, and says to try again after it.
+pub fn succeeds_between_jobs(site: &Site, caller: &Caller, line: &str) -> Option<String> {
+    let started = Instant::now();
+    loop {
+        let output = site.run(caller, line);
+        let is_postponed = !output.is_ok && output.text.contains("_job is running; try again when it has ended");
+        if !is_postponed || started.elapsed() >= GRACE {
+            return require_success(site, caller, line, output);
+        }
+        std::thread::sleep(POLL_INTERVAL);
+    }
+}
+
+fn require_success(site: &Site, caller: &Caller, line: &str, output: Output) -> Option<String> {
     if !output.is_ok {
         let last = output.text.trim().lines().last().unwrap_or_default();
         site.journal.fail(&caller.project, Check::Command, format!("swarm {line}: {last}"));

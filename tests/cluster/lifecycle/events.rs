@@ -9,7 +9,8 @@ use rand::rngs::StdRng;
 use rand::seq::IteratorRandom as _;
 
 use super::checker::{
-    deploy_changes_nothing, each, keeps_tasks, migrations_in, outage_is_reported, serves_after, succeeds, waits,
+    deploy_changes_nothing, each, keeps_tasks, migrations_in, outage_is_reported, serves_after, succeeds,
+    succeeds_between_jobs, waits,
 };
 use super::journal::{Check, lock};
 use super::mistakes::{self, PLAIN_DEPLOY};
@@ -335,8 +336,8 @@ fn rename_and_back(site: &Site, project: &mut Project, _: u64) {
     let (other, caller) = (format!("renamed{}", &project.name[3..]), project.administrator());
     let there = format!("stack rename {} {other}", project.name);
     let back = format!("stack rename {other} {}", project.name);
-    if succeeds(site, &caller, &there).is_some() {
-        succeeds(site, &caller, &back);
+    if succeeds_between_jobs(site, &caller, &there).is_some() {
+        succeeds_between_jobs(site, &caller, &back);
         serves_after(site, project, &back);
     }
 }
