@@ -35,7 +35,7 @@ pub fn each<T: Send>(projects: &mut [Project], act: impl Fn(&mut Project) -> T +
     })
 }
 
-pub fn retry<E>(limit: Duration, mut attempt: impl FnMut() -> Result<(), E>) -> Result<(), E> {
+pub fn retry<T, E>(limit: Duration, mut attempt: impl FnMut() -> Result<T, E>) -> Result<T, E> {
     let started = Instant::now();
     loop {
         match attempt() {
@@ -52,15 +52,12 @@ pub fn succeeds(site: &Site, caller: &Caller, line: &str) -> Option<String> {
 
 /// As [`succeeds`], for a command that is refused during a run of the scheduled job, and says to try again after it.
 pub fn succeeds_between_jobs(site: &Site, caller: &Caller, line: &str) -> Option<String> {
-    let started = Instant::now();
-    loop {
+    let (Ok(output) | Err(output)) = retry(GRACE, || {
         let output = site.run(caller, line);
         let is_postponed = !output.is_ok && output.text.contains("_job is running; try again when it has ended");
-        if !is_postponed || started.elapsed() >= GRACE {
-            return require_success(site, caller, line, output);
-        }
-        std::thread::sleep(POLL_INTERVAL);
-    }
+        if is_postponed { Err(output) } else { Ok(output) }
+    });
+    require_success(site, caller, line, output)
 }
 
 fn require_success(site: &Site, caller: &Caller, line: &str, output: Output) -> Option<String> {

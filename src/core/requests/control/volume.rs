@@ -26,6 +26,11 @@ fn write(old: &Volume, change: Change, now: WallTime) -> Txn {
     txn(now, vec![Precondition::Version(ObjectRef::Volume(old.id), old.meta.version)], vec![change])
 }
 
+/// Deletes the record, and no data.
+pub(crate) fn delete_record(old: &Volume, now: WallTime) -> Txn {
+    write(old, Change::Delete(ObjectRef::Volume(old.id)), now)
+}
+
 fn replace(new: Volume, now: WallTime) -> Txn {
     write(&new.clone(), Change::Replace(new.into()), now)
 }
@@ -317,7 +322,7 @@ pub(crate) fn give_up(view: &View, old: &Volume, reason: GiveUpReason, now: Wall
     new.is_given_up = !new.given_up.is_empty();
     let mut release = match new.is_released() {
         true => replace(new, now),
-        false => write(old, Change::Delete(ObjectRef::Volume(old.id)), now),
+        false => delete_record(old, now),
     };
     release.changes.extend(disowned);
     release

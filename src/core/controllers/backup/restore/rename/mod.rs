@@ -13,9 +13,9 @@ use super::services::{has_completed, is_updating, members};
 use super::undo;
 use crate::backup::checkpoint::{self, Capture};
 use crate::control::Refusal;
-use crate::control::volume::cancel_move;
+use crate::control::volume::{cancel_move, delete_record};
 use crate::model::*;
-use crate::store::{Change, ObjectRef, Precondition, Txn, View};
+use crate::store::{ObjectRef, Txn, View};
 use crate::trash::{Captured, Disposal};
 use crate::volume_move::{Expected, ExpiredCopy};
 use crate::{NodeId, VolumeId, WallTime, copies, feature, hazard, plan, spec};
@@ -199,12 +199,7 @@ pub(super) fn forget(view: &View, volume: &VolumeRestore, now: WallTime) -> Txn 
         // The record is that of a removed volume of this name, or the copy is installed already.
         return cancel_move(view, &volume.name, "", now).unwrap_or_default();
     };
-    let object = ObjectRef::Volume(record.id);
-    Txn {
-        preconditions: vec![Precondition::Version(object, record.meta.version)],
-        changes: vec![Change::Delete(object)],
-        ..Txn::default()
-    }
+    delete_record(record, now)
 }
 
 /// Whether the moves can start.
