@@ -355,7 +355,7 @@ enumeration!(GiveUpReason => pb::GiveUpReason { Released, Adoption, Restore, Unw
 message!(GivenUpCopy => pb::GivenUpCopy { disk, lineage, reason });
 message!(Volume => pb::Volume {
     id, name, node, owner, stale, forks, moving, error, released, current, disk, given_up, is_given_up,
-    restore_failed, standby, promoted, replaced, binds_replicas; meta
+    restore_failed, standby, promoted, replaced, binds_replicas, was_used; meta
 });
 message!(ReplacedCopy => pb::ReplacedCopy { name, lineage, by_promotion });
 message!(StandbyPolicy => pb::StandbyPolicy { every, auto_promote_within, max_freeze, max_rate });

@@ -2076,6 +2076,9 @@ pub struct Volume {
     /// Feature level 5.
     #[prost(bool, tag = "30")]
     pub binds_replicas: bool,
+    /// Feature level 5.
+    #[prost(bool, tag = "31")]
+    pub was_used: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReplacedCopy {

@@ -619,6 +619,7 @@ fn changes(text: &str, number: u64) -> Vec<Change> {
             }],
             is_given_up: true,
             binds_replicas: true,
+            was_used: true,
             ..Volume::new(text, NodeId(1))
         })),
         Change::Create(

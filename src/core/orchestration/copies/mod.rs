@@ -12,7 +12,7 @@ mod verdict;
 
 pub use listing::listed_state;
 pub use standing::{Seen, Standing, disown, give_up, seen, standings};
-pub use verdict::{Doubt, Fault, Verdict, awaited, judge};
+pub use verdict::{Doubt, Fault, Verdict, awaited, judge, was_used};
 
 use crate::model::*;
 use crate::spec::{self, LocalVolume};

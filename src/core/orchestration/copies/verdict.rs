@@ -91,11 +91,16 @@ fn mismatch(view: &View, record: &Volume) -> Option<CopyMismatch> {
     if record.current.is_some() {
         return own(view, record)?.err();
     }
+    let is_absent = seen(view, record.node, &record.name) == Seen::Absent;
+    (is_absent && was_used(view, record)).then_some(CopyMismatch::Missing)
+}
+
+/// Whether the record or a task shows that a container has started with the volume on the recorded node.
+pub fn was_used(view: &View, record: &Volume) -> bool {
     let has_written = |task: &Arc<Task>| {
         task.node == Some(record.node) && task.status.container.is_some() && volume::has_started(task)
     };
-    let is_absent = seen(view, record.node, &record.name) == Seen::Absent;
-    (is_absent && view.tasks_of_volume(record.id).any(has_written)).then_some(CopyMismatch::Missing)
+    record.was_used || view.tasks_of_volume(record.id).any(has_written)
 }
 
 pub(super) fn candidates<'a>(view: &'a View, record: &'a Volume) -> impl Iterator<Item = Located<'a>> {

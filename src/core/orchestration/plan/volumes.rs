@@ -10,16 +10,21 @@ use crate::group::replicas;
 use crate::model::{CurrentCopy, Service, Task, TaskState, Volume};
 use crate::store::{Change, Delta, ObjectRef, View};
 use crate::volume::{self, Claim};
-use crate::{NodeId, VolumeId, spec};
+use crate::{NodeId, VolumeId, feature, spec};
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) fn record(view: &View, service: &Service, plan: &mut Plan) {
     let mut written = BTreeSet::new();
     for task in plan.memo.tasks(view, service).iter().filter(|task| !task.spec.container.mounts.is_empty()) {
-        let unrecorded = |claim: &Claim| claim.is_owner && view.volume(claim.id).is_none();
-        for claim in volume::claims(view, task).into_iter().filter(unrecorded) {
+        for claim in volume::claims(view, task) {
+            if let Some(record) = view.volume(claim.id) {
+                if has_unrecorded_use(view, record) && written.insert(claim.id) {
+                    plan.add(vec![Change::Replace(Volume { was_used: true, ..(**record).clone() }.into())]);
+                }
+                continue;
+            }
             let is_released = view.released_volume(claim.id).is_some_and(|old| old.released.contains(&task.id));
-            if may_have_data(view, task) && !is_released && written.insert(claim.id) {
+            if claim.is_owner && may_have_data(view, task) && !is_released && written.insert(claim.id) {
                 plan.add(adopt(view, &claim).into_iter().collect());
             }
         }
@@ -44,6 +49,11 @@ pub(super) fn record(view: &View, service: &Service, plan: &mut Plan) {
             plan.add(vec![Change::Replace(Volume { binds_replicas: true, ..(**record).clone() }.into())]);
         }
     }
+}
+
+/// Whether only tasks show that the volume has data. They may be deleted before its node has reported the copy.
+fn has_unrecorded_use(view: &View, record: &Volume) -> bool {
+    record.current.is_none() && !record.was_used && feature::level(view) >= 5 && copies::was_used(view, record)
 }
 
 /// It has started, or may have on a node that cannot tell.
@@ -71,7 +81,9 @@ fn adopt(view: &View, claim: &Claim) -> Option<Change> {
     let mut forks: BTreeMap<String, NodeId> =
         newest.filter_map(|task| Some((task.service_name.clone(), task.node?))).collect();
     forks.retain(|_, node| *node != home);
-    Some(first_record(view, Volume { owner, forks, ..Volume::new(&claim.name, home) }))
+    let mut record = Volume { owner, forks, ..Volume::new(&claim.name, home) };
+    record.was_used = has_unrecorded_use(view, &record);
+    Some(first_record(view, record))
 }
 
 /// The record of data that was on `node` before a task of `service` needed it.

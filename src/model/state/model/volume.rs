@@ -112,6 +112,10 @@ pub struct Volume {
     /// The replicas that share it have been on its node together, and follow it from then on. Feature level 5.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub binds_replicas: bool,
+    /// A task has started with it on `node`. Until there is a `current`, only this tells a lost copy from one that was
+    /// never created, because tasks do not last as long as the record. Feature level 5.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub was_used: bool,
 }
 
 impl Volume {
@@ -137,6 +141,7 @@ impl Volume {
             promoted: None,
             replaced: Vec::new(),
             binds_replicas: false,
+            was_used: false,
         }
     }
 

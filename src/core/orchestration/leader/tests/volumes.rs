@@ -357,3 +357,30 @@ fn a_pod_follows_the_volume_of_a_slot_in_which_its_sidecar_has_no_task() {
     world.settle();
     assert!(world.running(app).iter().any(|task| (task.slot, task.node) == (2, Some(NodeId(3)))));
 }
+
+#[test]
+fn a_copy_that_is_lost_before_it_is_recorded_is_still_missed_after_its_tasks_are_gone() {
+    for is_recorded_before_the_start in [false, true] {
+        let mut world = World::upgraded(1);
+        let db = world.create(with_volume("db", 1, "data"));
+        if is_recorded_before_the_start {
+            world.lead();
+            world.node_state(1, NodeState::Down);
+            world.lead();
+            assert!(!world.view().volume_by_name("data").unwrap().was_used);
+            world.node_state(1, NodeState::Ready);
+        }
+        world.settle();
+        world.change(vec![Change::NodeVolumes { node: NodeId(1), changed: Copies::new(), gone: Vec::new() }]);
+        for replicas in [0, 1] {
+            world.update(db, |spec| spec.mode = ServiceMode::Replicated { replicas });
+            world.pass(MINUTE);
+        }
+        assert_eq!(world.only(db).node, None);
+        assert!(reason(&world, db).contains("bring its disk back"), "{}", reason(&world, db));
+
+        super::project::report(&mut world, 1, "data", CopyContent::Data);
+        world.pass(MINUTE);
+        assert_eq!(runs_on(&world, db), 1);
+    }
+}
