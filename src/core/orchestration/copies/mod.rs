@@ -159,15 +159,22 @@ pub(crate) fn explain(view: &View, record: &Volume) -> Option<Remedy> {
     Some(advise!("volume {name} on {holder} {mismatch}; {}", remedy))
 }
 
-/// The recorded node is lost, but its host is up as another node, with other data. Waiting for that host would never end.
+/// The recorded node is lost, but its host is up as another node, with a copy that the record does not follow. Waiting for
+/// that host would never end.
 fn after_rejoin(view: &View, record: &Volume) -> Option<Remedy> {
     let (name, current) = (&record.name, record.current.as_ref()?);
     let mut at_home =
         with_data(view, name).filter(|(node, _)| !view.is_node_lost(*node) && has_recorded_disk(view, record, *node));
-    let (node, mismatch) = at_home.find_map(|(node, copy)| Some((node, current.check(Some(&copy.stamp)).err()?)))?;
+    let (node, fault) = at_home.find_map(|(node, copy)| match current.check(Some(&copy.stamp)) {
+        Err(mismatch) => Some((node, mismatch.to_string())),
+        Ok(_) if standing::standing(view, record, (node, copy)) == Standing::Old => {
+            Some((node, "is a copy from a move, which may lack later writes".to_owned()))
+        }
+        Ok(_) => None,
+    })?;
     let host = view.node_name(node);
     Some(advise!(
-        "volume {name} on {host}, which has joined again, {mismatch}; run {} to use this copy, without the recorded data, or {}",
+        "volume {name} on {host}, which has joined again, {fault}; run {} to use this copy, without the recorded data, or {}",
         Advice::volume_adopt(name, &node.to_string()),
         way_on(view, record)
     ))

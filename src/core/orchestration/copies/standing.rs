@@ -115,8 +115,10 @@ pub(super) fn standing(view: &View, record: &Volume, (node, copy): Located<'_>) 
         return if is_stale { Standing::Old } else { Standing::Separate };
     };
     let (is_delivered, is_at_home) = (stamp.origin == CopyOrigin::Move, has_recorded_disk(view, record, node));
-    // The source of a cancelled move may have been written since, and not have reported it.
-    let is_cancelled = is_stale || stamp.generation != current.generation && !current.cancelled.is_empty();
+    // The source of a cancelled move may have been written since, and not have reported it. A descendant, such as a
+    // restored copy, is from none of those moves, and counts its generations anew.
+    let is_other_generation = stamp.parent != current.lineage && stamp.generation != current.generation;
+    let is_cancelled = is_stale || is_other_generation && !current.cancelled.is_empty();
     match current.check(Some(stamp)) {
         Ok(_) if is_delivered && record.cutover().is_some_and(|moving| moving.to == node) => Standing::Incoming,
         // An adopted copy keeps its handover until it is used, and its host may join again before that.

@@ -259,3 +259,21 @@ fn the_list_of_copies_tells_each_standing_apart() {
         assert_eq!([HOLDER, NodeId(2)].map(state), [CopyState::Current, expected], "{has:?}");
     }
 }
+
+#[test]
+fn a_cancelled_move_hides_no_copy_on_a_host_that_has_joined_again() {
+    for has in [Snapshot, Delivered] {
+        let nodes = [(Some(NodeState::Down), Nothing), (Some(NodeState::Ready), has), (None, Nothing)];
+        let mut store = store_at(nodes, |_| 1);
+        let mut record = Volume::clone(store.view().volume_by_name(NAME).unwrap());
+        record.current.as_mut().unwrap().cancelled.push("m".into());
+        let rejoin = Change::NodeDisk { node: NodeId(2), id: Some(DiskId(1)), unreadable: Vec::new() };
+        apply(&mut store, vec![Change::Replace(record.into()), Change::Delete(ObjectRef::Disk(HOLDER)), rejoin]);
+        let view = store.view();
+        let record = view.volume_by_name(NAME).unwrap();
+        let problem = problem(&view, record).unwrap();
+        assert!(problem.contains("swarm volume adopt data"), "{has:?}: {problem}");
+        // A restore has replaced the recorded copy, but a delivered one may be from the cancelled move.
+        assert_eq!(matches!(judge(&view, record), Verdict::Follow(NodeId(2), _)), has == Snapshot);
+    }
+}
