@@ -268,8 +268,9 @@ fn one_running_per_slot(view: &View, found: &mut Vec<String>) {
             let is_pair = tasks.iter().any(|task| begun_before(task) || restarted_beside(task));
             let most = if start_first(service) || is_pair { 2 } else { 1 };
             // Of a paused update both tasks may have to leave their nodes, one after the other.
-            // A move that has just come up counts too: the task it replaces stops with the leader's next decision.
-            let moving = usize::from(tasks.iter().any(|task| takes_over(task, &tasks)));
+            // A move counts until the leader's next decision, also if it has come up or the task it replaces has ended.
+            let has_run = |task: &Task| serves(task) || task.status.state.is_terminal() && task.up_since.is_some();
+            let moving = usize::from(tasks.iter().any(|task| takes_over(task, &tasks, has_run)));
             // Runs of a scheduled job may overlap.
             let running = || tasks.iter().filter(|task| task.desired == TaskState::Running);
             let with = |one: &Task| {
@@ -288,12 +289,12 @@ fn one_running_per_slot(view: &View, found: &mut Vec<String>) {
 }
 
 fn is_moving(task: &Task, slot: &[Arc<Task>]) -> bool {
-    !task.is_up() && takes_over(task, slot)
+    !task.is_up() && takes_over(task, slot, serves)
 }
 
-/// Made to take over from an older one of its slot that still serves.
-fn takes_over(task: &Task, slot: &[Arc<Task>]) -> bool {
-    let older = |other: &&Arc<Task>| other.meta.created.index < task.meta.created.index && serves(other);
+/// Made to take over from an older one of its slot that `is_meant` selects.
+fn takes_over(task: &Task, slot: &[Arc<Task>], is_meant: impl Fn(&Task) -> bool) -> bool {
+    let older = |other: &&Arc<Task>| other.meta.created.index < task.meta.created.index && is_meant(other);
     task.origin == TaskOrigin::Move && slot.iter().any(|other| older(&other))
 }
 

@@ -132,16 +132,24 @@ fn a_new_task_that_does_not_come_up_is_tried_again_after_the_delay_while_the_old
 
 #[test]
 fn an_old_task_that_ends_while_it_is_moved_is_followed_by_the_new_one_alone() {
-    let mut world = World::new(2);
-    let web = up(&mut world, 1, start_first(1), |_| {});
-    let old = world.running(web)[0].clone();
-    drain(&mut world, old.node.expect("a node").0);
-    world.lead();
-    let status = TaskStatus { state: TaskState::Failed, ..TaskStatus::default() };
-    world.change(vec![crate::store::Change::TaskStatus { task: old.id, status }]);
-    world.settle();
-    assert_eq!(world.tasks(web).iter().filter(|task| task.is_wanted()).count(), 1);
-    assert_eq!(world.running(web).len(), 1);
+    for still_starts_first in [true, false] {
+        let mut world = World::new(2);
+        let web = up(&mut world, 1, start_first(1), |_| {});
+        let old = world.running(web)[0].clone();
+        drain(&mut world, old.node.expect("a node").0);
+        world.lead();
+        if !still_starts_first {
+            // Twice, so that the previous spec does not start first either.
+            for parallelism in [2, 3] {
+                world.update(web, |spec| spec.update = Some(UpdateConfig { parallelism, ..UpdateConfig::default() }));
+            }
+        }
+        let status = TaskStatus { state: TaskState::Failed, ..TaskStatus::default() };
+        world.change(vec![crate::store::Change::TaskStatus { task: old.id, status }]);
+        world.settle();
+        assert_eq!(world.tasks(web).iter().filter(|task| task.is_wanted()).count(), 1);
+        assert_eq!(world.running(web).len(), 1);
+    }
 }
 
 #[test]
