@@ -307,7 +307,8 @@ impl World {
             every_node_settled(view, service, found);
         }
         job_settled(view, service, exemptions, found);
-        if let Some(replicas) = service.wanted_replicas().filter(|_| view.main_of(service).is_none()) {
+        let fills_its_slots = has_policy && !fails && view.main_of(service).is_none();
+        if let Some(replicas) = service.wanted_replicas().filter(|_| fills_its_slots) {
             let mut slots: BTreeSet<u64> = wanted.iter().map(|task| task.slot).collect();
             // A task of an earlier version that limits restarts can leave its slot empty until the update reaches it.
             let is_final = |task: &&Arc<Task>| {
@@ -322,7 +323,7 @@ impl World {
                 )]);
                 slots.extend(view.tasks_of_service(service.id).filter(is_final).map(|task| task.slot));
             }
-            if has_policy && !fails && slots.len() as u64 != replicas {
+            if slots.len() as u64 != replicas {
                 found.push(format!("service {name} has {} slots of {replicas}", slots.len()));
             }
         }
