@@ -3,12 +3,12 @@
 use super::revision;
 use crate::backup::snapshot::Snapshot;
 use crate::backup::writer::Whose;
-use crate::backup::{coverage, unit_of};
+use crate::backup::{coverage, recovery, unit_of};
 use crate::dependency::release;
-use crate::model::{RestoreScope, Service, TaskState};
+use crate::model::{RestoreScope, Service, TaskState, Volume};
 use crate::store::View;
 use crate::warning::{Warning, WarningCode};
-use crate::{ServiceId, WallTime, health, plan, template};
+use crate::{ServiceId, WallTime, copies, health, plan, template};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -110,13 +110,21 @@ pub(super) fn affected_by<Content>(
             volumes.contains_key(name.as_str())
                 && (crate::volume::is_singleton(&it.spec) || !template::task::is_template(source))
         };
-        // Its failures so far would delay it, or have used up its attempts.
-        let is_out =
-            scope.is_recovery() && it.spec.schedule.is_none() && matches!(health::replicas(view, it), (0, 1..));
-        scope == RestoreScope::Stack || mounted[&it.id].iter().any(is_restored) || is_out
+        scope == RestoreScope::Stack || mounted[&it.id].iter().any(is_restored)
     };
     held.extend(services.iter().filter(|it| may_stop(it) && must_stop(it)).map(|it| it.id));
-    let all = with_dependents(services, held);
+    let mut all = with_dependents(services, held);
+    // Its failures so far would delay it, or have used up its attempts. It may stay down all the same, so its dependents
+    // are left running: once stopped, they would wait for it.
+    let is_out = |service: &Service| {
+        scope.is_recovery() && service.spec.schedule.is_none() && matches!(health::replicas(view, service), (0, 1..))
+    };
+    let stays_lost = |name: &String| {
+        let is_lost = |record: &Volume| recovery::is_lost(view, record) && !copies::is_unwritten(view, record);
+        !volumes.contains_key(name.as_str()) && view.volume_by_name(name).is_some_and(|record| is_lost(record))
+    };
+    let may_recover = |service: &Service| is_out(service) && !mounted[&service.id].keys().any(stays_lost);
+    all.extend(services.iter().filter(|service| may_recover(service)).map(|service| service.id));
     found.held = services.iter().filter(|it| all.contains(&it.id) && may_stop(it)).map(|it| it.id).collect();
     found
 }

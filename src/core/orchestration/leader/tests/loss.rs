@@ -67,6 +67,26 @@ fn each_service_fares_as_forecast() {
 }
 
 #[test]
+fn a_worker_that_is_lost_with_its_database_restarts_as_forecast() {
+    let mut world = World::upgraded(2);
+    world.edit_node(2, |node| node.spec.availability = Availability::Pause);
+    let mut worker = super::compose::service("worker:1", ServiceRole::Server);
+    worker.depends_on =
+        vec![Dependency { service: "db".into(), condition: DependencyCondition::Started, optional: false }];
+    let worker = world.create(worker);
+    let mut db = super::compose::service("db:1", ServiceRole::Server);
+    db.task.container.mounts = vec![super::volumes::mount("data")];
+    world.create(db);
+    world.pass(Duration::from_secs(60));
+    world.edit_node(2, |node| node.spec.availability = Availability::Active);
+    assert_eq!(outcomes(&world, 1), "data DataLost, db Down, worker Degraded, worker Restarts");
+
+    world.node_state(1, NodeState::Down);
+    world.pass(Duration::from_secs(60));
+    assert_eq!(world.only(worker).node, Some(NodeId(2)));
+}
+
+#[test]
 fn a_volume_whose_backup_is_still_due_may_have_earlier_snapshots() {
     let mut world = World::upgraded(1);
     world.change(vec![Change::Create(BackupTarget::new("s3", TargetAccess::default()).into())]);

@@ -275,6 +275,24 @@ fn a_lost_host_is_recovered_on_another() {
     assert_eq!(running.map(|task| task.node == Some(lost)).collect::<Vec<_>>(), [false]);
 }
 
+#[test]
+fn a_recovery_that_cannot_restore_a_database_stops_nothing() {
+    let mut shop = Shop::new();
+    let view = shop.world.view();
+    for name in VOLUMES {
+        shop.catalog.insert(&Location::of_volume(&find_target(&view, "s3").unwrap().access, name), Ok(Vec::new()));
+    }
+    let lost = shop.world.only(shop.ids[0]).node.unwrap();
+    shop.world.node_state(lost.0, NodeState::Down);
+    shop.world.pass(60 * SECOND);
+    let before = shop.tasks();
+
+    let recovery = shop.restore(RestoreOrder { scope: RestoreScope::Lost, ..RestoreOrder::default() });
+    assert_eq!((recovery.step, recovery.held), (RestoreStep::Failed, vec![]));
+    assert_eq!(shop.tasks(), before);
+    assert!(shop.world.only(shop.ids[2]).is_up());
+}
+
 /// A restore that has begun, and the lost node of its volumes.
 fn lose_host(shop: &mut Shop) -> (RestoreRun, crate::NodeId) {
     let home = shop.world.only(shop.ids[0]).node.unwrap();
