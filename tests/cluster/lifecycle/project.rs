@@ -12,13 +12,6 @@ use super::traits::{Checkout, EXCLUSIVE, Release, Store, TRAITS};
 use crate::harness::assert_success;
 use crate::harness::background::Background;
 
-/// The last release's command line deploys these traits wrongly, so projects with them always use the one under test.
-const NEED_THIS_CLIENT: [&str; 3] = ["tracked-ignored-file", "sidecar", "init-container"];
-
-pub fn needs_this_client(traits: &[&str]) -> bool {
-    traits.iter().any(|name| NEED_THIS_CLIENT.contains(name))
-}
-
 pub struct Project {
     pub name: String,
     pub traits: Vec<&'static str>,
@@ -46,14 +39,8 @@ impl Project {
     pub fn new(site: &Site, number: u16, traits: &[&'static str]) -> Self {
         let name = format!("app{number:02}");
         let (client, _writer) = Client::start(site.cluster.hosts.iter().map(|host| host.address).collect());
-        let binary = needs_this_client(traits).then(|| site.binary.clone());
         let mut project = Self {
-            developer: Caller {
-                project: name.clone(),
-                checkout: Some(site.path(&name).into()),
-                binary,
-                ..Caller::default()
-            },
+            developer: Caller { project: name.clone(), checkout: Some(site.path(&name).into()), ..Caller::default() },
             name,
             traits: Vec::new(),
             release: Release { code: 1, ..Release::default() },

@@ -10,7 +10,7 @@ use rand::rngs::StdRng;
 use super::checker::{self, each, keeps_tasks};
 use super::events::{self, Act, EVENTS, UPGRADE};
 use super::known::KNOWN;
-use super::project::{Project, needs_this_client};
+use super::project::Project;
 use super::site::{HOSTS, Site};
 use crate::harness::{Probe as _, SWARM};
 
@@ -102,9 +102,8 @@ impl Plan {
             // New projects take their place, so that one failure does not hide the results of later events.
             wanted.extend(remove_broken(&site, &mut projects));
             replace_lost_hosts(&mut site, &mut projects);
-            // This client does not deploy on the last release's hosts, so a project that needs it waits for the upgrade.
             let mut new: Vec<_> = wanted
-                .extract_if(.., |traits| event != UPGRADE || !needs_this_client(traits))
+                .drain(..)
                 .zip(&mut numbers)
                 .map(|(traits, number)| Project::new(&site, number, &traits))
                 .collect();
@@ -119,7 +118,7 @@ impl Plan {
             }
             results.record(&site, &projects, "set-up", &[]);
             remove_broken(&site, &mut projects);
-            if projects.is_empty() && wanted.is_empty() {
+            if projects.is_empty() {
                 break;
             }
 

@@ -46,8 +46,6 @@ pub struct Caller {
     /// The directory of the checkout in which the command runs. If there is one, it gives the project its name.
     pub below: String,
     pub token: Option<String>,
-    /// The command line to use instead of the one that the hosts have.
-    pub binary: Option<PathBuf>,
 }
 
 pub struct Output {
@@ -120,7 +118,7 @@ impl Site {
     pub fn run_unrecorded(&self, caller: &Caller, line: &str) -> Output {
         let mut command = Command::new("unshare");
         command.args(["--mount", "sh", "-c", HIDDEN]).arg(caller.checkout.as_deref().unwrap_or(self.dir.path()));
-        command.arg(caller.binary.clone().unwrap_or_else(|| self.path("swarm").into()));
+        command.arg(self.path("swarm"));
         command.arg("-H").arg(self.cluster.docker_host(caller.host.unwrap_or_else(|| self.manager())));
         command.args(line.split_whitespace()).env_clear().env("PATH", "/usr/bin:/bin").env("HOME", self.dir.path());
         command.env("SWARM_BACKUP_PASSPHRASE", "a passphrase for tests").env("BELOW", &caller.below);
