@@ -5,7 +5,7 @@
 //! task that shows where the data is can be deleted.
 
 use super::Plan;
-use crate::copies::{self, Discovery};
+use crate::copies::{self, Discovery, Seen};
 use crate::group::replicas;
 use crate::model::{CurrentCopy, Service, Task, TaskState, Volume};
 use crate::store::{Change, Delta, ObjectRef, View};
@@ -81,7 +81,14 @@ fn adopt(view: &View, claim: &Claim) -> Option<Change> {
     let mut forks: BTreeMap<String, NodeId> =
         newest.filter_map(|task| Some((task.service_name.clone(), task.node?))).collect();
     forks.retain(|_, node| *node != home);
-    let mut record = Volume { owner, forks, ..Volume::new(&claim.name, home) };
+    // The same step may assign the next task, whose node checks its copy only against what the record has by then.
+    let current = match copies::seen(view, home, &claim.name) {
+        Seen::Present(copy) if !copies::is_given_up(view, &claim.name, home, copy) => {
+            Some(CurrentCopy::of(&copy.stamp))
+        }
+        Seen::Present(_) | Seen::Absent | Seen::Unreadable | Seen::Unreported => None,
+    };
+    let mut record = Volume { owner, forks, current, ..Volume::new(&claim.name, home) };
     record.was_used = has_unrecorded_use(view, &record);
     Some(first_record(view, record))
 }

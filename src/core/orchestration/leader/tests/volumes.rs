@@ -384,3 +384,20 @@ fn a_copy_that_is_lost_before_it_is_recorded_is_still_missed_after_its_tasks_are
         assert_eq!(runs_on(&world, db), 1);
     }
 }
+
+#[test]
+fn a_task_that_is_placed_together_with_the_first_record_is_bound_to_the_reported_copy() {
+    let mut world = World::upgraded(1);
+    let db = world.create(with_volume("db", 1, "data"));
+    world.lead();
+    let first = world.only(db).id;
+    let container = Some(ContainerStatus { exit_code: Some(1), ..ContainerStatus::default() });
+    let status = TaskStatus { state: TaskState::Failed, container, ..TaskStatus::default() };
+    world.change(vec![Change::TaskStatus { task: first, status }]);
+    super::project::report(&mut world, 1, "data", CopyContent::Data);
+
+    world.lead();
+    let second = world.only(db);
+    assert_ne!(second.id, first);
+    assert_eq!(second.volumes.values().map(|copy| copy.lineage).collect::<Vec<_>>(), [1]);
+}
