@@ -31,7 +31,7 @@ const NAMED_MAX: usize = 5;
 pub(super) struct Observer {
     rounds: usize,
     nodes: BTreeMap<NodeId, Observation>,
-    /// To the last poll.
+    /// To the last poll. A node that was no longer ready at its end does not count, because its response is not used.
     responded: BTreeSet<NodeId>,
     /// By ID, each with the number of further polls in which it must be seen.
     of_nodes: BTreeMap<String, (Problem, usize)>,
@@ -84,13 +84,14 @@ impl Observer {
         responses: BTreeMap<NodeId, Result<Observation, CallError>>,
     ) {
         self.rounds += 1;
-        self.responded = responses.iter().filter(|(_, response)| response.is_ok()).map(|(node, _)| *node).collect();
+        self.responded.clear();
         let mut checked = Vec::new();
         let (mut found, mut responding) = (Vec::new(), Vec::new());
         for (id, response) in responses {
             let Some(node) = view.node(id).filter(|node| node.status.state == NodeState::Ready) else { continue };
             match response {
                 Ok(seen) => {
+                    self.responded.insert(id);
                     let outliers = seen.ejected.iter().filter_map(|task| super::routes::outlier(view, *task, now));
                     checked.extend(outliers.map(|problem| (problem, OUTLIER_ROUNDS)));
                     checked.extend(hosts::problems(view, node, &seen, now));

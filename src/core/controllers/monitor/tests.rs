@@ -258,6 +258,24 @@ fn a_node_that_cannot_say_is_unknown_and_its_problems_stay_open() {
 }
 
 #[test]
+fn a_node_that_disconnects_during_a_poll_resolves_nothing() {
+    let mut world = World::new();
+    let mut observer = Observer::default();
+    let now = world.harness.now.leader;
+    let disks = vec![DiskCheck { error: Some("read-only file system".into()), ..DiskCheck::default() }];
+    let responses = || [(NodeId(3), Ok(Observation { disks: disks.clone(), ..Observation::default() }))].into();
+    for _ in 0..10 {
+        observer.add_round(&world.view(), now, responses());
+    }
+    let problem = observer.problems(&world.view(), now).remove(0);
+    assert_eq!(problem.id(), "node/host3/disk");
+
+    world.set_state(3, NodeState::Disconnected);
+    observer.add_round(&world.view(), now, responses());
+    assert!(!observer.has_ended(&world.view(), &problem, now));
+}
+
+#[test]
 fn a_disk_is_as_severe_as_its_harm_and_a_rise_is_announced() {
     let pending = |seconds| DiskCheck { pending: seconds * SECOND, ..DiskCheck::default() };
     let free = |mib: u64| DiskCheck {
