@@ -22,7 +22,7 @@ const EXPECTED: &[(&str, u32)] = &[
     ("a task's volumes are on several nodes", 9),
     ("a user has to adopt a delivered copy", 1),
     ("a user's promotion gave up writes", 69),
-    ("an earlier version has used up its attempts", 8),
+    ("an earlier version has used up its attempts", 1),
     ("an external scheduler has not proposed a node", 39),
     ("an unattended promotion gave up writes", 87),
     ("an update cannot replace a task where its node or volume is", 21),

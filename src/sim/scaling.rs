@@ -169,7 +169,9 @@ impl World {
 
     fn loads(&self, last: &Reading, of: &BTreeMap<TaskId, ServiceId>, asked: &Sampling, mono: Mono) -> Loads {
         let over = mono.since(last.at);
-        let hosts = self.hosts.iter().filter(|host| host.daemon.is_some()).count().max(1) as u64;
+        // A host whose node was removed takes no connections.
+        let members = self.hosts.iter().filter(|host| self.check.newest().node(host.node).is_some());
+        let hosts = members.filter(|host| host.daemon.is_some()).count().max(1) as u64;
         let task = |(task, service): (&TaskId, &ServiceId)| {
             let demand = self.demands.get(service).copied().unwrap_or_default();
             // All that run share the load, whatever anybody knows of them.

@@ -32,6 +32,8 @@ pub struct Trash {
     /// By host and volume: the entry that was staged last, and the one that the copy was last restored from.
     staged: BTreeMap<(HostId, String), String>,
     installed: BTreeMap<(HostId, String), String>,
+    /// By a standby's freeze and volume: the entry that its source was last restored from.
+    in_standby: BTreeMap<(u64, String), String>,
     /// By volume: what its next task must find.
     promised: BTreeMap<String, Promise>,
 }
@@ -50,6 +52,22 @@ impl Trash {
         let write = *self.writes.get(&(host, id.to_owned()))?;
         self.staged.insert((host, volume.to_owned()), id.to_owned());
         Some(write)
+    }
+
+    /// A standby's round has read the volume on `source`.
+    pub fn capture_standby(&mut self, source: HostId, volume: &str, freeze: u64) {
+        if let Some(entry) = self.installed.get(&(source, volume.to_owned())) {
+            self.in_standby.insert((freeze, volume.to_owned()), entry.clone());
+        }
+    }
+
+    /// A standby has the data of the entry that its source had.
+    pub fn stage_standby(&mut self, host: HostId, volume: &str, freeze: u64) {
+        let key = (host, volume.to_owned());
+        match self.in_standby.get(&(freeze, volume.to_owned())) {
+            Some(entry) => self.staged.insert(key, entry.clone()),
+            None => self.staged.remove(&key),
+        };
     }
 
     /// A staged copy has taken the place of one with the write `replaced`.

@@ -208,6 +208,7 @@ impl World {
                     let content =
                         Content { freeze: number, volumes: volumes.len(), write: self.check.read_volume(name, at) };
                     self.standbys(at).shadows.insert(name.clone(), (round, content));
+                    self.check.trash.capture_standby(at, name, number);
                 }
                 return Some(Reply::Captured(Captured::default()));
             }
@@ -257,6 +258,7 @@ impl World {
                     .fail(WHOLE, format!("{name} on h{at} is of freeze {}, not {}", content.freeze, first.freeze));
             }
         }
+        self.check.trash.stage_standby(at, name, content.freeze);
         Some(content.write)
     }
 

@@ -82,7 +82,9 @@ pub(super) fn within_failure_ratio(view: &View, found: &mut Vec<String>) {
     for service in view.services() {
         let Some((status, config)) = going_on(service) else { continue };
         let mut tasks = view.tasks_of_service(service.id).filter(|task| is_brought_in(service, task));
-        if tasks.any(|task| task.meta.created.index <= service.spec_written.index) {
+        let written = service.spec_written.index;
+        // Its tasks may be gone, as after a stop.
+        if status.started_index < written || tasks.any(|task| task.meta.created.index <= written) {
             continue;
         }
         let stops = match config.failure_action {
