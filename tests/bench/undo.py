@@ -25,6 +25,8 @@ SCALE = 68
 LOAD_SECONDS = 3
 # Above this scale pg_restore takes minutes, so it runs only in the first round.
 SCALE_OF_EVERY_RESTORE = 100
+# A freeze that exceeds its limit would give no figure. A single host never copies a standby, so this only raises the limit.
+LONG_FREEZES = "x-standby: {max_freeze: 10m}"
 
 PROJECT = """
 x-common: &common
@@ -98,13 +100,14 @@ class Shop:
 
     def deploy(self, *options: str) -> str:
         self.release += 1
-        self.file.write_text(PROJECT % self.release)
+        self.file.write_text(PROJECT % self.release + LONG_FREEZES)
         return self.node.swarm("deploy", "-p", "shop", "-f", self.file, *options)
 
     def has_release(self, number: int) -> bool:
         return self.query(f"SELECT to_regclass('release_{number}') IS NOT NULL") == "t"
 
     def time_pg_restore(self) -> float:
+        run("fstrim", self.disk)
         self.node.swarm("cp", self.dump, f"{self.container()}:/tmp/dump")
         self.query("CREATE DATABASE restored")
         took = seconds(lambda: self.exec("pg_restore", "--jobs=2", "--dbname=restored", "/tmp/dump"))
