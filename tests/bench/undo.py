@@ -25,7 +25,7 @@ SCALE = 68
 LOAD_SECONDS = 3
 # Above this scale pg_restore takes minutes, so it runs only in the first round.
 SCALE_OF_EVERY_RESTORE = 100
-# A freeze that exceeds its limit would give no figure. A single host never copies a standby, so this only raises the limit.
+# A freeze that exceeds its limit gives no figure. A single host copies no standby, so this only raises the limit.
 LONG_FREEZES = "x-standby: {max_freeze: 10m}"
 
 PROJECT = """
