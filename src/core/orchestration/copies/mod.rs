@@ -236,7 +236,11 @@ pub fn worth_keeping(view: &View, record: &Volume) -> Vec<NodeId> {
     // The holder may be a host that has joined again, and reports the same copy as another node.
     let has_twin = |(node, _): Located<'_>| node != record.node && has_recorded_disk(view, record, node);
     if judge(view, record) != Verdict::Use || view.copies(&record.name).any(has_twin) {
-        return view.copies(&record.name).map(|(node, _)| node).chain(unreadable_on(view, &record.name)).collect();
+        // That host may also be without its disk for now, and a prune may come before its report of the copy.
+        let nodes = view.nodes().map(|node| node.id);
+        let rejoined = nodes.filter(|node| *node != record.node && share_address(view, *node, record.node));
+        let reported = view.copies(&record.name).map(|(node, _)| node);
+        return reported.chain(unreadable_on(view, &record.name)).chain(rejoined).collect();
     }
     let is_kept = |(_, copy, standing): &(NodeId, &HeldCopy, Standing)| match standing {
         Standing::Candidate | Standing::Incoming => true,

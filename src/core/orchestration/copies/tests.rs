@@ -277,3 +277,11 @@ fn a_cancelled_move_hides_no_copy_on_a_host_that_has_joined_again() {
         assert_eq!(matches!(judge(&view, record), Verdict::Follow(NodeId(2), _)), has == Snapshot);
     }
 }
+
+#[test]
+fn a_volume_stays_reserved_on_a_host_that_has_joined_again_without_its_disk() {
+    let up = Some(NodeState::Ready);
+    let host = |node: NodeId| if node == NodeId(3) { 3 } else { 1 };
+    let view = store_at([(Some(NodeState::Down), Nothing), (up, Nothing), (up, Nothing)], host).view();
+    assert_eq!(worth_keeping(&view, view.volume_by_name(NAME).unwrap()), [NodeId(2)]);
+}
