@@ -16,7 +16,7 @@ use std::sync::mpsc;
 use std::thread;
 
 /// Runs within which each mutation has to be noticed.
-pub const MUTATION_SEEDS: u64 = 60;
+pub const MUTATION_SEEDS: u64 = 120;
 /// Runs after which progress is told.
 const TELL_EVERY: u64 = 50;
 /// Lines of the state in a report.

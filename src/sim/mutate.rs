@@ -182,7 +182,9 @@ impl Mutation {
             Self::ForgetRecords => &[check::STARTS_ONCE],
             Self::ReadAlone => &[check::READS_CURRENT],
             Self::ForgetLease => &[check::ONCE, check::OVER],
-            Self::IgnoreVolumes | Self::SkipSeal | Self::SkipCopyCheck | Self::HideCopies => &[check::DATA_FOLLOWS],
+            Self::IgnoreVolumes | Self::SkipSeal | Self::SkipCopyCheck => &[check::DATA_FOLLOWS],
+            // A used volume that is never reported counts as missing, so its tasks wait instead of starting empty.
+            Self::HideCopies => &[crate::recovery::RECORD_FOLLOWS],
             Self::OneMoreAttempt => &[check::ATTEMPTS],
             Self::ForgetRuns => &[check::RUNS_ONCE],
             Self::DropLateRuns => &[check::RUNS_KEPT],
