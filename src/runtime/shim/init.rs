@@ -10,28 +10,42 @@ const CANNOT_WAIT: i32 = 128;
 
 /// Forks. Returns in the child, which goes on to run the program; the parent becomes the reaper.
 pub(crate) fn split() -> io::Result<()> {
+    // The program may run before the parent does, so process 1 gets its name, its protection and its signal mask first.
+    // The child's exec resets the first two.
+    // SAFETY: both sets are initialised before they are read.
+    let mut all: libc::sigset_t = unsafe { std::mem::zeroed() };
+    let mut inherited = all;
+    // SAFETY: plain numbers, a NUL-terminated name, and sets that outlive the calls.
+    unsafe {
+        // This is a fork of the shim: it maps the host's program and libraries, and its memory can hold the node's log
+        // credentials. The price is that the container cannot open /proc/1/fd/1.
+        libc::prctl(libc::PR_SET_DUMPABLE, 0, 0, 0, 0);
+        libc::prctl(libc::PR_SET_NAME, c"init".as_ptr(), 0, 0, 0);
+        libc::sigfillset(&raw mut all);
+        libc::sigprocmask(libc::SIG_SETMASK, &raw const all, &raw mut inherited);
+    }
     // SAFETY: the process has one thread, so the child may do anything.
     let child = unsafe { libc::fork() };
     match child {
         -1 => Err(io::Error::last_os_error()),
         0 => {
             // SAFETY: plain numbers; a group of its own, in the foreground of its terminal if it has one, so that
-            // the terminal's signals reach the program once.
+            // the terminal's signals reach the program once. SIGTTOU is still blocked, as tcsetpgrp needs.
             unsafe {
                 libc::setpgid(0, 0);
-                libc::signal(libc::SIGTTOU, libc::SIG_IGN);
                 libc::tcsetpgrp(0, libc::getpid());
-                libc::signal(libc::SIGTTOU, libc::SIG_DFL);
+                libc::sigprocmask(libc::SIG_SETMASK, &raw const inherited, std::ptr::null_mut());
             }
             Ok(())
         }
-        program => reap(program),
+        program => reap(program, all),
     }
 }
 
-fn reap(program: libc::pid_t) -> ! {
-    // SAFETY: plain numbers and a NUL-terminated name. Descriptors of the shim must not stay open here, above all
-    // the report, whose end tells that the program runs.
+/// `all` is the set of blocked signals.
+fn reap(program: libc::pid_t, all: libc::sigset_t) -> ! {
+    // SAFETY: plain numbers. Descriptors of the shim must not stay open here, above all the report, whose end tells
+    // that the program runs.
     unsafe {
         if libc::syscall(libc::SYS_close_range, 3, libc::c_uint::MAX, 0) != 0 {
             // A user's seccomp profile may predate the call. A new shim has only a few descriptors.
@@ -39,20 +53,7 @@ fn reap(program: libc::pid_t) -> ! {
                 libc::close(fd);
             }
         }
-        // This is a fork of the shim: it maps the host's program and libraries, and its memory can hold the node's log
-        // credentials. The price is that the container cannot open /proc/1/fd/1.
-        libc::prctl(libc::PR_SET_DUMPABLE, 0, 0, 0, 0);
-        libc::prctl(libc::PR_SET_NAME, c"init".as_ptr(), 0, 0, 0);
     }
-    // SAFETY: the set is initialised before use and lives as long as this function, which never returns.
-    let mut all: libc::sigset_t = unsafe { std::mem::zeroed() };
-    // SAFETY: as above.
-    unsafe {
-        libc::sigfillset(&raw mut all);
-        libc::sigprocmask(libc::SIG_SETMASK, &raw const all, std::ptr::null_mut());
-    }
-    // The SIGCHLD of a program that ended before signals were blocked has been discarded.
-    reap_all(program);
     loop {
         // SAFETY: waits for a signal of an initialised set; no information is asked for.
         let signal = unsafe { libc::sigwaitinfo(&raw const all, std::ptr::null_mut()) };
