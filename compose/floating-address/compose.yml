@@ -12,7 +12,7 @@ services:
     image: floating-address-keepalived
     build:
       dockerfile_inline: |
-        FROM alpine:3
+        FROM alpine:3.23
         RUN apk add --no-cache keepalived curl
     command: [sh, /scripts/start.sh]
     environment:

@@ -4,8 +4,6 @@ set -eu
 
 # After a crash, the address is still on its interface.
 holding=$(ip -o address | awk -v address="$ADDRESS/" 'index($4, address) == 1 { print $2 }')
-interface=${INTERFACE:-${holding:-$(ip -o route get "$ADDRESS" | sed -n 's/.* dev \([^ ]*\).*/\1/p')}}
-[ -n "$interface" ] || { echo "this host has no route to $ADDRESS; check ADDRESS, or set INTERFACE" >&2; exit 1; }
 
 others='' own=''
 for peer in $(echo "$PEERS" | tr , ' '); do
@@ -13,6 +11,11 @@ for peer in $(echo "$PEERS" | tr , ' '); do
 done
 # The others would not send to it, so it would take the address beside them.
 [ -z "$PEERS" ] || [ -n "$own" ] || { echo "PEERS has no address of this host; add one and deploy again" >&2; exit 1; }
+
+# A cloud's firewall may drop VRRP on the public interface, so it goes where the peers are.
+shared=$(ip -o address | awk -v address="${own:-none}/" 'index($4, address) == 1 { print $2 }')
+interface=${INTERFACE:-${shared:-${holding:-$(ip -o route get "$ADDRESS" | sed -n 's/.* dev \([^ ]*\).*/\1/p')}}}
+[ -n "$interface" ] || { echo "this host has no route to $ADDRESS; check ADDRESS, or set INTERFACE" >&2; exit 1; }
 
 unicast() {
     [ -n "$others" ] || return 0
@@ -22,6 +25,18 @@ unicast() {
     echo "}"
 }
 
+# keepalived 2.3 disables a script whose path has a linked directory, as /bin is with a merged /usr. The program itself may
+# be a link, and BusyBox needs its name.
+program() {
+    for directory in /usr/bin /bin; do
+        if [ -x "$directory/$1" ]; then echo "$(readlink -f "$directory")/$1"; return; fi
+    done
+    echo "the image has no $1" >&2
+    return 1
+}
+touch=$(program touch)
+wget=$(program wget)
+
 # A failed check only lowers the priority, so some node has the address even if all fail.
 cat > /etc/keepalived.conf <<END
 global_defs {
@@ -30,7 +45,7 @@ global_defs {
     vrrp_garp_master_refresh 30
 }
 vrrp_script ready {
-    script "$(command -v wget) -q -Y off -O /dev/null $READY_URL"
+    script "$wget -q -Y off -O /dev/null $READY_URL"
     interval 1
     fall 2
     rise 3
@@ -48,8 +63,8 @@ vrrp_instance floating {
     track_script {
         ready
     }
-    notify_master "/bin/touch /run/claim"
-    notify_master_rx_lower_pri "/bin/touch /run/claim"
+    notify_master "$touch /run/claim"
+    notify_master_rx_lower_pri "$touch /run/claim"
 }
 END
 mkdir -p /run
