@@ -102,6 +102,55 @@ pub(crate) async fn rewire(
     route_replies(&legs, legs.iter().map(|leg| &leg.net), &netlink).await
 }
 
+/// Creates the container's links again that are gone, and returns their names. `outer_links` are the links in the namespaces
+/// of `networks`.
+pub(crate) async fn restore_links(
+    host: &Host<'_>,
+    record: &Record,
+    networks: &BTreeMap<u32, Network>,
+    outer_links: &BTreeSet<String>,
+) -> Result<Vec<String>> {
+    let legs = own_legs(record)?;
+    let path = host.names.task_netns(&record.id);
+    // The container may have renamed its end of a veth, but the pair is only ever deleted together.
+    let is_present = |leg: &&Leg| {
+        let is_known = networks.contains_key(&leg.net.overlay_id);
+        leg.net.parent.is_none() && (!is_known || outer_links.contains(&container_link(&record.id, leg.number)))
+    };
+    let mut missing: Vec<&Leg> = legs.iter().filter(|leg| !is_present(leg)).collect();
+    // The links of a guest's namespace are its owner's to remove.
+    if missing.is_empty() || record.spec.sharing.is_guest() || !Netns::exists(&path) {
+        return Ok(Vec::new());
+    }
+    let place = Netns::At(path);
+    let netlink = Netlink::open(&place)?;
+    for leg in &legs {
+        // A macvlan or ipvlan link has no outer end. It goes when its parent does.
+        if leg.net.parent.is_some() && has_link(&netlink, leg).await? {
+            missing.retain(|other| !other.is(leg));
+        }
+    }
+    for leg in &missing {
+        link(host, &record.id, leg, networks, (&place, &netlink)).await?;
+    }
+    if !missing.is_empty() {
+        route_replies(&legs, legs.iter().map(|leg| &leg.net), &netlink).await?;
+        route_broadcasts(&legs, &netlink).await?;
+    }
+    Ok(missing.iter().map(|leg| leg.name()).collect())
+}
+
+/// Whether the namespace has the leg's link, under its own name or another one.
+async fn has_link(netlink: &Netlink, leg: &Leg) -> Result<bool> {
+    for link in netlink.links().await? {
+        let address = netlink.address(&link).await?.map(std::net::IpAddr::V4);
+        if link.name == leg.name() || address.is_some_and(|address| leg.addrs.contains(&address)) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
 /// Brings the link that `record` has to `network`, if any, to the network's subnets and sizes of packets and frames.
 /// Both ends: one that takes less than the other drops without a word.
 pub(crate) async fn follow(names: &Names, record: &Record, network: &Network) -> Result<()> {

@@ -21,7 +21,6 @@ use crate::share::Share;
 use crate::stale::Stale;
 use crate::uplink::End;
 use crate::{conntrack, container, nft};
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use swarm_model::model::Family;
@@ -305,26 +304,9 @@ impl Manager {
         self.stop_unused_data_path();
         // The version of iptables-legacy misses a change that keeps the table's size.
         self.health.version = None;
-        for network in self.networks.values() {
-            errors.extend(self.remove_stray_links(network).await.err());
-        }
+        errors.extend(self.repair_task_links().await.err());
         for error in errors {
             tracing::debug!(error = %chain(&error), "failed to configure the network");
         }
-    }
-
-    /// Links of tasks that went while something still held their namespace.
-    async fn remove_stray_links(&self, network: &Network) -> Result<()> {
-        let mut expected = BTreeSet::new();
-        for attachment in self.attachments.values() {
-            let (id, legs) = (&attachment.record.id, attachment.record.legs()?);
-            expected.extend(legs.iter().map(|leg| crate::names::container_link(id, leg.number)));
-        }
-        for link in network.netlink.links().await? {
-            if crate::names::is_container_link(&link.name) && !expected.contains(&link.name) {
-                network.netlink.remove(&link.name).await?;
-            }
-        }
-        Ok(())
     }
 }

@@ -4,8 +4,10 @@
 use super::Manager;
 use crate::error::{FabricError, Result, chain};
 use crate::firewall::probe::{self, Version};
+use crate::names::{container_link, is_container_link};
 use crate::record::Record;
-use crate::{forwarding, preflight, rules, uplink};
+use crate::{container, forwarding, preflight, rules, uplink};
+use std::collections::BTreeSet;
 use std::time::Duration;
 use swarm_model::model::Family;
 
@@ -147,6 +149,36 @@ impl Manager {
         }
         tracing::warn!(link, network = net.name, "restored the address and routes of an interface of ours");
         Ok(None)
+    }
+
+    /// Restores the links that tasks have lost, and removes those of tasks that went while something held their namespace.
+    pub(super) async fn repair_task_links(&mut self) -> Result<()> {
+        let mut expected = BTreeSet::new();
+        for (id, attachment) in &self.attachments {
+            expected.extend(attachment.record.legs()?.iter().map(|leg| container_link(id, leg.number)));
+        }
+        let mut found = BTreeSet::new();
+        for network in self.networks.values() {
+            for link in network.netlink.links().await?.into_iter().filter(|link| is_container_link(&link.name)) {
+                if expected.contains(&link.name) {
+                    found.insert(link.name);
+                } else {
+                    network.netlink.remove(&link.name).await?;
+                }
+            }
+        }
+        let mut troubles = Vec::new();
+        for (id, attachment) in &self.attachments {
+            match container::restore_links(&self.host(), &attachment.record, &self.networks, &found).await {
+                Ok(links) if links.is_empty() => {}
+                Ok(links) => {
+                    tracing::warn!(%id, links = links.join(" "), "restored the deleted interfaces of a container")
+                }
+                Err(error) => troubles.push(format!("container {id:.12} has lost an interface: {}", chain(&error))),
+            }
+        }
+        self.troubles.extend(troubles);
+        Ok(())
     }
 
     async fn repair_forwarding(&mut self) {

@@ -115,6 +115,20 @@ async fn uplinks_that_were_set_down_or_deleted_are_restored() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_deleted_interfaces_of_a_task_are_restored() {
+    let rig = Rig::new(&[]).await;
+    rig.wait_working("the start");
+    let routes = || run_in(&rig.task, "ip -4 route show table all");
+    let sorted = |text: String| text.lines().map(str::to_owned).collect::<std::collections::BTreeSet<_>>();
+    let before = sorted(routes());
+    for link in ["eth0", "eth1"] {
+        run_in(&rig.task, &format!("ip link del {link}"));
+    }
+    rig.wait_working("its interfaces were deleted");
+    wait("the task has its routes again", || (sorted(routes()) == before).then_some(()));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_change_of_other_rules_does_not_rewrite_ours() {
     let rig = Rig::new(&[]).await;
     let handles = || rig.run(&format!("nft --handle list table {}", rig.table()));
