@@ -45,6 +45,11 @@ impl Kept {
         self.lease.is_some_and(|lease| lease.until_boot_ms <= now_ms)
     }
 
+    /// When the container is killed unless the lease is renewed.
+    pub fn kill_at(&self) -> Option<u64> {
+        self.lease.map(|lease| lease.until_boot_ms.saturating_add(lease.grace_ms))
+    }
+
     pub fn is_some(&self) -> bool {
         self.lease.is_some()
     }

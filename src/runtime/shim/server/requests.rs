@@ -92,6 +92,7 @@ impl Shim {
                     return refuse(&mut self.clients[index], 0, &format!("cannot start the lease guard: {error}"));
                 }
                 let renewed = self.lease.renew(boot_ms(), lease);
+                self.update_guard();
                 match renewed {
                     true => finish(&mut self.clients[index], &Response::Done),
                     false => refuse(&mut self.clients[index], 0, "its lease has already expired"),

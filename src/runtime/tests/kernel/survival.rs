@@ -124,6 +124,23 @@ async fn a_container_with_a_lease_ends_with_its_shim() {
 }
 
 #[tokio::test]
+async fn a_container_with_a_lease_ends_although_its_shim_hangs() {
+    let host = Host::new().await;
+    host.run("a", &host.shell("echo up; trap '' TERM; while :; do sleep 1; done")).await;
+    host.until_logged("a", "up").await;
+    let Ok(Status::Running { pid, .. }) = host.containers.status("a").await else { panic!("not running") };
+    let text = std::fs::read_to_string(host.dir.path().join("run/a/shim.pid")).expect("shim.pid");
+    let shim = nix::unistd::Pid::from_raw(text.split_whitespace().next().unwrap().parse().unwrap());
+    host.containers.lease("a", runtime::clock::boot_ms() + 3000, libc::SIGTERM, Duration::ZERO).await.expect("lease");
+    nix::sys::signal::kill(shim, nix::sys::signal::SIGSTOP).unwrap();
+    assert!(runs(pid));
+    until("the guard ends the container", || !runs(pid)).await;
+    nix::sys::signal::kill(shim, nix::sys::signal::SIGCONT).unwrap();
+    host.containers.put_down("a").await.expect("it has ended");
+    host.containers.delete("a").await.expect("delete");
+}
+
+#[tokio::test]
 async fn a_container_that_is_put_down_runs_no_more_whatever_its_shim_does() {
     let host = Host::new().await;
     for (id, signal) in [("killed", libc::SIGKILL), ("silent", libc::SIGSTOP), ("well", libc::SIGCONT)] {
