@@ -1187,6 +1187,15 @@ paths:
       responses:
         "200": {description: What was requested, schema: {type: array, items: {$ref: "#/definitions/BackupRequest"}}}
         default: {$ref: "#/responses/error"}
+  /stacks/{id}/move:
+    post:
+      operationId: StackMove
+      summary: Starts moving the stack's volumes to `?node=`, or to their standby's node.
+      x-access: full
+      parameters: [{$ref: "#/parameters/id"}, {$ref: "#/parameters/node"}]
+      responses:
+        "200": {description: The target and the volumes, schema: {$ref: "#/definitions/StartedMove"}}
+        default: {$ref: "#/responses/error"}
   /stacks/{id}/checkpoint:
     post:
       operationId: StackCheckpoint
@@ -1610,19 +1619,14 @@ paths:
       operationId: ClusterVolumeMove
       summary: Starts moving a volume to `?node=`, or to a suitable node.
       x-access: full
-      parameters: [{$ref: "#/parameters/id"}, {$ref: "#/parameters/node"}]
+      parameters:
+        - {$ref: "#/parameters/id"}
+        - {$ref: "#/parameters/node"}
+        - {name: drain, in: query, type: boolean, description: Also move its project's other volumes on its node}
       responses:
         "200":
           description: The target, and the volumes that move together
-          schema:
-            type: object
-            required: [NodeID, Node, Volumes]
-            properties:
-              NodeID: {type: string}
-              Node: {type: string}
-              Volumes:
-                type: array
-                items: {type: object, properties: {Name: {type: string}, Size: {type: integer, format: int64}}}
+          schema: {$ref: "#/definitions/StartedMove"}
         default: {$ref: "#/responses/error"}
     delete:
       operationId: ClusterVolumeMoveCancel
@@ -3182,6 +3186,15 @@ definitions:
       Restore: {type: integer, x-nullable: true, description: The restore that also runs newer migrations again}
       Warnings: {type: array, items: {type: string}, description: "Of the whole request, in its first entry"}
       WarningCodes: {$ref: "#/definitions/WarningCodes"}
+  StartedMove:
+    type: object
+    required: [NodeID, Node, Volumes]
+    properties:
+      NodeID: {type: string}
+      Node: {type: string}
+      Volumes:
+        type: array
+        items: {type: object, properties: {Name: {type: string}, Size: {type: integer, format: int64}}}
   ClusterVolume:
     type: object
     description: A volume that no node is recorded to hold has only Name and Copies.
@@ -3193,6 +3206,7 @@ definitions:
       Tasks: {type: array, items: {type: string}}
       Error: {type: string, description: Why the last move failed}
       StandbyNode: {type: string, x-nullable: true}
+      AwaitsSwitchOver: {type: boolean, description: "In a list: its node is drained, and it is about to move to its standby's node"}
       Removed: {type: boolean, description: A user has removed or pruned the current copy}
       Generation: {type: integer, format: int64, x-nullable: true, description: Of the current copy as far as it is known}
       Move:
@@ -3205,6 +3219,7 @@ definitions:
           CopiedBytes: {type: integer, format: int64, description: -1 if the target is unreachable}
           Snapshot: {type: string, x-nullable: true, description: Set for a restore}
           IsPromotion: {type: boolean}
+          IsSwitchOver: {type: boolean, description: The target has the standby}
           Progress: {$ref: "#/definitions/BackupProgress"}
       Copies:
         type: array
@@ -3448,6 +3463,7 @@ definitions:
         description: "Keeps a [standby](standby.md) of the service's volumes"
         properties:
           Every: {type: integer, format: int64}
+          FailoverAfter: {type: integer, format: int64}
           AutoPromoteWithin: {type: integer, format: int64}
           MaxFreeze: {type: integer, format: int64}
           MaxRate: {type: integer, format: int64, description: In bytes per second}

@@ -12,7 +12,7 @@ pub struct StandbyGroup {
     pub node: String,
     pub copy: Option<StandbyCopy>,
     pub is_automatic: bool,
-    /// A move, a restore or a promotion is under way, and no round runs meanwhile.
+    /// A switch-over, a promotion or the cutover of a move or a restore is under way.
     pub is_moving: bool,
     /// A task on that node may still be writing to them.
     pub may_have_writers: bool,

@@ -37,6 +37,9 @@ pub struct ClusterVolume {
     /// Why its last move has failed.
     pub error: String,
     pub standby_node: Option<String>,
+    /// In a list: its node is drained, and the cluster is about to move it to its standby's node.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_switch_over: bool,
     /// The record has outlived its data.
     pub removed: bool,
     pub generation: Option<u64>,
@@ -56,6 +59,8 @@ pub struct Move {
     /// The snapshot that is being restored.
     pub snapshot: Option<String>,
     pub is_promotion: bool,
+    /// The target has the volume's standby, and gets only what that lacks.
+    pub is_switch_over: bool,
     /// Of a restore, if one volume was asked for.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub progress: Option<Transfer>,
@@ -88,7 +93,7 @@ pub struct NodeCopy {
     pub unused_import: Option<String>,
 }
 
-/// The response to `POST /cluster-volumes/{name}/move`.
+/// The response to `POST /cluster-volumes/{name}/move` and `POST /stacks/{name}/move`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct StartedMove {

@@ -34,6 +34,9 @@ pub(crate) fn read(context: &mut Context<'_>) -> Standbys {
     for entry in root.get("volumes").map_or(&[][..], Node::entries) {
         let path = join(&join("volumes", &entry.key), KEY);
         let own = entry.node.get(KEY).and_then(|node| policy(context, node, &path));
+        // A volume that only asks for other rounds must not keep the project from failing over.
+        let failover_after = found.project.and_then(|project| project.failover_after);
+        let own = own.map(|own| if own.is_automatic() { own } else { StandbyPolicy { failover_after, ..own } });
         found.volumes.extend(own.map(|policy| (name(context, &entry.key), policy)));
     }
     found
@@ -43,7 +46,8 @@ pub(crate) fn read(context: &mut Context<'_>) -> Standbys {
 /// standby server of a database.
 pub(crate) fn remove_fragment(root: &mut Node, report: &mut super::report::Report) {
     let Some(node) = root.get(KEY).filter(|node| !node.is_reset()) else { return };
-    if ["every", "auto_promote_within", "max_freeze", "max_rate", "except"].iter().all(|key| node.get(key).is_none()) {
+    let keys = ["every", "failover_after", "auto_promote_within", "max_freeze", "max_rate", "except"];
+    if keys.iter().all(|key| node.get(key).is_none()) {
         report.warn(
             WarningCode::Unprotected,
             node.pos,
@@ -67,6 +71,7 @@ fn policy(context: &mut Context<'_>, node: &Node, path: &str) -> Option<StandbyP
                 auto_promote_within: duration(Some(node), "auto_promote_within"),
                 max_freeze: duration(Some(node), "max_freeze").unwrap_or(default.max_freeze),
                 max_rate,
+                failover_after: duration(Some(node), "failover_after"),
             };
             spec::standby_terms(policy).map(|()| policy)
         });

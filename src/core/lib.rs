@@ -21,7 +21,7 @@ pub use controllers::{
 };
 pub use invariants::audit;
 pub use orchestration::{
-    allocator, copies, dependency, dispatch, group, leader, plan, pod, schedule, scheduler, volume,
+    allocator, copies, dependency, dispatch, group, leader, plan, pod, schedule, scheduler, unit, volume,
 };
 pub use requests::{access, control, hazard, health, rehearsal, restore};
 

@@ -56,6 +56,7 @@ mod tests {
             spec_version: 0,
             passes: Vec::new(),
             is_awaited: false,
+            fails_over: false,
         };
         let mut state = FabricState::default();
         state.peers.insert(NodeId(1), peer);

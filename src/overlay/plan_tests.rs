@@ -48,6 +48,7 @@ fn endpoint(node: NodeId, host: u8, networks: &[u8], receives: bool) -> FabricEn
         spec_version: 0,
         passes: Vec::new(),
         is_awaited: false,
+        fails_over: false,
     }
 }
 

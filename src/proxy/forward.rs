@@ -226,6 +226,9 @@ async fn connect(record: &mut Record, wanted: &Wanted<'_>, reuse: Reuse) -> Resu
             if route.rules.as_ref().is_some_and(|new| wanted.rules.is_none_or(|old| !Arc::ptr_eq(old, new))) {
                 return Err(Rejection::Changed);
             }
+            if route.fails_over && (table.settings.is_fenced || state.has_lost_daemon()) {
+                return Err(Rejection::Fenced);
+            }
             let own = wanted.affinity.and_then(|affinity| route.balancer.sticky(affinity));
             (route.clone(), own.or_else(|| route.balancer.next(state.daemons.load(Relaxed) == 0)).map(Lease::new))
         };

@@ -90,6 +90,9 @@ pub struct Route {
     pub wake: bool,
     /// For a while after the last backend has gone, hold requests for its replacement.
     pub holds: bool,
+    /// Its application has data on this node that other nodes take over if they lose contact. Writes would then be lost, so
+    /// it gets no requests while [`Settings::is_fenced`], or while the daemon is gone.
+    pub fails_over: bool,
     /// Why no task can be started at present. Requests that would be held get 503 with this text.
     pub unavailable: Option<String>,
     /// Empty if it has `options`.
@@ -172,6 +175,8 @@ pub struct Settings {
     /// Answered with 200 for any host.
     pub health_path: Option<String>,
     pub readiness: Option<Readiness>,
+    /// Other nodes may be about to take this one's data over.
+    pub is_fenced: bool,
 }
 
 /// The response to `path` for any host: 200 or 503, with `text` as its body.

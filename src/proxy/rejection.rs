@@ -30,6 +30,8 @@ pub(crate) enum Rejection {
     InvalidResponse,
     #[error("the service has no ready task")]
     NoBackend,
+    #[error("this node has lost contact with its cluster, which may be moving the service's data elsewhere")]
+    Fenced,
     #[error("the service cannot be started: {0}")]
     Unavailable(String),
     #[error("too many requests are waiting for the service to start")]
@@ -81,6 +83,7 @@ impl Rejection {
             Self::Misdirected => StatusCode::MISDIRECTED_REQUEST,
             Self::Unreachable(_) | Self::Closed | Self::InvalidResponse => StatusCode::BAD_GATEWAY,
             Self::NoBackend
+            | Self::Fenced
             | Self::Unavailable(_)
             | Self::TooManyHeld
             | Self::NotStarted

@@ -56,6 +56,7 @@ pub(crate) struct Route {
     pub h2c: bool,
     pub wake: bool,
     pub holds: bool,
+    pub fails_over: bool,
     /// Since when it has had no backend, if it had one before.
     pub vacant_since: Option<Instant>,
     pub unavailable: Option<String>,
@@ -107,6 +108,7 @@ impl Route {
             h2c: route.h2c,
             wake: route.wake,
             holds: route.holds,
+            fails_over: route.fails_over,
             vacant_since,
             unavailable: route.unavailable,
             plain_until_certified: route.plain_until_certified,

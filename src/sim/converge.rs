@@ -465,7 +465,8 @@ fn is_running_or_told(view: &View, task: &Task, exemptions: &Exemptions) -> bool
     };
     let sidecar_homes: BTreeSet<NodeId> = pod.iter().flat_map(homes_of).collect();
     // The rest of its group may have taken a node that has no room for it.
-    let group = view.service(task.service).map(|service| swarm_core::group::of(view, service)).unwrap_or_default();
+    let group =
+        view.service(task.service).map(|service| swarm_core::unit::services_with(view, service)).unwrap_or_default();
     let mut taken =
         group.iter().filter(|_| group.len() > 1).flat_map(|it| view.tasks_of_service(it.id)).filter_map(|it| it.node);
     let wrongly = wrongly

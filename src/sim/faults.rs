@@ -211,7 +211,7 @@ impl World {
     /// leases last: with the kind of fault, and how long.
     fn leased_host(&mut self) -> Option<(HostId, Kind, u64)> {
         if self.settings.asks.standbys && self.chance(50) {
-            let source = swarm_core::standby::groups(self.check.newest()).choose(&mut self.rng)?.node;
+            let source = swarm_core::standby::groups(self.check.newest()).choose(&mut self.rng)?.unit.node;
             let kind = [Kind::Daemon, Kind::Host, Kind::Alone, Kind::Alone][self.rng.random_range(0..4)];
             return Some((*self.nodes.get(&source)?, kind, self.draw(12 * SECOND, 40 * SECOND)));
         }

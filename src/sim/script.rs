@@ -29,7 +29,7 @@ pub struct Asked<'a> {
     pub rng: &'a mut StdRng,
 }
 
-type Word = Box<dyn Fn(Asked<'_>) -> Result<Txn, Refusal>>;
+type Word = Box<dyn Fn(&mut World, HostId, &View) -> Option<Result<Txn, Refusal>>>;
 type Holds = Box<dyn Fn(&View) -> bool>;
 type Which = Box<dyn Fn(&View) -> Option<NodeId>>;
 
@@ -55,6 +55,14 @@ pub struct Step {
 
 /// A user's wish, repeated until it is written.
 pub fn wish(words: impl Into<String>, word: impl Fn(Asked<'_>) -> Result<Txn, Refusal> + 'static) -> Step {
+    request(words, move |world, leader, view| Some(word(Asked { view, now: world.wall(leader), rng: &mut world.rng })))
+}
+
+/// As [`wish`], for one that needs more than the store. `word` gets the leader, and returns `None` while it is too early.
+pub fn request(
+    words: impl Into<String>,
+    word: impl Fn(&mut World, HostId, &View) -> Option<Result<Txn, Refusal>> + 'static,
+) -> Step {
     Step { words: words.into(), act: Act::Wish(Box::new(word)) }
 }
 
@@ -315,11 +323,11 @@ impl World {
     /// At the leader. False when there is none yet.
     fn make_wish(&mut self, words: &str, word: &Word) -> bool {
         let Some(leader) = self.leader() else { return false };
-        let now = self.wall(leader);
         let Some(view) = self.manager(leader).map(|manager| manager.store.view()) else { return false };
-        match word(Asked { view: &view, now, rng: &mut self.rng }) {
-            Ok(txn) => self.submit(leader, txn, Source::User, For::Script, LEADER_WAIT_US),
-            Err(refusal) => self.check.fail(SCRIPT_GOES_ON, format!("{words}: {refusal}")),
+        match word(self, leader, &view) {
+            None => return false,
+            Some(Ok(txn)) => self.submit(leader, txn, Source::User, For::Script, LEADER_WAIT_US),
+            Some(Err(refusal)) => self.check.fail(SCRIPT_GOES_ON, format!("{words}: {refusal}")),
         }
         true
     }

@@ -114,6 +114,8 @@ pub struct Asks {
     pub shuttle: bool,
     /// Standby volumes, whose hosts are often lost for longer than a lease. Only in runs about data.
     pub standbys: bool,
+    /// With `standbys`: the services are a project that has `failover_after`.
+    pub failover: bool,
 }
 
 /// Of a host's clock at most, in millionths: half of what leases allow one clock to go ahead of another.
@@ -152,6 +154,7 @@ impl Asks {
             backups: false,
             shuttle: false,
             standbys: false,
+            failover: false,
         };
         // Without records a volume does not outlive its service.
         let old_node = asks.old_node && !asks.volumes;
@@ -176,7 +179,7 @@ impl Settings {
 
     fn about_standbys(seed: u64) -> Self {
         let drawn = Self::about_data(seed);
-        let asks = Asks { standbys: true, shuttle: false, ..drawn.asks };
+        let asks = Asks { standbys: true, failover: (seed / 8).is_multiple_of(2), shuttle: false, ..drawn.asks };
         Self { asks, fault_every_us: 8 * SECOND, faults_us: 180 * SECOND, ..drawn }
     }
 
@@ -255,6 +258,7 @@ impl Settings {
 
     /// A quiet cluster for a script.
     pub fn scripted(scenario: &'static Scenario) -> Self {
+        let fails_over = crate::scenarios::failover::ALL.contains(scenario);
         Self {
             managers: scenario.managers,
             workers: scenario.workers,
@@ -277,6 +281,9 @@ impl Settings {
                 volumes: true,
                 images: true,
                 certificates: true,
+                standbys: fails_over,
+                failover: fails_over,
+                backups: fails_over,
                 ..Asks::draw(1)
             },
             ..Self::draw(1)

@@ -248,6 +248,10 @@ impl World {
                 let group = swarm_core::standby::group_of(view, view.volumes().choose(rng)?);
                 Some(swarm_core::standby::promotion::manual(view, &group, now))
             }
+            Action::Volume if asks.standbys && rng.random_bool(0.1) => {
+                let group = swarm_core::standby::group_of(view, view.volumes().choose(rng)?);
+                Some(swarm_core::standby::switch_over::start(view, &group, now).map(|(_, txn)| txn))
+            }
             // Most of these would keep rounds and promotions from running.
             Action::Volume | Action::Scale | Action::Restore if asks.standbys && rng.random_bool(0.85) => None,
             // Most moves would keep backups from running.
@@ -266,7 +270,7 @@ impl World {
                     spec::service(rng, asks, view, self.hosts.len())
                 };
                 if asks.standbys && spec.name != "ring" {
-                    crate::controllers::standbys::ask_for_standby(&mut spec);
+                    crate::controllers::standbys::ask_for_standby(&mut spec, asks.failover);
                 }
                 if asks.binding {
                     crate::binding::hand_over(rng, &mut spec);

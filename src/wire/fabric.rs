@@ -167,6 +167,7 @@ fn endpoint_to_wire((id, endpoint): (&TaskId, &FabricEndpoint)) -> pb::FabricEnd
         hostname: endpoint.hostname.clone(),
         stopping: endpoint.stopping,
         is_awaited: endpoint.is_awaited,
+        fails_over: endpoint.fails_over,
         passes: endpoint.passes.clone(),
         spec_version: endpoint.spec_version,
     }
@@ -183,6 +184,7 @@ fn endpoint_from_wire(pb: pb::FabricEndpoint) -> Result<(TaskId, FabricEndpoint)
         hostname: pb.hostname,
         stopping: pb.stopping,
         is_awaited: pb.is_awaited,
+        fails_over: pb.fails_over,
         passes: pb.passes,
         spec_version: pb.spec_version,
     };

@@ -333,7 +333,7 @@ enumeration!(PauseState => pb::PauseState { Unpaused, Changing, Paused });
 message!(ImagePull => pb::ImagePull { request, image, policy, auth, restricted, init_images });
 message!(PullResult => pb::PullResult { request, error, cause });
 message!(TaskAttachment => pb::TaskAttachment { network, addr, addr6, aliases });
-enumeration!(TaskOrigin => pb::TaskOrigin { Scale, Restart, Update, Move });
+enumeration!(TaskOrigin => pb::TaskOrigin { Scale, Restart, Update, Move, Resume });
 message!(RestartHistory => pb::RestartHistory { attempts, total, in_a_row });
 message!(Task => pb::Task {
     id, service, slot, node, spec_version, service_name, service_labels, desired, attachments, host_ports,
@@ -350,7 +350,7 @@ message!(PlatformImage => pb::PlatformImage { variant, id, size, layers, holders
 message!(ImageVersion => pb::ImageVersion { digest, uploaded, published, restricted, platforms });
 message!(Image => pb::Image { id, name, stacks, current, versions, kept_for, last_builds; meta });
 message!(KeptFor => pb::KeptFor { stack, architecture, id });
-message!(VolumeMove => pb::VolumeMove { to, phase, started, restore });
+message!(VolumeMove => pb::VolumeMove { to, phase, started, restore, id, is_switch_over });
 enumeration!(GiveUpReason => pb::GiveUpReason { Released, Adoption, Restore, Unwritten, Replaceable });
 message!(GivenUpCopy => pb::GivenUpCopy { disk, lineage, reason });
 message!(Volume => pb::Volume {
@@ -358,11 +358,12 @@ message!(Volume => pb::Volume {
     restore_failed, standby, promoted, replaced, binds_replicas, was_used; meta
 });
 message!(ReplacedCopy => pb::ReplacedCopy { name, lineage, by_promotion });
-message!(StandbyPolicy => pb::StandbyPolicy { every, auto_promote_within, max_freeze, max_rate });
-message!(Standby => pb::Standby { since, copy, failures, error, image_error });
+message!(StandbyPolicy => pb::StandbyPolicy { every, auto_promote_within, max_freeze, max_rate, failover_after });
+message!(Standby => pb::Standby { since, copy, failures, error, image_error, lost, switch_failed, predates_restore });
 message!(StandbyCopy => pb::StandbyCopy { node, lineage, time; cost });
 message!(RoundCost => pb::RoundCost { frozen, size_bytes, sent_bytes });
-message!(Promotion => pb::Promotion { started, from, lineage, copied, is_automatic });
+message!(Promotion => pb::Promotion { started, from, lineage, copied, is_automatic, loss });
+message!(LossTimes => pb::LossTimes { noticed, fenced });
 message!(CurrentCopy => pb::CurrentCopy { lineage, parent, generation, adopted, cancelled, is_empty });
 enumeration!(CopyOrigin => pb::CopyOrigin { Image, Local, Move });
 enumeration!(CopyContent => pb::CopyContent { Data, Empty, Removed });

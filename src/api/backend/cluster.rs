@@ -128,6 +128,11 @@ pub trait Cluster: Send + Sync + 'static {
     /// A connection to another node's API, `within` a time. `Unavailable` when it is not reached, with the reason.
     fn dial(&self, node: NodeId, within: Duration) -> Answer<'_, Dialled>;
 
+    /// Where other nodes may reach the node, the likeliest address first. Empty on a node that is no manager.
+    fn addresses_of(&self, _node: NodeId) -> Vec<std::net::SocketAddr> {
+        Vec::new()
+    }
+
     /// Commits a transaction; forwarded to the leader. `Ok` once it is applied here.
     fn submit(&self, txn: Txn) -> BoxFuture<'_, Result<(), SubmitError>>;
 

@@ -6,15 +6,16 @@ use crate::backend::Archive;
 use crate::peer::fan_out::within;
 use crate::peer::volumes::{standbys_of, volumes_of};
 use futures_util::StreamExt as _;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
-use swarm_core::NodeId;
 use swarm_core::controller::CallError;
 use swarm_core::standby::{Operation, Reply, Request};
+use swarm_core::{NodeId, feature};
 use tokio::time::Instant;
 
-/// For the operations that read no volume. A node whose disk hangs must not hold a round for ever.
+/// For the operations that read no volume. A round has deadlines of its own.
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// A stream that has been idle may catch up by this much.
 const BURST: Duration = Duration::from_millis(100);
@@ -28,6 +29,13 @@ pub async fn run(ports: Ports, request: Request) -> Result<Reply, CallError> {
         Request::Node(node, operation) => on(node, within(TIMEOUT, standbys(node).await?.operate(operation))).await,
         Request::Send { from, to, transfer, max_rate } => {
             let (source, target, bytes) = (standbys(from).await?, standbys(to).await?, Arc::default());
+            if let Some(addresses) = direct_addresses(&ports, from, to) {
+                let fetch = Operation::Fetch { from, addresses, transfer: transfer.clone(), max_rate };
+                match on(to, target.operate(fetch)).await? {
+                    Reply::Unreachable => {}
+                    reply => return Ok(reply),
+                }
+            }
             let (name, round) = (transfer.name.clone(), transfer.round);
             let index = paced(on(to, target.index(transfer)).await?, max_rate, &bytes);
             let changes = paced(on(from, source.changes(name.clone(), round, index)).await?, max_rate, &bytes);
@@ -43,8 +51,16 @@ pub async fn run(ports: Ports, request: Request) -> Result<Reply, CallError> {
     }
 }
 
+/// Where `to` can fetch from `from`. `None` if the data goes through this node, because it is one of the two, or because one
+/// of them may run an earlier release.
+fn direct_addresses(ports: &Ports, from: NodeId, to: NodeId) -> Option<Vec<SocketAddr>> {
+    let is_involved = ports.cluster.status().node.is_some_and(|own| own == from || own == to);
+    let view = ports.cluster.known().unwrap_or_default();
+    (!is_involved && feature::level(&view) >= 5).then(|| ports.cluster.addresses_of(from))
+}
+
 /// Limits a stream to `rate` bytes per second, and adds them to `total`.
-fn paced(stream: Archive, rate: u64, total: &Arc<AtomicU64>) -> Archive {
+pub fn paced(stream: Archive, rate: u64, total: &Arc<AtomicU64>) -> Archive {
     let (total, mut due) = (Arc::clone(total), Instant::now());
     Box::pin(stream.then(move |chunk| {
         let bytes = chunk.as_ref().map_or(0, |bytes| bytes.len() as u64);

@@ -46,6 +46,7 @@ pub async fn transfer(ports: Ports, request: Request) -> Result<Response, CallEr
                 return Ok(Response::Copied { name, pass: Pass { ticket, ..Pass::default() } });
             }
         }
+        Request::Standby(request) => return super::standbys::run(ports, request).await.map(Response::Standby),
         Request::Inspect { node, name } => {
             let inventory = on(node, volumes(node).await?.inventory(Some(&name), false)).await?;
             return Ok(Response::Inspected { name, inventory });

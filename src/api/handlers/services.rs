@@ -15,11 +15,12 @@ use axum::http::StatusCode;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use swarm_core::backup::{restore, unit_of};
+use swarm_core::backup::restore;
 use swarm_core::dispatch::conditions::has_dead_ports;
 use swarm_core::hazard::Evidence;
 use swarm_core::model::{Service, ServiceMode, TaskState};
 use swarm_core::store::{Conflict, ObjectRef, Precondition, Txn, View};
+use swarm_core::unit::owner_of;
 use swarm_core::volume::lost_host;
 use swarm_core::warning::WarningCode;
 use swarm_core::{Sensitive, ServiceId, WallTime, control};
@@ -296,7 +297,7 @@ pub async fn release(call: Call, name: &str) -> Outcome {
     let before = call.view().await?;
     let service = lookup::service(&before, name)?;
     decide_and_submit(&call, |view, now| Ok(control::volume::release_host(view, service.id, now)?)).await?;
-    let loses_data = |it: &Service| unit_of(it) == unit_of(service) && lost_host(&before, it).is_some();
+    let loses_data = |it: &Service| owner_of(it) == owner_of(service) && lost_host(&before, it).is_some();
     no_content(restore::lost_migrations(&before, loses_data))
 }
 

@@ -2,6 +2,7 @@
 
 pub mod archive;
 pub mod cluster;
+pub mod moves;
 pub mod peer;
 pub mod standby;
 pub mod trash;

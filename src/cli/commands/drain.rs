@@ -65,7 +65,8 @@ async fn watch(client: &Client, id: &str, name: &str, timeout: Duration, board: 
         let volumes = cluster::listed_on(&data, id);
         let has_directory =
             |task: &Value| data.host_directory_tasks.get(text(task, "/ID")).is_some_and(|node| node == id);
-        let (moving, held): (Vec<_>, Vec<_>) = volumes.iter().partition(|volume| volume.moving.is_some());
+        let (moving, held): (Vec<_>, Vec<_>) =
+            volumes.iter().partition(|volume| volume.moving.is_some() || volume.awaits_switch_over);
         let conclude = || {
             let with_volume = tasks.iter().filter_map(|task| Some((names.task(task), volume_of(task, &held)?)));
             let with_directory: Vec<_> =
@@ -91,7 +92,8 @@ async fn watch(client: &Client, id: &str, name: &str, timeout: Duration, board: 
         for gone in shown.keys().filter(|task| !lines.contains_key(*task)) {
             board.set(gone, &format!("{gone}: stopped"));
         }
-        if left.iter().all(|task| volume_of(task, &held).is_some() || has_directory(task)) {
+        // The tasks of a move are gone before its last changes have arrived.
+        if moving.is_empty() && left.iter().all(|task| volume_of(task, &held).is_some() || has_directory(task)) {
             return conclude();
         }
         if lines != shown || left.len() != left_before || !moving.is_empty() {

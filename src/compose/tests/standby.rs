@@ -35,12 +35,22 @@ fn only_writers_get_a_lease() {
 }
 
 #[test]
+fn one_line_gives_each_writer_a_lease_that_is_over_when_the_project_fails_over() {
+    let stack = loaded(&[&file("x-standby: {failover_after: 1m}", "x-standby: {every: 5s}")]).stack;
+    let leases: Vec<_> = stack.services.iter().map(|it| it.spec.task.lease().map(|lease| lease.as_secs())).collect();
+    assert_eq!(leases, [Some(44), Some(44), None, None]);
+}
+
+#[test]
 fn a_policy_that_cannot_work_is_an_error() {
     for (data, expected) in [
         ("x-standby: {every: 0s}", "between 1s and 24h"),
         ("x-standby: {max_rate: fast}", "a size such as 50MB"),
         ("x-standby: {evry: 1m}", "evry"),
         ("x-standby: {every: 10s, auto_promote_within: 1m}", "x-replace-after"),
+        ("x-standby: {failover_after: 20s}", "raise it to at least 26s"),
+        ("x-standby: {failover_after: 2h}", "at most 1h"),
+        ("x-standby: {failover_after: 1m, auto_promote_within: 10m}", "remove auto_promote_within"),
         ("x-standby: {every: 1m}, x-placement: any", "no single copy"),
         ("x-standby: {every: 1m}, driver_opts: {type: tmpfs, device: tmpfs}", "no single copy"),
     ] {

@@ -263,7 +263,7 @@ fn one_running_per_slot(view: &View, found: &mut Vec<String>) {
             };
             // The new task of such a pair may have been restarted since, any number of times.
             let restarted_beside = |task: &Arc<Task>| {
-                task.origin == TaskOrigin::Restart && tasks.iter().any(|other| other.spec_version != task.spec_version)
+                task.origin.is_restart() && tasks.iter().any(|other| other.spec_version != task.spec_version)
             };
             let is_pair = tasks.iter().any(|task| begun_before(task) || restarted_beside(task));
             let most = if start_first(service) || is_pair { 2 } else { 1 };

@@ -1,11 +1,11 @@
-//! Placement groups: the services of a Compose project that share something on a disk, directly or through others.
-//! Under Compose they have one host, and here they need one node.
+//! What the services of a Compose project take from their one host: its directories and its Docker socket.
+//! [`crate::unit`] derives from that which of them need one node.
 
 pub mod replicas;
 
 use crate::NodeId;
 use crate::model::*;
-use crate::spec::{host_paths, is_bound, is_singleton, stays_together, volume_ids};
+use crate::spec::{host_paths, stays_together};
 use crate::store::View;
 use std::path::Path;
 use std::sync::Arc;
@@ -47,28 +47,6 @@ pub fn writers<'a>(view: &'a View, service: &'a Service) -> impl Iterator<Item =
 pub fn replica_volumes(service: &Service) -> impl Iterator<Item = &str> {
     let container = &service.spec.task.container;
     crate::spec::shared_sources(&service.spec).filter(move |name| !service.removing && !container.has_files_in(name))
-}
-
-/// Whether `user` must run where `owner` keeps its data.
-fn follows(user: &Service, owner: &Service) -> bool {
-    let (mine, theirs) = (&user.spec.task, &owner.spec.task);
-    let is_pod =
-        is_singleton(&user.spec) && (mine.network_of == owner.spec.name || theirs.network_of == user.spec.name);
-    is_bound(owner)
-        && (is_pod
-            || volume_ids(&mine.container).any(|id| volume_ids(&theirs.container).any(|other| other == id))
-            || shared_path(&owner.spec, &user.spec).is_some())
-}
-
-/// The group of `service`, which is its first member.
-pub fn of<'a>(view: &'a View, service: &'a Arc<Service>) -> Vec<&'a Arc<Service>> {
-    let mut others: Vec<_> = project(view, service).filter(|other| other.id != service.id).collect();
-    let (mut members, mut next) = (vec![service], 0);
-    while let Some(member) = members.get(next).copied() {
-        members.extend(others.extract_if(.., |other| follows(other, member) || follows(member, other)));
-        next += 1;
-    }
-    members
 }
 
 /// Whether it looks for its project's containers through the Docker socket. Only a manager's lists those of other nodes.

@@ -10,4 +10,5 @@ pub mod plan;
 pub mod pod;
 pub mod schedule;
 pub mod scheduler;
+pub mod unit;
 pub mod volume;

@@ -295,9 +295,16 @@ pub fn is_ready_for_cutover(view: &View, name: &str) -> bool {
     let is_given_up = |record: &Arc<Volume>| {
         let is_automatic = record.promotion().is_some_and(|promotion| promotion.is_automatic);
         let must_wait = live_writers(view, name).any(|task| is_automatic || task.spec.lease().is_some());
-        record.restore().is_some() && view.is_node_lost(record.node) && !must_wait
+        let is_lost =
+            view.is_node_lost(record.node) || record.promotion().is_some() && has_failed_disk(view, record.node);
+        record.restore().is_some() && is_lost && !must_wait
     };
     is_idle(view, name) || view.volume_by_name(name).is_some_and(is_given_up)
+}
+
+/// Whether the node is up, and cannot write to its volumes.
+pub fn has_failed_disk(view: &View, node: NodeId) -> bool {
+    view.node(node).is_some_and(|node| node.has_failed_disk())
 }
 
 /// Why a node takes no task at all, as the end of a sentence about it; `None` if it does.
@@ -307,6 +314,8 @@ pub fn obstacle(view: &View, node: NodeId) -> Option<&'static str> {
         (NodeState::Down, _) => Some("is down"),
         (NodeState::Disconnected, _) => Some("is disconnected"),
         (NodeState::Unknown, _) => Some("has not connected yet"),
+        (NodeState::Ready, _) if node.is_shutting_down() => Some("is shutting down"),
+        (NodeState::Ready, _) if node.has_failed_disk() => Some("has a failed disk"),
         (NodeState::Ready, Availability::Drain) => Some("is drained"),
         (NodeState::Ready, Availability::Pause) => Some("is paused"),
         (NodeState::Ready, Availability::Active) => None,

@@ -1,6 +1,8 @@
 //! Reads this host's part of an [`Observation`].
 
 use super::{BoundLocal, blocking};
+use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use swarm_core::ServiceId;
@@ -9,6 +11,7 @@ use swarm_core::monitor::{Fault, Observation, Traffic};
 use tokio::time::timeout;
 
 const SILENT_PEERS_MAX: usize = 64;
+const ADDRESSES_MAX: usize = 64;
 /// The overlay's thread may be busy with the networks of containers that start, and the disk may hang.
 const PART_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -23,11 +26,16 @@ impl BoundLocal {
         let turn = Arc::clone(&self.log_cleanup).try_lock_owned();
         let kept_logs =
             blocking(move || Ok(turn.map(|_turn| kept_logs.forget(|service| forget.contains(&service))).ok()));
-        let (overlay, routes, kept_logs) =
-            tokio::join!(timeout(PART_TIMEOUT, overlay), net.proxy().traffic(), timeout(PART_TIMEOUT, kept_logs));
+        let (overlay, routes, kept_logs, addresses) = tokio::join!(
+            timeout(PART_TIMEOUT, overlay),
+            net.proxy().traffic(),
+            timeout(PART_TIMEOUT, kept_logs),
+            timeout(PART_TIMEOUT, tokio::task::spawn_blocking(host_addresses))
+        );
+        let addresses = addresses.ok().and_then(|joined| joined.ok()?.ok());
         let overlay = overlay.ok().flatten();
         let gateway = self.checks.gateway.is_lost();
-        let is_network_unknown = overlay.is_none() || gateway.is_err();
+        let is_network_unknown = overlay.is_none() || gateway.is_err() || addresses.is_none();
         let (overlay, condition) = overlay.unwrap_or_default();
         let silent = overlay.peers.iter().filter(|(_, peer)| peer.silence > PeerStatus::SILENCE_MAX);
         // A fault of the rules is reported as a node condition.
@@ -69,7 +77,20 @@ impl BoundLocal {
             listeners: self.checks.containers.listeners(),
             name_servers: overlay.name_servers,
             has_lost_default_route: gateway.unwrap_or(false),
+            entries: net.proxy().entries(),
+            addresses: addresses.unwrap_or_default(),
             ..Observation::default()
         }
     }
+}
+
+/// Without loopback and link-local ones.
+fn host_addresses() -> nix::Result<BTreeSet<IpAddr>> {
+    let addresses = nix::ifaddrs::getifaddrs()?.filter_map(|link| {
+        let address = link.address?;
+        let v4 = address.as_sockaddr_in().map(|v4| v4.ip()).filter(|ip| !ip.is_link_local());
+        let v6 = address.as_sockaddr_in6().map(|v6| v6.ip()).filter(|ip| !ip.is_unicast_link_local());
+        v4.map(IpAddr::from).or(v6.map(IpAddr::from))
+    });
+    Ok(addresses.filter(|address| !address.is_loopback()).take(ADDRESSES_MAX).collect())
 }

@@ -6,6 +6,7 @@
 
 mod access_log;
 mod control;
+mod entries;
 mod listeners;
 mod process;
 mod sandbox;
@@ -21,11 +22,14 @@ use api::backend::{AccessLogQuery, RouteCounters};
 use node::agent::engine::{EngineError, Requests};
 use node::certificates::Received;
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 use supervisor::{Request, Supervisor};
-use swarm_core::fabric::{Doubt, Doubts, FabricState};
-use swarm_core::monitor::{CheckResult, RouteCheck};
+use swarm_core::fabric::{Doubt, Doubts, FabricPeer, FabricState};
+use swarm_core::model::ProxySettings;
+use swarm_core::monitor::{CheckResult, Entry, RouteCheck};
+use swarm_core::readiness::FENCE_AFTER;
 use swarm_core::{NodeId, ServiceId};
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
 use tokio::time::timeout;
@@ -50,8 +54,8 @@ pub(crate) struct Network {
 struct Inputs {
     /// `None` until it is known. A running proxy is left alone meanwhile.
     network: Option<Network>,
-    /// There has been no session with the leader for [`OFFLINE_AFTER`].
-    offline: bool,
+    /// There has been no session with the leader for at least this long. `None` before [`OFFLINE_AFTER`].
+    offline: Option<Duration>,
     /// See [`witness`].
     has_witness: bool,
 }
@@ -63,6 +67,12 @@ struct Status {
     has_had_routes: bool,
 }
 
+/// Where another node's proxy takes HTTP requests.
+fn addresses_of(peer: &FabricPeer, settings: &ProxySettings) -> impl Iterator<Item = SocketAddr> {
+    let public = peer.location.iter().flat_map(|location| location.public.clone());
+    public.chain([peer.endpoint.ip()]).map(|ip| SocketAddr::new(ip, settings.ports()[0]))
+}
+
 /// Handle of the proxy's supervisor. Dropping it leaves the proxy running.
 #[derive(Clone)]
 pub struct Proxy {
@@ -70,6 +80,7 @@ pub struct Proxy {
     requests: mpsc::Sender<Request>,
     status: watch::Receiver<Status>,
     wakes: broadcast::Sender<ServiceId>,
+    entries: watch::Sender<BTreeMap<NodeId, Entry>>,
     access_log: PathBuf,
     dirs: ProxyDirs,
 }
@@ -83,7 +94,7 @@ impl Proxy {
         let wakes = broadcast::Sender::new(WAKES_MAX);
         let access_log = dirs.root.join(sandbox::ACCESS_LOG);
         tokio::spawn(Supervisor::new(dirs.clone(), report, wakes.clone()).run(inputs_seen, requests_seen));
-        Self { inputs, requests, status, wakes, access_log, dirs }
+        Self { inputs, requests, status, wakes, entries: watch::Sender::default(), access_log, dirs }
     }
 
     /// Call once running containers have their published ports again, or the proxy could take one from them.
@@ -122,19 +133,30 @@ impl Proxy {
         tokio::select! {
             () = self.follow_leader(connected) => {}
             () = witness::run(&self.inputs) => {}
+            () = entries::run(&self.inputs, &self.entries) => {}
         }
+    }
+
+    /// What this node has found of the HTTP ports of other nodes.
+    pub(crate) fn entries(&self) -> BTreeMap<NodeId, Entry> {
+        self.entries.borrow().clone()
     }
 
     async fn follow_leader(&self, mut connected: watch::Receiver<bool>) {
         while connected.wait_for(|open| !open).await.is_ok() {
-            if timeout(OFFLINE_AFTER, connected.wait_for(|open| *open)).await.is_ok_and(|open| open.is_ok()) {
-                continue;
+            let lost = tokio::time::Instant::now();
+            let count = async {
+                for time in [OFFLINE_AFTER, FENCE_AFTER] {
+                    tokio::time::sleep_until(lost + time).await;
+                    self.inputs.send_modify(|inputs| inputs.offline = Some(time));
+                }
+                std::future::pending().await
+            };
+            tokio::select! {
+                () = count => {}
+                is_closed = async { connected.wait_for(|open| *open).await.is_err() } => if is_closed { return },
             }
-            self.inputs.send_modify(|inputs| inputs.offline = true);
-            if connected.wait_for(|open| *open).await.is_err() {
-                return;
-            }
-            self.inputs.send_modify(|inputs| inputs.offline = false);
+            self.inputs.send_if_modified(|inputs| inputs.offline.take().is_some());
         }
     }
 

@@ -126,8 +126,8 @@ impl Supervisor {
         if !std::mem::replace(&mut self.has_searched, true) {
             self.adopt().await;
         }
-        let has_new_routes = self.table.update(network, inputs.offline);
-        if self.table.judge(network, inputs.has_witness) || has_new_routes {
+        let has_new_routes = self.table.update(network, inputs.offline.is_some());
+        if self.table.judge(network, inputs.offline, inputs.has_witness) || has_new_routes {
             self.running.iter_mut().for_each(|running| running.has_current_routes = false);
         }
         if !self.table.is_served() {

@@ -6,6 +6,7 @@ use node::certificates::Served;
 use proxy::protocol::LATENCY_BOUNDS_MS;
 use proxy::protocol::{self, Analysis, Backend, Certificate, Command, Configured, Counters, Options, Route};
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 use swarm_core::canary::{Outcomes, Sample};
 use swarm_core::fabric::Catalog;
 use swarm_core::model::{RouteOptions, RouteProtocol, RouteTls, Sticky};
@@ -27,6 +28,9 @@ pub(super) struct Table {
     asking: BTreeSet<ServiceId>,
     offline: bool,
     readiness: Readiness,
+    /// The services with a task on this node whose data fails over, each with its stack.
+    failing_over: BTreeMap<ServiceId, String>,
+    is_fenced: bool,
 }
 
 impl Table {
@@ -36,14 +40,17 @@ impl Table {
         self.catalog.locate(network.node);
         let mut changed = self.catalog.advance(&network.state, &mut touched).proxy.is_some();
         self.catalog.doubt(network.doubts.clone(), &mut touched);
-        if std::mem::replace(&mut self.offline, offline) != offline {
+        let has_other_data = self.note_failing_over(network.node, &touched);
+        if std::mem::replace(&mut self.offline, offline) != offline || has_other_data {
             touched.extend(self.routes.keys());
         }
         if !touched.is_empty() {
             touched.extend(&self.asking);
         }
         for service in touched {
-            let new = entries(&self.catalog, service).into_iter().map(|entry| route(entry, network.node, offline));
+            let fails_over = self.fails_over(service);
+            let new = entries(&self.catalog, service).into_iter();
+            let new = new.map(|entry| Route { fails_over, ..route(entry, network.node, offline) });
             let new: Vec<Route> = new.collect();
             changed |= self.routes.remove(&service).unwrap_or_default() != new;
             let old = self.reachable.remove(&service);
@@ -60,15 +67,45 @@ impl Table {
         changed
     }
 
-    /// Returns whether the verdict changed.
-    pub fn judge(&mut self, network: &Network, has_witness: bool) -> bool {
-        let new = readiness::judge(&network.state, &network.doubts, !self.offline, has_witness);
+    /// Returns whether that differs for one of the `touched` services.
+    fn note_failing_over(&mut self, node: NodeId, touched: &BTreeSet<ServiceId>) -> bool {
+        let mut differs = false;
+        for service in touched {
+            let is_here = self
+                .catalog
+                .members(*service)
+                .iter()
+                .any(|member| member.endpoint.fails_over && member.endpoint.node == node);
+            let stack =
+                self.catalog.state().services.get(service).filter(|_| is_here).map(|service| service.stack.clone());
+            differs |= self.failing_over.remove(service) != stack;
+            self.failing_over.extend(stack.map(|stack| (*service, stack)));
+        }
+        differs
+    }
+
+    /// Whether a request to the service may write to such data.
+    fn fails_over(&self, service: ServiceId) -> bool {
+        let stack =
+            self.catalog.state().services.get(&service).map(|service| &service.stack).filter(|stack| !stack.is_empty());
+        self.failing_over.iter().any(|(writer, its_stack)| *writer == service || Some(its_stack) == stack)
+    }
+
+    /// Returns whether the verdict changed. `offline` is for how long this node has had no leader.
+    pub fn judge(&mut self, network: &Network, offline: Option<Duration>, has_witness: bool) -> bool {
+        let is_fenced = readiness::is_fenced(&network.state, &network.doubts, offline, has_witness)
+            && self.routes.values().flatten().any(|route| route.fails_over);
+        let has_new_fence = std::mem::replace(&mut self.is_fenced, is_fenced) != is_fenced;
+        let new = match is_fenced {
+            true => Readiness::CutOff,
+            false => readiness::judge(&network.state, &network.doubts, offline.is_none(), has_witness),
+        };
         let is_news =
             std::mem::replace(&mut self.readiness, new) != new && !network.state.proxy.settings.ready_path.is_empty();
         if is_news {
             tracing::info!(verdict = new.text(), "the readiness of this node has changed");
         }
-        is_news
+        is_news || has_new_fence
     }
 
     pub fn is_empty(&self) -> bool {
@@ -141,6 +178,7 @@ impl Table {
             routes: self.routes.values().flatten().cloned().collect(),
             settings: protocol::Settings {
                 trusted_proxies: settings.trusted_proxies.clone(),
+                is_fenced: self.is_fenced,
                 health_path: filled(settings.health_path.clone()),
                 readiness: filled(settings.ready_path.clone()).map(|path| protocol::Readiness {
                     path,
@@ -186,6 +224,7 @@ fn route(entry: Entry, node: NodeId, offline: bool) -> Route {
         wake: entry.wake,
         // Without a leader, no replacement comes.
         holds: entry.holds && !offline,
+        fails_over: false,
         unavailable: (offline && entry.wake).then(|| OFFLINE.to_owned()),
         plain_until_certified: entry.plain_until_certified,
         analysis: entry.analysis.map(|(version, latency)| Analysis {

@@ -3,7 +3,7 @@
 //! The requests use TCP on the hosts' network, which often works when a firewall drops the cluster's UDP. They are not
 //! authenticated: a forged response can only make a node that has lost the majority fail its readiness check.
 
-use super::Inputs;
+use super::{Inputs, addresses_of};
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use std::io;
 use std::net::SocketAddr;
@@ -34,12 +34,11 @@ pub(super) async fn run(inputs: &watch::Sender<Inputs>) {
 
 /// The path to ask for, and the proxies of the nodes that are not heard.
 fn candidates(inputs: &Inputs) -> Option<(String, Vec<SocketAddr>)> {
-    let network = inputs.network.as_ref().filter(|it| is_in_minority(&it.state, &it.doubts, !inputs.offline))?;
+    let network =
+        inputs.network.as_ref().filter(|it| is_in_minority(&it.state, &it.doubts, inputs.offline.is_none()))?;
     let settings = Some(&network.state.proxy.settings).filter(|it| !it.ready_path.is_empty())?;
     let peers = network.doubts.nodes.keys().filter_map(|node| network.state.peers.get(node));
-    let addresses =
-        peers.flat_map(|peer| peer.location.iter().flat_map(|it| it.public.clone()).chain([peer.endpoint.ip()]));
-    Some((settings.ready_path.clone(), addresses.map(|ip| SocketAddr::new(ip, settings.ports()[0])).collect()))
+    Some((settings.ready_path.clone(), peers.flat_map(|peer| addresses_of(peer, settings)).collect()))
 }
 
 async fn is_ready(address: SocketAddr, path: &str) -> io::Result<bool> {

@@ -89,6 +89,14 @@ pub struct LocalEngine {
     pub own_api: OwnApi,
     /// The host IDs for containers with a user namespace.
     pub userns_pool: runtime::userns::Pool,
+    pub announcements: tokio::sync::watch::Sender<node::agent::engine::Announcements>,
+}
+
+impl LocalEngine {
+    /// Adds a label to this node's description, or removes it.
+    pub fn announce(&self, label: &'static str, applies: bool) {
+        self.announcements.send_if_modified(|all| all.insert(label, applies).unwrap_or(false) != applies);
+    }
 }
 
 /// The container of a task: 64 hexadecimal digits.
@@ -199,6 +207,10 @@ fn exited(exit: Exit) -> Exited {
 }
 
 impl Engine for LocalEngine {
+    fn announcements(&self) -> tokio::sync::watch::Receiver<node::agent::engine::Announcements> {
+        self.announcements.subscribe()
+    }
+
     fn log_fault(&self) -> Option<String> {
         crate::shipping::JournalLimit::detected().map(|limit| format!("{limit}: {}", limit.remedy()))
     }

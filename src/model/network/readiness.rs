@@ -2,6 +2,7 @@
 //!
 //! A node that hears only a minority cannot tell whether it is cut off or the last one alive. So it steps back only if it
 //! has seen a node of the majority serve, or if it has nothing left to serve. The health of applications plays no part.
+//! A node whose data fails over cannot wait to find out, and is [fenced](is_fenced) instead.
 
 use crate::NodeId;
 use crate::fabric::{Doubts, FabricState};
@@ -51,6 +52,16 @@ pub fn leaving(view: &View) -> Option<NodeId> {
 pub fn is_in_minority(state: &FabricState, doubts: &Doubts, has_leader: bool) -> bool {
     let unheard = doubts.nodes.keys().filter(|node| state.peers.contains_key(*node)).count();
     unheard > 0 && 2 * unheard + usize::from(!has_leader) > state.peers.len()
+}
+
+/// How long a node that hears only a minority goes on without a leader before it is [fenced](is_fenced). The managers' daemons
+/// restart in less.
+pub const FENCE_AFTER: Duration = Duration::from_secs(10);
+
+/// Whether other nodes may be about to promote the standbys of this node's volumes, so that a write here would be lost.
+/// `leaderless` is for how long it has had no leader.
+pub fn is_fenced(state: &FabricState, doubts: &Doubts, leaderless: Option<Duration>, has_witness: bool) -> bool {
+    leaderless.is_some_and(|time| has_witness || time >= FENCE_AFTER) && is_in_minority(state, doubts, false)
 }
 
 /// `has_witness`: a node that this one does not hear has just responded with [`Readiness::Ready`].

@@ -37,6 +37,12 @@ pub fn over_after(lease: Duration, stop_grace: Duration) -> Duration {
     known + known / CLOCK_RATE_PARTS
 }
 
+/// The longest lease, in whole seconds, that is [over](over_after) within `time`.
+pub fn longest_within(time: Duration, stop_grace: Duration) -> Duration {
+    let known = time * CLOCK_RATE_PARTS / (CLOCK_RATE_PARTS + 1);
+    Duration::from_secs(known.saturating_sub(stop_grace + END_MARGIN).as_secs())
+}
+
 /// As [`over_after`], of a task that has a lease and may have something on its node.
 pub fn task_over_after(task: &Task) -> Option<Duration> {
     let lease = task.spec.lease().filter(|_| task.occupies_node())?;

@@ -145,6 +145,9 @@ pub struct LogQuery {
 /// Lines of one task, oldest first.
 pub type LogLines = Source<Result<LogLine, EngineError>>;
 
+/// For each label, whether it applies.
+pub type Announcements = std::collections::BTreeMap<&'static str, bool>;
+
 /// Runs the containers of tasks. One operation per task at a time, `wait` and probes excepted.
 pub trait Engine: Send + Sync + 'static {
     /// Has the task's image here, however long its registry takes. When it is given up it ends soon, with an error.
@@ -164,6 +167,11 @@ pub trait Engine: Send + Sync + 'static {
     /// Why containers' log lines may be lost on this node without being counted, and the remedy.
     fn log_fault(&self) -> Option<String> {
         None
+    }
+
+    /// The engine labels by which the host says that its disk has failed, or that it is shutting down.
+    fn announcements(&self) -> tokio::sync::watch::Receiver<Announcements> {
+        tokio::sync::watch::Sender::default().subscribe()
     }
 
     /// The volume plugins that answer now.

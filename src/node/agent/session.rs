@@ -169,6 +169,9 @@ pub async fn run(
                 pulse.had_lease = had_lease == Some(true);
                 let reason =
                     converse(*opened, &mut pulse, &mut outgoing, &inbox, &mut wishes, (leader, &managers)).await;
+                if matches!(reason, Over::Peer(_)) {
+                    endpoint.check_path(leader);
+                }
                 had_lease = had_lease.max(Some(pulse.had_lease));
                 jitter = if reason == Over::Changed { Duration::ZERO } else { managers.reconnect_jitter() };
                 if inbox.send(FromSession::Lost).await.is_err() || reason == Over::Agent {

@@ -25,6 +25,7 @@ const LOADS: usize = 4096;
 #[derive(Clone)]
 pub struct LeaderParts {
     pub writer: Writer,
+    pub endpoint: crate::transport::Endpoint,
     pub addresses: Addresses,
     pub clock: TermClock,
     pub certificates: Distribution,

@@ -165,6 +165,7 @@ impl Manager {
         let clock = TermClock::begin(parts.clock, writer.feed.time(), &writer.feed.view());
         let threads = TaskTracker::new();
         let leader_parts = LeaderParts {
+            endpoint: parts.endpoint.clone(),
             writer: writer.clone(),
             addresses: parts.addresses,
             clock,

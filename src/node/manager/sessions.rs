@@ -356,6 +356,7 @@ impl Shell {
                 vec![To::Duplicate(pb::dispatch::Duplicate { original: original.to_wire() })]
             }
             ToNode::End { reason } => {
+                self.parts.endpoint.check_path(open.node);
                 last = true;
                 let kind = pb::control::FailureKind::Denied as i32;
                 vec![To::Failure(pb::control::Failure { kind, message: reason, leader: None })]

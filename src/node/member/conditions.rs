@@ -28,7 +28,24 @@ pub(super) struct Monitor {
 
 /// Runs until it is dropped.
 pub(super) async fn run(monitor: Monitor) {
-    tokio::join!(follow_plugins(&monitor), follow_conditions(monitor.clone()));
+    tokio::join!(follow_plugins(&monitor), follow_announcements(&monitor), follow_conditions(monitor.clone()));
+}
+
+async fn follow_announcements(Monitor { engine, introduction, .. }: &Monitor) {
+    let mut announcements = engine.announcements();
+    loop {
+        for (label, applies) in announcements.borrow_and_update().clone() {
+            introduction.send_if_modified(|told| {
+                let labels = &mut told.description.engine_labels;
+                let old =
+                    if applies { labels.insert(label.to_owned(), "true".to_owned()) } else { labels.remove(label) };
+                old.is_some() != applies
+            });
+        }
+        if announcements.changed().await.is_err() {
+            return;
+        }
+    }
 }
 
 async fn follow_plugins(Monitor { engine, introduction, .. }: &Monitor) {

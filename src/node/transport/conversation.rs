@@ -138,6 +138,15 @@ pub const IMAGES: Conversation = Conversation {
     keep_alive: None,
 };
 
+/// A standby's node fetches a round from the volume's node. Kept alive: the source may read for long and find no change.
+pub const STANDBY: Conversation = Conversation {
+    alpn: "swarm-standby/1",
+    dialler: Dialler::Node,
+    frame_bytes_max: CHUNK_BYTES_MAX,
+    idle_timeout: Duration::from_secs(10),
+    keep_alive: Some(Duration::from_secs(3)),
+};
+
 /// Nodes report their images to the leader and ask it for sources. Kept alive: a silent node is no source.
 pub const IMAGE_TRACKER: Conversation = Conversation {
     alpn: "swarm-image-tracker/1",
@@ -167,8 +176,21 @@ pub const PORTS: Conversation = Conversation {
 };
 
 /// All conversations this version knows.
-pub const CONVERSATIONS: &[&Conversation] =
-    &[&JOIN, &TRUST, &RAFT, &SNAPSHOT, &DISPATCH, &CONTROL, &LOGS, &ENGINE, &REJOIN, &IMAGES, &IMAGE_TRACKER, &PORTS];
+pub const CONVERSATIONS: &[&Conversation] = &[
+    &JOIN,
+    &TRUST,
+    &RAFT,
+    &SNAPSHOT,
+    &DISPATCH,
+    &CONTROL,
+    &LOGS,
+    &ENGINE,
+    &REJOIN,
+    &IMAGES,
+    &IMAGE_TRACKER,
+    &PORTS,
+    &STANDBY,
+];
 
 /// The conversation with this ALPN name.
 pub(super) fn by_alpn(alpn: &[u8]) -> Option<&'static Conversation> {

@@ -46,6 +46,7 @@ pub type PublicAddresses = BTreeMap<NodeId, Vec<IpAddr>>;
 #[derive(Clone)]
 struct Tunnelled {
     quic: quinn::Endpoint,
+    socket: Arc<tunnel::QuicTunnel>,
     peers: watch::Receiver<BTreeSet<NodeId>>,
 }
 
@@ -166,10 +167,12 @@ impl Endpoint {
             (endpoint_config(identity.as_deref())?, identity.as_deref().map(server_config).transpose()?);
         let runtimes = &self.inner.acceptor.runtimes;
         let runtime = Arc::new(runtimes.clone());
+        let socket = Arc::new(socket);
         let quic =
-            quinn::Endpoint::new_with_abstract_socket(config, server, Arc::new(socket), runtime).map_err(failed)?;
+            quinn::Endpoint::new_with_abstract_socket(config, server, socket.clone(), runtime).map_err(failed)?;
         runtimes.spawn_on_network(self.inner.acceptor.clone().run(quic.clone()));
-        if let Some(old) = self.inner.tunnel.send_replace(Some(Tunnelled { quic, peers: gossip.peers.clone() })) {
+        if let Some(old) = self.inner.tunnel.send_replace(Some(Tunnelled { quic, socket, peers: gossip.peers.clone() }))
+        {
             old.quic.close(Refusal::ShuttingDown.code(), b"");
         }
         Ok(gossip)
@@ -187,6 +190,12 @@ impl Endpoint {
 
     pub(crate) fn public_addresses(&self) -> PublicAddresses {
         self.inner.public.borrow().clone()
+    }
+
+    /// Has the data path check its route to a node that has fallen silent. If only the link between the two has failed, new
+    /// connections then go through a relay within seconds.
+    pub fn check_path(&self, node: NodeId) {
+        self.inner.tunnel.borrow().iter().for_each(|tunnel| tunnel.socket.check_path(node));
     }
 
     /// Whether the data path has said that `node` is reached through the tunnel.

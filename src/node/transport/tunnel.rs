@@ -52,6 +52,13 @@ pub(super) struct QuicTunnel {
     received: Mutex<Datagrams>,
 }
 
+impl QuicTunnel {
+    pub fn check_path(&self, node: NodeId) {
+        // Without the message, the data path finds a lost route by itself, some seconds later.
+        let _ = self.socket.send(&TunnelMessage::Check(node).encode());
+    }
+}
+
 fn send(socket: &UnixDatagram, to: NodeId, protocol: u8, packet: &[u8]) -> io::Result<usize> {
     socket.send(&TunnelMessage::Datagram(to, &[&[protocol], packet].concat()).encode())
 }
@@ -93,7 +100,7 @@ async fn read(
                 let nodes = BTreeSet::from_iter(nodes);
                 peers.send_if_modified(|known| std::mem::replace(known, nodes) != *known);
             }
-            Some(TunnelMessage::Datagram(..)) | None => tokio::task::yield_now().await,
+            Some(TunnelMessage::Datagram(..) | TunnelMessage::Check(_)) | None => tokio::task::yield_now().await,
         }
     }
 }

@@ -247,6 +247,7 @@ mod tests {
                 spec_version: 0,
                 passes: Vec::new(),
                 is_awaited: false,
+                fails_over: false,
             };
             state.endpoints.insert(TaskId(n.into()), endpoint);
         }

@@ -33,12 +33,19 @@ impl Daemon {
     pub fn read(&mut self, peers: &mut Peers, outbox: &mut Outbox) {
         for _ in 0..DATAGRAMS_PER_TURN {
             let Ok(length) = self.socket.recv(&mut self.buffer) else { return };
-            if let Some(TunnelMessage::Datagram(node, datagram)) = TunnelMessage::decode(&self.buffer[..length])
-                && let Some(peer) = peers.of_node(node).filter(|peer| peer.has_session())
-            {
-                let mut plain = [&[0; HEADER_BYTES][..], datagram].concat();
-                Header::Daemon.write(&mut plain);
-                peer.send_own(&plain, false, outbox);
+            match TunnelMessage::decode(&self.buffer[..length]) {
+                Some(TunnelMessage::Datagram(node, datagram)) => {
+                    let Some(peer) = peers.of_node(node).filter(|peer| peer.has_session()) else { continue };
+                    let mut plain = [&[0; HEADER_BYTES][..], datagram].concat();
+                    Header::Daemon.write(&mut plain);
+                    peer.send_own(&plain, false, outbox);
+                }
+                Some(TunnelMessage::Check(node)) => {
+                    if let Some(peer) = peers.of_node(node) {
+                        peer.check_path(Instant::now());
+                    }
+                }
+                Some(TunnelMessage::Peers(_)) | None => {}
             }
         }
     }

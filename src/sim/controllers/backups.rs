@@ -262,9 +262,16 @@ impl World {
                 }
             }
         };
+        self.start_restore(view, order, now)
+    }
+
+    /// `None` while such a restore is under way.
+    pub fn start_restore(&self, view: &View, order: RestoreOrder, now: WallTime) -> Option<Result<Txn, Refusal>> {
         restore::under_way(view, &order).is_none().then(|| {
             let (mut run, mut catalog) = (restore::new_run(view, order, now)?, Catalog::default());
-            if run.order.scope == RestoreScope::Stack {
+            if run.order.checkpoint.is_some() {
+                plan::plan(view, &mut run, &catalog)?;
+            } else if run.order.scope == RestoreScope::Stack {
                 while let Some(location) =
                     plan::repositories(view, &run.order, &catalog).into_iter().find(|it| !catalog.has(it))
                 {

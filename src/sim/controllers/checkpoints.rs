@@ -9,19 +9,18 @@ use rand::RngExt as _;
 use rand::seq::IteratorRandom as _;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use swarm_core::StackId;
 use swarm_core::backup::checkpoint;
-use swarm_core::backup::choice::Catalog;
-use swarm_core::backup::restore::{self, advance, plan};
+use swarm_core::backup::restore;
 use swarm_core::control::{self, Refusal};
 use swarm_core::model::*;
 use swarm_core::store::{Event, Object, Txn, View};
 use swarm_core::trash::{Captured, Entry, Reason};
+use swarm_core::{StackId, WallTime};
 
 pub const UNDONE_WHOLE: &str =
     "once an undo replaces data, the next task has the checkpoint's code and the checkpoint's data";
 
-const STACK: &str = "shop";
+pub const STACK: &str = "shop";
 
 #[derive(Debug, Default)]
 pub struct Trash {
@@ -103,27 +102,26 @@ impl World {
                 None
             }
             1..6 => self.take_checkpoint(host, view),
-            6..11 => {
-                let service = *restore::members(view).get(STACK)?.iter().choose(&mut self.rng)?;
-                let mut spec = ServiceSpec::clone(&service.spec);
-                spec.task.container.image = format!("runs:{}", self.number());
-                Some(control::update_service(view, service.id, service.meta.version, spec, now))
-            }
-            _ => {
-                let checkpoint = Some(checkpoint::last(view, STACK).ok()?);
-                let order = RestoreOrder { stack: STACK.to_owned(), checkpoint, ..RestoreOrder::default() };
-                restore::under_way(view, &order).is_none().then(|| {
-                    let mut run = restore::new_run(view, order, now)?;
-                    plan::plan(view, &mut run, &Catalog::default())?;
-                    let start = advance::begin(view, &mut run, now)?;
-                    Ok(restore::store(view, run, start))
-                })
-            }
+            6..11 => self.release_after_checkpoint(host, view),
+            _ => self.start_undo(view, now),
         }
     }
 
+    /// Gives one of the stack's services a new image.
+    pub fn release_after_checkpoint(&mut self, host: HostId, view: &View) -> Option<Result<Txn, Refusal>> {
+        let service = *restore::members(view).get(STACK)?.iter().choose(&mut self.rng)?;
+        let mut spec = ServiceSpec::clone(&service.spec);
+        spec.task.container.image = format!("runs:{}", self.number());
+        Some(control::update_service(view, service.id, service.meta.version, spec, self.wall(host)))
+    }
+
+    pub fn start_undo(&self, view: &View, now: WallTime) -> Option<Result<Txn, Refusal>> {
+        let checkpoint = Some(checkpoint::last(view, STACK).ok()?);
+        self.start_restore(view, RestoreOrder { stack: STACK.to_owned(), checkpoint, ..RestoreOrder::default() }, now)
+    }
+
     /// The copies are made at once. The transaction that records them may be delayed or lost like any other.
-    fn take_checkpoint(&mut self, host: HostId, view: &View) -> Option<Result<Txn, Refusal>> {
+    pub fn take_checkpoint(&mut self, host: HostId, view: &View) -> Option<Result<Txn, Refusal>> {
         let now = self.wall(host);
         let plan = checkpoint::plan(view, STACK, &[]).ok()??;
         let mut captured = BTreeMap::new();

@@ -74,6 +74,20 @@ pub enum Progress<R> {
     Hang(u64, Callback<HostId, Progress<R>>),
 }
 
+impl<R: 'static> Progress<R> {
+    /// The same request, for an executor that has other responses.
+    pub fn map<S: 'static>(self, convert: fn(R) -> S) -> Progress<S> {
+        let mapped = |next: Callback<HostId, Self>| -> Callback<HostId, Progress<S>> {
+            Box::new(move |world, host| next(world, host).map(convert))
+        };
+        match self {
+            Self::Done(response) => Progress::Done(convert(response)),
+            Self::Send(kind, node, next) => Progress::Send(kind, node, mapped(next)),
+            Self::Hang(time, next) => Progress::Hang(time, mapped(next)),
+        }
+    }
+}
+
 /// A request of one message.
 pub fn send<R>(
     kind: &'static str,

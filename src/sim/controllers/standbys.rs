@@ -9,8 +9,10 @@ use crate::world::World;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use swarm_core::controller::{CallError, CallErrorKind};
-use swarm_core::model::{Labels, Promotion, ReplaceAfter, ServiceSpec, StandbyPolicy, Task};
-use swarm_core::standby::{self, Captured, Generations, Manifest, Operation, Replicator, Reply, Request, Transfer};
+use swarm_core::model::{LABEL_NAMESPACE, Labels, Promotion, ReplaceAfter, ServiceSpec, StandbyPolicy, Task};
+use swarm_core::standby::{
+    self, Captured, Generations, Manifest, Operation, Published, Replicator, Reply, Request, Transfer,
+};
 use swarm_core::store::{Event, Object, View};
 use swarm_core::volume_move::plan::candidates;
 use swarm_core::{NodeId, TaskId};
@@ -18,6 +20,8 @@ use swarm_core::{NodeId, TaskId};
 pub const ALONE: &str = "no standby is promoted unattended while the old task may run";
 pub const WHOLE: &str = "a promotion takes complete copies of one freeze";
 pub const NEVER_OLDER: &str = "a standby is never replaced by older data, or by data that was given up";
+
+pub const FAILOVER_AFTER: Duration = Duration::from_secs(17);
 
 /// Of the writes to a standby's disk, the percentage at which it becomes full or hangs, and for how long.
 const DISK_FAULT_PERCENT: u32 = 1;
@@ -40,6 +44,8 @@ struct Host {
     generations: BTreeMap<(String, usize), Option<Content>>,
     /// With the round of each.
     shadows: BTreeMap<String, (u64, Content)>,
+    /// By volume, the switch-over whose sealed copy stands for the published generation.
+    reversed: BTreeMap<String, String>,
     /// With the time at which it ends.
     disk_fault: Option<(DiskFault, u64)>,
 }
@@ -65,12 +71,17 @@ impl Host {
     }
 }
 
-/// Short enough that a lost host often outlasts the lease.
-pub fn ask_for_standby(spec: &mut ServiceSpec) {
-    let auto_promote_within = Some(Duration::from_secs(90));
-    spec.task.standby =
-        Some(StandbyPolicy { every: Duration::from_secs(2), auto_promote_within, ..StandbyPolicy::default() });
-    spec.task.placement.replace_after = Some(ReplaceAfter::Delay(Duration::from_secs(1)));
+/// Short enough that a lost host often outlasts the lease. The services of a project fail over as one.
+pub fn ask_for_standby(spec: &mut ServiceSpec, is_project: bool) {
+    let policy = StandbyPolicy { every: Duration::from_secs(2), ..StandbyPolicy::default() };
+    if is_project {
+        spec.task.standby = Some(StandbyPolicy { failover_after: Some(FAILOVER_AFTER), ..policy });
+        spec.labels.insert(LABEL_NAMESPACE.to_owned(), "shop".to_owned());
+        spec.compose = Some(Default::default());
+    } else {
+        spec.task.standby = Some(StandbyPolicy { auto_promote_within: Some(Duration::from_secs(90)), ..policy });
+        spec.task.placement.replace_after = Some(ReplaceAfter::Delay(Duration::from_secs(1)));
+    }
     spec.task.container.stop_grace_period = Some(Duration::from_secs(1));
 }
 
@@ -159,6 +170,9 @@ fn read(
             return Progress::Done(Err(superseded(to)));
         };
         host.generations.insert((name.clone(), spare), None);
+        if let Some(move_id) = host.reversed.remove(&name) {
+            world.take_old_copy(target, &name, &move_id);
+        }
         write("the rest of a standby's data", to, move |world, target| {
             let host = world.standbys(target);
             host.rounds.end_write(&name, round, Labels::new()).ok_or(superseded(to))?;
@@ -236,7 +250,21 @@ impl World {
                 host.manifest.remove(&name);
                 host.generations.retain(|(other, _), _| *other != name);
             }
-            Operation::Discard { .. } | Operation::Stage { .. } => return None,
+            Operation::Reverse { name, move_id, lineage, time } => {
+                let handover = self.check.disks.copies(at).remove(&name)?.stamp.handover?;
+                (handover.move_id == move_id && !self.check.disks.is_unreadable(at)).then_some(())?;
+                let content = Content { freeze: number, volumes: 1, write: self.check.read_volume(&name, at) };
+                self.check.trash.capture_standby(at, &name, number);
+                let host = self.standbys(at);
+                host.rounds.close(&name);
+                host.generations.remove(&(name.clone(), 1));
+                host.generations.insert((name.clone(), 0), Some(content));
+                host.reversed.insert(name.clone(), move_id);
+                host.manifest
+                    .insert(name, Published { round: number, generation: 0, lineage, time, labels: Labels::new() });
+            }
+            Operation::Shutdown { .. } => {}
+            Operation::Discard { .. } | Operation::Stage { .. } | Operation::Fetch { .. } => return None,
         }
         Some(Reply::Done)
     }
@@ -267,10 +295,10 @@ impl World {
         let lacks = move |group: &standby::Group| {
             let host = group.copy(view).and_then(|copy| self.check.standbys.hosts.get(self.nodes.get(&copy.node)?));
             group.is_healthy(view)
-                && candidates(view, &group.names).iter().any(|node| *node != group.node)
-                && host.is_none_or(|host| group.names.iter().any(|name| host.published(name).is_none()))
+                && candidates(view, &group.unit.names).iter().any(|node| *node != group.unit.node)
+                && host.is_none_or(|host| group.unit.names.iter().any(|name| host.published(name).is_none()))
         };
-        standby::groups(view).into_iter().filter(lacks).map(|group| format!("{:?} have no standby", group.names))
+        standby::groups(view).into_iter().filter(lacks).map(|group| format!("{:?} have no standby", group.unit.names))
     }
 }
 

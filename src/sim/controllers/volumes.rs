@@ -145,7 +145,7 @@ pub struct Moves {
 impl Executor for Moves {
     type Controller = Mover;
 
-    fn execute(&mut self, world: &mut World, _: Leader, request: Request) -> Progress<ResponseOf<Self>> {
+    fn execute(&mut self, world: &mut World, leader: Leader, request: Request) -> Progress<ResponseOf<Self>> {
         let mutation = world.settings.mutation;
         match request {
             Request::Expect { .. } if mutation == Some(Mutation::SkipReservation) => Progress::Done(Ok(Response::Done)),
@@ -153,6 +153,9 @@ impl Executor for Moves {
                 world.apply_list(host, expected);
                 Ok(Response::Done)
             }),
+            Request::Standby(request) => {
+                super::standbys::Rounds.execute(world, leader, request).map(|reply| reply.map(Response::Standby))
+            }
             Request::FetchImage { node, .. } => send("an image to fetch", node, |_, _| Ok(Response::Done)),
             Request::Inspect { node, name } => send("an inspection", node, |world, host| {
                 Ok(Response::Inspected { name, inventory: world.inventory(host) })
@@ -329,6 +332,19 @@ impl World {
             self.check.volumes.replace(name, host, 0);
         }
         self.volumes_changed(host);
+    }
+
+    /// The copy that the switch-over `move_id` has sealed becomes a generation of the standby, and is no volume any more.
+    pub fn take_old_copy(&mut self, host: HostId, name: &str, move_id: &str) {
+        let copy = self.inventory(host).copies.remove(name).filter(|copy| !copy.in_use).and_then(|copy| copy.held);
+        if copy.and_then(|copy| copy.stamp.handover).is_some_and(|handover| handover.move_id == move_id) {
+            let directory = self.check.disks.directory(host, name);
+            directory.stamp = None;
+            directory.installed_by = None;
+            directory.was_gone = true;
+            self.check.volumes.replace(name, host, 0);
+            self.volumes_changed(host);
+        }
     }
 
     /// A user puts data into a new volume.

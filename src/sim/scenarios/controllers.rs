@@ -14,18 +14,18 @@ use swarm_core::model::{ImageVersion, NodeRole, ServiceMode};
 pub(super) const VOLUME: &str = "data";
 const IMAGE_ID: &str = "sha256:1";
 
-fn hold(kind: Option<&'static str>) -> Step {
+pub(super) fn hold(kind: Option<&'static str>) -> Step {
     act(format!("messages that are held: {kind:?}"), move |world| {
         world.pending.holding = kind;
         true
     })
 }
 
-fn until_held(count: usize) -> Step {
+pub(super) fn until_held(count: usize) -> Step {
     act(format!("until {count} messages are held"), move |world| world.pending.held.len() >= count)
 }
 
-fn deliver_held(count: usize) -> Step {
+pub(super) fn deliver_held(count: usize) -> Step {
     act(format!("the first {count} held messages arrive"), move |world| {
         std::mem::take(&mut world.pending.held).into_iter().take(count).for_each(|arrival| world.push(0, arrival));
         true

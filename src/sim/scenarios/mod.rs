@@ -4,6 +4,7 @@
 mod canaries;
 pub(crate) mod controllers;
 pub(crate) mod disks;
+pub(crate) mod failover;
 pub(crate) mod maintenance;
 mod managers;
 mod moves;
@@ -74,6 +75,11 @@ pub const ALL: &[Scenario] = &[
     pods::POD_IS_UPDATED_WHOLE,
     pods::GROUP_WAITS_FOR_ITS_HOST,
     releases::LEADER_LOST,
+    failover::SWITCH_OVER,
+    failover::SWITCH_OVER_TARGET,
+    failover::MOVE,
+    failover::RESTORE,
+    failover::UNDO,
 ];
 
 #[cfg(test)]

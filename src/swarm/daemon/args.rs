@@ -34,6 +34,9 @@ pub struct DaemonArgs {
     /// Stop all containers gracefully and exit; no daemon may be running
     #[arg(long, conflicts_with = "cleanup")]
     pub stop_containers: bool,
+    /// Run only until the volumes that have a standby are handed over, and then stop all containers
+    #[arg(long, hide = true, conflicts_with_all = ["validate", "stop_containers", "cleanup"])]
+    pub hand_over: bool,
     /// Stop all containers, remove their firewall rules, interfaces, mounts and cgroups, and exit; keeps the data
     /// directory; no daemon may be running
     #[arg(long)]

@@ -235,13 +235,14 @@ async fn serve(
     let local = BoundLocal::new(engine.clone(), standalone, info);
     background.spawn("host-checks", local.clone(), BoundLocal::run_checks);
     background.spawn("trash", local.clone(), BoundLocal::sweep_trash);
+    background.spawn("standby-rounds", (local.clone(), node.watch()), |(local, node)| local.serve_standbys(node));
     let ports = api::Ports {
         cluster: Arc::new(
             BoundCluster::new(node.clone(), clock)
                 .with_binaries(installation.clone())
                 .on_host(args.data_dir.clone(), engine.net.clone()),
         ),
-        local: Arc::new(local),
+        local: Arc::new(local.clone()),
     };
     let (restart, mut restarts) = tokio::sync::mpsc::channel(1);
     let upgrader =
@@ -278,6 +279,7 @@ async fn serve(
     let mut failed = None;
     let restart = tokio::select! {
         () = &mut end => None,
+        () = std::future::ready(()), if args.hand_over => None,
         Some(restart) = restarts.recv() => Some(restart),
         task = node.tasks().fatal() => {
             failed = Some(task);
@@ -286,8 +288,13 @@ async fn serve(
     };
     let host_stops = restart.is_none() && {
         notifier.stopping();
-        notifier.host_is_shutting_down().await
+        args.hand_over || notifier.host_is_shutting_down().await
     };
+    if host_stops {
+        notifier.allow_time_to_stop_containers();
+        local.hand_over_standby_volumes().await;
+    }
+    drop(local);
     tracing::info!("shutting down; {}", if host_stops { "stopping all containers" } else { "containers keep running" });
     stop.cancel();
     done.wait().await;
@@ -473,6 +480,7 @@ async fn start_engine(
             run_dir,
             own_api,
             userns_pool: args.userns_pool,
+            announcements: watch::Sender::default(),
         },
         description,
     ))

@@ -8,15 +8,22 @@ use engine::standalone::bridge_instance;
 use node::disk::DirLock;
 use overlay::{Fabric, FabricOptions};
 use runtime::Containers;
+use runtime::container::Status;
+use runtime::volumes::transfer::has_standby_sources;
 use runtime::volumes::{Volumes, unmount_all};
 use std::io::ErrorKind;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::time::Duration;
 use swarm_core::fabric::Offloads;
 use swarm_core::{NodeId, Sensitive};
 
 /// Where the daemon of swarm.service records its data and run directories.
 pub(super) const DIRECTORIES_FILE: &str = "/run/swarm/directories.json";
+
+/// systemd waits ten minutes, and the containers still have to be stopped.
+const HANDOVER_TIMEOUT: Duration = Duration::from_secs(420);
 
 pub(super) fn record_directories(args: &DaemonArgs, record: &Path) -> std::io::Result<()> {
     record.parent().map_or(Ok(()), std::fs::create_dir_all)?;
@@ -47,7 +54,12 @@ pub(super) async fn run(args: &DaemonArgs) -> Result<(), String> {
         return Ok(());
     }
     let lock = DirLock::of_run_dir(&args.run_dir).await;
-    let _lock = lock.map_err(|error| line("the daemon must be stopped first", &error))?;
+    let mut lock = lock.map_err(|error| line("the daemon must be stopped first", &error))?;
+    if may_have_unsent_writes(args).await {
+        drop(lock);
+        hand_over(args).await;
+        lock = DirLock::of_run_dir(&args.run_dir).await.map_err(|error| line("another daemon has started", &error))?;
+    }
     engine::proxy::terminate(&ProxyDirs::new(&args.data_dir, &args.run_dir)).await;
     let containers = open_containers(args, String::new()).await?;
     let stopped = stop_containers(&containers).await;
@@ -62,7 +74,37 @@ pub(super) async fn run(args: &DaemonArgs) -> Result<(), String> {
         unmount_data(&args.data_dir).await?;
         remove_run_dir(&args.run_dir)?;
     }
+    drop(lock);
     Ok(())
+}
+
+/// Whether containers run on a host whose volumes have standbys. A daemon that has stopped with the host leaves none.
+async fn may_have_unsent_writes(args: &DaemonArgs) -> bool {
+    if !has_standby_sources(&args.data_dir.join("volumes")) {
+        return false;
+    }
+    let Ok(containers) = open_containers(args, String::new()).await else { return false };
+    for id in containers.list().unwrap_or_default() {
+        if matches!(containers.status(&id).await, Ok(Status::Running { .. } | Status::Paused { .. })) {
+            return true;
+        }
+    }
+    false
+}
+
+/// Only a daemon can send a last round. It runs as a process of its own, so that a broken configuration cannot keep the
+/// containers from being stopped.
+async fn hand_over(args: &DaemonArgs) {
+    let mut daemon = tokio::process::Command::new("/proc/self/exe");
+    daemon.arg0("swarm").args(["daemon", "--hand-over"]).stdin(Stdio::null()).kill_on_drop(true);
+    daemon.arg("--data-dir").arg(&args.data_dir).arg("--run-dir").arg(&args.run_dir);
+    if let Some(file) = &args.config_file {
+        daemon.arg("--config-file").arg(file);
+    }
+    let result = tokio::time::timeout(HANDOVER_TIMEOUT, daemon.status()).await;
+    if !matches!(result, Ok(Ok(status)) if status.success()) {
+        tracing::warn!(?result, "failed to hand the volumes over, so their standbys may lack the last writes");
+    }
 }
 
 pub(super) async fn stop_containers(containers: &Containers) -> Result<(), String> {

@@ -579,6 +579,8 @@ pub struct FabricEndpoint {
     pub spec_version: u64,
     #[prost(bool, tag = "11")]
     pub is_awaited: bool,
+    #[prost(bool, tag = "12")]
+    pub fails_over: bool,
     /// Feature level 3.
     #[prost(string, repeated, tag = "140")]
     pub passes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,

@@ -2025,6 +2025,12 @@ pub struct VolumeMove {
     /// Feature level 3.
     #[prost(message, optional, tag = "4")]
     pub restore: ::core::option::Option<RestoreSource>,
+    /// Feature level 5.
+    #[prost(uint64, tag = "5")]
+    pub id: u64,
+    /// Feature level 5.
+    #[prost(bool, tag = "6")]
+    pub is_switch_over: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Volume {
@@ -2099,6 +2105,9 @@ pub struct StandbyPolicy {
     pub max_freeze: u64,
     #[prost(uint64, tag = "4")]
     pub max_rate: u64,
+    /// Feature level 5.
+    #[prost(uint64, optional, tag = "5")]
+    pub failover_after: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Standby {
@@ -2112,6 +2121,13 @@ pub struct Standby {
     pub error: ::prost::alloc::string::String,
     #[prost(string, tag = "5")]
     pub image_error: ::prost::alloc::string::String,
+    /// The rest needs feature level 5.
+    #[prost(int64, optional, tag = "6")]
+    pub lost: ::core::option::Option<i64>,
+    #[prost(int64, optional, tag = "7")]
+    pub switch_failed: ::core::option::Option<i64>,
+    #[prost(bool, tag = "8")]
+    pub predates_restore: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StandbyCopy {
@@ -2145,6 +2161,16 @@ pub struct Promotion {
     pub copied: i64,
     #[prost(bool, tag = "5")]
     pub is_automatic: bool,
+    /// Feature level 5.
+    #[prost(message, optional, tag = "6")]
+    pub loss: ::core::option::Option<LossTimes>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LossTimes {
+    #[prost(int64, tag = "1")]
+    pub noticed: i64,
+    #[prost(int64, tag = "2")]
+    pub fenced: i64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GivenUpCopy {
@@ -4179,6 +4205,8 @@ pub enum TaskOrigin {
     Restart = 2,
     Update = 3,
     Move = 4,
+    /// Feature level 5.
+    Resume = 5,
 }
 impl TaskOrigin {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -4192,6 +4220,7 @@ impl TaskOrigin {
             Self::Restart => "TASK_ORIGIN_RESTART",
             Self::Update => "TASK_ORIGIN_UPDATE",
             Self::Move => "TASK_ORIGIN_MOVE",
+            Self::Resume => "TASK_ORIGIN_RESUME",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -4202,6 +4231,7 @@ impl TaskOrigin {
             "TASK_ORIGIN_RESTART" => Some(Self::Restart),
             "TASK_ORIGIN_UPDATE" => Some(Self::Update),
             "TASK_ORIGIN_MOVE" => Some(Self::Move),
+            "TASK_ORIGIN_RESUME" => Some(Self::Resume),
             _ => None,
         }
     }

@@ -209,6 +209,7 @@ fn service(text: &str, number: u64) -> Service {
             at_most_one: Some(Duration::from_secs(13)),
             standby: Some(StandbyPolicy {
                 auto_promote_within: Some(Duration::from_secs(900)),
+                failover_after: Some(Duration::from_secs(60)),
                 ..StandbyPolicy::default()
             }),
             network_of: text.into(),
@@ -587,7 +588,12 @@ fn changes(text: &str, number: u64) -> Vec<Change> {
             owner: text.into(),
             stale: vec![NodeId(2)],
             forks: [(text.to_owned(), NodeId(3))].into(),
-            moving: Some(VolumeMove { to: NodeId(4), phase: MovePhase::Cutover, started: WallTime(5), restore: None }),
+            moving: Some(VolumeMove {
+                phase: MovePhase::Cutover,
+                id: number,
+                is_switch_over: true,
+                ..VolumeMove::new(NodeId(4), WallTime(5))
+            }),
             error: text.into(),
             released: vec![TaskId(6)],
             standby: Some(Standby {
@@ -601,6 +607,9 @@ fn changes(text: &str, number: u64) -> Vec<Change> {
                 failures: 8,
                 error: text.into(),
                 image_error: "gone".into(),
+                lost: Some(WallTime(9)),
+                switch_failed: Some(WallTime(10)),
+                predates_restore: true,
             }),
             replaced: vec![ReplacedCopy { name: text.into(), lineage: 4, by_promotion: true }],
             promoted: Some(Promotion {
@@ -609,6 +618,7 @@ fn changes(text: &str, number: u64) -> Vec<Change> {
                 lineage: 2,
                 copied: WallTime(3),
                 is_automatic: true,
+                loss: Some(LossTimes { noticed: WallTime(4), fenced: WallTime(5) }),
             }),
             current: Some(current),
             disk: Some(swarm_model::DiskId(2)),

@@ -271,6 +271,7 @@ fn read_standby(mut object: Object) -> Read<StandbyPolicy> {
         auto_promote_within: object.duration("AutoPromoteWithin")?,
         max_freeze: object.duration("MaxFreeze")?.unwrap_or(default.max_freeze),
         max_rate: object.opt_u64("MaxRate")?.unwrap_or(default.max_rate),
+        failover_after: object.duration("FailoverAfter")?,
     };
     object.finish().map(|()| policy)
 }
@@ -278,6 +279,7 @@ fn read_standby(mut object: Object) -> Read<StandbyPolicy> {
 fn write_standby(policy: StandbyPolicy) -> Value {
     Fields::new()
         .set("Every", nanos(policy.every))
+        .opt("FailoverAfter", policy.failover_after.map(nanos))
         .opt("AutoPromoteWithin", policy.auto_promote_within.map(nanos))
         .set("MaxFreeze", nanos(policy.max_freeze))
         .set("MaxRate", policy.max_rate)

@@ -8,7 +8,7 @@ use crate::server::error::ApiError;
 use crate::server::filters::Filters;
 use crate::server::lookup;
 use crate::server::request::{Call, Outcome, empty, no_content, ok};
-use api_types::volumes::{ClusterVolume, ClusterVolumes, Move, MovedVolume, NodeCopy, Phase, StartedMove};
+use api_types::volumes::{ClusterVolume, ClusterVolumes, Move, NodeCopy, Phase};
 use api_types::warnings::Warnings;
 use axum::http::StatusCode;
 use serde_json::json;
@@ -17,11 +17,11 @@ use std::time::Duration;
 use swarm_core::backup::{coverage, restore};
 use swarm_core::control::volume as control;
 use swarm_core::copies::listed_state;
-use swarm_core::model::{CopyContent, CopyStamp, CopyState, MovePhase, NodeState, Volume};
+use swarm_core::model::{CopyStamp, CopyState, MovePhase, NodeState, Volume};
 use swarm_core::store::View;
-use swarm_core::volume_move::{Inventory, VolumeCopy, plan};
+use swarm_core::volume_move::Inventory;
 use swarm_core::warning::{Warning, WarningCode};
-use swarm_core::{NodeId, VolumeId, feature, volume};
+use swarm_core::{NodeId, VolumeId, feature, standby, volume};
 
 /// For an inventory with sizes, for which the node walks its volumes.
 const SIZES_TIMEOUT: Duration = Duration::from_secs(60);
@@ -49,6 +49,7 @@ pub fn write(view: &View, volume: &Volume) -> ClusterVolume {
         },
         snapshot: moving.restore.as_ref().map(|it| it.snapshot.clone()),
         is_promotion: volume.promotion().is_some(),
+        is_switch_over: moving.is_switch_over,
         ..Move::default()
     });
     let binds = !swarm_core::plan::is_about_to_be_released(view, volume.id);
@@ -62,6 +63,7 @@ pub fn write(view: &View, volume: &Volume) -> ClusterVolume {
         moving,
         error: volume.error.clone(),
         standby_node: volume.standby_copy().and_then(|copy| view.node(copy.node)).map(|node| node.display_name()),
+        awaits_switch_over: false,
         removed: swarm_core::copies::is_removed(view, volume),
         generation: volume.current.as_ref().map(|current| current.generation),
         copies: Vec::new(),
@@ -84,6 +86,12 @@ pub async fn list(call: Call) -> Outcome {
         let unrecorded = || ClusterVolume { name: name.clone(), ..ClusterVolume::default() };
         let written = || view.volume_by_name(name).map_or_else(unrecorded, |volume| write(&view, volume));
         volumes.entry(name.clone()).or_insert_with(written);
+    }
+    let now = call.ports.cluster.now();
+    let leaving =
+        standby::groups(&view).into_iter().filter(|group| standby::switch_over::due(&view, group, now).is_some());
+    for name in leaving.flat_map(|group| group.unit.names) {
+        volumes.entry(name).and_modify(|volume| volume.awaits_switch_over = true);
     }
     volumes.retain(|name, _| filters.any("name", |part| name.contains(part)));
     if let Some(inventories) = &inventories {
@@ -194,89 +202,6 @@ pub async fn inspect(call: Call, name: &str) -> Outcome {
         shown.copied_bytes = Some(copied.map_or(-1, u64::cast_signed));
     }
     ok(json!(written))
-}
-
-/// Starts to move the volume and its companions to `node`, or to a suitable node. Whatever is already known to make the
-/// move fail rejects the request.
-pub async fn start_move(call: Call, name: &str) -> Outcome {
-    let view = call.view().await?;
-    let volume = control::find(&view, name)?;
-    let names = plan::with_companions(&view, volume);
-    let rejected = |why: String| ApiError::new(StatusCode::CONFLICT, format!("cannot move volume {name}: {why}"));
-    let start = |view: &View, to, now| plan::for_each(&names, |name| control::start_move(view, name, to, now));
-    let candidates = match call.query.text("node") {
-        "" => plan::candidates(&view, &names).into_iter().filter(|node| *node != volume.node).collect(),
-        node => vec![lookup::node(&view, node)?.id],
-    };
-    let mut sizes = None;
-    let mut first_error = None;
-    for to in candidates.into_iter().take(CANDIDATES_MAX) {
-        let checked = async {
-            start(&view, to, call.ports.cluster.now())?;
-            plan::check_target(&view, &names, to).map_err(rejected)?;
-            let sizes = match &mut sizes {
-                Some(sizes) => sizes,
-                unknown => unknown.insert(source_sizes(&call, &view, volume.node, &names).await.map_err(rejected)?),
-            };
-            check_room(&call, &view, to, sizes).await.map_err(rejected)
-        };
-        if let Err(error) = checked.await {
-            first_error.get_or_insert(error);
-            continue;
-        }
-        decide_and_submit(&call, |view, now| Ok(start(view, to, now)?)).await?;
-        let volumes: Vec<_> =
-            sizes.iter().flatten().map(|(name, size)| MovedVolume { name: name.clone(), size: *size }).collect();
-        return ok(json!(StartedMove { node_id: to.to_string(), node: view.node_name(to), volumes }));
-    }
-    Err(first_error.unwrap_or_else(|| rejected("no other node can run its tasks".to_owned())))
-}
-
-async fn source_sizes(call: &Call, view: &View, from: NodeId, names: &[String]) -> Result<Vec<(String, u64)>, String> {
-    let (node, mut sizes) = (view.node_name(from), Vec::new());
-    for name in names {
-        let found = inventory(call, from, Some(name), true).await.map_err(|why| format!("{node}: {why}"))?;
-        sizes.push((name.clone(), plan::check_source(name, &node, &found)?.size_bytes));
-    }
-    Ok(sizes)
-}
-
-/// Fails if the target has an unrelated volume of the same name, or too little space.
-async fn check_room(call: &Call, view: &View, to: NodeId, sizes: &[(String, u64)]) -> Result<(), String> {
-    let (node, needed) = (view.node_name(to), sizes.iter().map(|(_, size)| size).sum::<u64>());
-    for (name, _) in sizes {
-        let found = inventory(call, to, Some(name), false).await.map_err(|why| format!("{node}: {why}"))?;
-        let is_stale = view.volume_by_name(name).is_some_and(|volume| volume.stale.contains(&to));
-        let has_data = |copy: &VolumeCopy| copy.held.as_ref().is_none_or(|held| held.content == CopyContent::Data);
-        if found.copies.get(name).is_some_and(has_data) && !is_stale {
-            return Err(format!(
-                "{node} has a separate volume named {name}; export it if it is needed, then run \
-                 \"swarm volume rm --node {node} {name}\", which deletes its data"
-            ));
-        }
-        if found.free_bytes < needed {
-            let (needed, free) = (needed.div_ceil(1_000_000), found.free_bytes / 1_000_000);
-            return Err(format!("it needs {needed} MB, and {node} has {free} MB free"));
-        }
-    }
-    Ok(())
-}
-
-/// Cancels the move of the volume and of those that move with it.
-pub async fn cancel_move(call: Call, name: &str) -> Outcome {
-    decide_and_submit(&call, |view, now| {
-        let is_in_place = |it: &Volume| it.cutover().is_some_and(|to| to.to == it.node && !view.is_node_lost(it.node));
-        if is_in_place(control::find(view, name)?) {
-            let message =
-                format!("the restored copy of {name} is being put in place; the copy that it replaces is kept");
-            return Err(ApiError::new(StatusCode::CONFLICT, message));
-        }
-        let together = plan::moves(view).into_iter().find(|plan| plan.names.iter().any(|other| other == name));
-        let names = together.map_or_else(|| vec![name.to_owned()], |plan| plan.names);
-        Ok(plan::for_each(&names, |name| control::cancel_move(view, name, "cancelled by a user", now))?)
-    })
-    .await?;
-    empty(StatusCode::NO_CONTENT)
 }
 
 /// Makes the copy on `node` the current one.

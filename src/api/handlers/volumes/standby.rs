@@ -21,7 +21,7 @@ pub async fn list(call: Call) -> Outcome {
     let mut all = groups(&view);
     // A lost volume keeps its standby after its services are removed.
     for record in view.volumes().filter(|record| record.standby_copy().is_some()) {
-        if all.iter().all(|group| !group.names.contains(&record.name)) {
+        if all.iter().all(|group| !group.unit.contains(&record.name)) {
             all.push(group_of(&view, record));
         }
     }
@@ -62,26 +62,27 @@ pub async fn space_warnings(call: &Call, view: &View, txns: &[Txn]) -> Vec<Warni
     let warning = |group: Group| async move {
         let unknown = |why| Some(format!("cannot tell whether its standby fits: {why}; see \"swarm volume standbys\""));
         let why = shortage(call, view, &group).await.unwrap_or_else(unknown)?;
-        Some(WarningCode::Unprotected.with(format!("volume {}: {why}", group.names.join(", "))))
+        Some(WarningCode::Unprotected.with(format!("volume {}: {why}", group.unit.names.join(", "))))
     };
     join_all(space::added(view, txns).into_iter().map(warning)).await.into_iter().flatten().collect()
 }
 
 async fn shortage(call: &Call, view: &View, group: &Group) -> Result<Option<String>, Failure> {
     let (mut size_bytes, mut source_free) = (0, 0);
-    for name in &group.names {
-        let found = inventory(call, group.node, Some(name), true).await?;
+    for name in &group.unit.names {
+        let found = inventory(call, group.unit.node, Some(name), true).await?;
         size_bytes += found.copies.get(name).map_or(0, |copy| copy.size_bytes);
         source_free = found.free_bytes;
     }
     let (targets, name) =
-        (group.targets(view).into_iter().take(CANDIDATES_MAX), group.names.first().map(String::as_str));
+        (group.targets(view).into_iter().take(CANDIDATES_MAX), group.unit.names.first().map(String::as_str));
     let found = try_join_all(targets.map(|node| inventory(call, node, name, false))).await?;
     Ok(space::shortage(size_bytes, source_free, found.iter().map(|it| it.free_bytes).max()))
 }
 
 fn describe(view: &View, group: &Group, now: WallTime) -> StandbyGroup {
-    let copy = group.copy(view).map(|copy| StandbyCopy {
+    let copy = if group.loss(view).is_some() { group.promotable(view) } else { group.copy(view) };
+    let copy = copy.map(|copy| StandbyCopy {
         node_id: copy.node.to_string(),
         node: view.node_name(copy.node),
         time: copy.time.0,
@@ -90,14 +91,18 @@ fn describe(view: &View, group: &Group, now: WallTime) -> StandbyGroup {
         sent_bytes: copy.cost.sent_bytes,
         size_bytes: copy.cost.size_bytes,
     });
-    let failed = group.records(view).filter_map(|record| record.standby.as_ref()).find(|it| it.failures > 0);
+    let failed = group.unit.records(view).filter_map(|record| record.standby.as_ref()).find(|it| it.failures > 0);
     StandbyGroup {
-        volumes: group.names.clone(),
-        node: view.node_name(group.node),
+        volumes: group.unit.names.clone(),
+        node: view.node_name(group.unit.node),
         copy,
-        is_automatic: group.policy.auto_promote_within.is_some(),
-        is_moving: group.records(view).any(|record| record.moving.is_some()),
-        may_have_writers: group.names.iter().any(|name| swarm_core::volume::live_writers(view, name).next().is_some()),
+        is_automatic: group.policy.is_automatic(),
+        is_moving: group.unit.records(view).any(|record| !record.allows_rounds()),
+        may_have_writers: group
+            .unit
+            .names
+            .iter()
+            .any(|name| swarm_core::volume::live_writers(view, name).next().is_some()),
         lease_wait_ms: promotion::lease_wait(view, group).map_or(0, |wait| wait.as_millis() as u64),
         misfit: group.misfit(view).unwrap_or_default(),
         error: failed.map(|standby| standby.error.clone()).unwrap_or_default(),

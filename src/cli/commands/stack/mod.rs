@@ -54,6 +54,8 @@ pub enum StackCommand {
     },
     /// Keep a local copy of a stack's volumes, which "swarm undo" returns to
     Checkpoint(StackName),
+    /// Move a stack's volumes, and the tasks that use them, to another node
+    Move(super::volume::moving::StackMoveArgs),
     /// Give a stack another name, and keep its data, history, backups and certificates
     Rename(backup::rename::RenameArgs),
     /// List the backups and checkpoints that a stack can go back to
@@ -108,6 +110,7 @@ pub async fn run(context: &Context, command: StackCommand) -> Result<()> {
             .await
         }
         StackCommand::Checkpoint(stack) => backup::undo::checkpoint(&context.client().await?, &stack.get()?).await,
+        StackCommand::Move(args) => super::volume::moving::run_for_stack(&context.client().await?, args).await,
         StackCommand::Rename(args) => backup::rename::run(&context.client().await?, args).await,
         StackCommand::Snapshots { format, stack } => {
             backup::runs::snapshots(&context.client().await?, &stack.get()?, &format).await

@@ -1,4 +1,4 @@
-//! `swarm volume move`, and the moves of `swarm node update --move-volumes`.
+//! `swarm volume move`, `swarm stack move`, and the moves of `swarm node update --move-volumes`.
 
 use super::cluster;
 use crate::client::{Client, decode, segment};
@@ -32,26 +32,57 @@ pub struct MoveArgs {
     node: Option<String>,
 }
 
+#[derive(Debug, Args)]
+pub struct StackMoveArgs {
+    /// Start the move and do not wait for it
+    #[arg(short, long)]
+    detach: bool,
+    #[arg(value_name = "STACK")]
+    stack: String,
+    /// Destination node [default: the node of the stack's standby, or another that can run its tasks]
+    #[arg(value_name = "NODE")]
+    node: Option<String>,
+}
+
 pub async fn run(client: &Client, args: MoveArgs) -> Result<()> {
     if args.cancel {
         client.delete(&format!("{}/move", path(&args.name)), &[]).await?;
     } else {
-        move_volume(client, &args.name, args.node.as_deref(), args.detach).await?;
+        move_volume(client, &args.name, ("node", args.node.as_deref()), args.detach).await?;
     }
     write_out(&format!("{}\n", args.name));
     Ok(())
 }
 
-/// Moves every volume that the node `id` holds: one after another, or all at once with `detach`.
+pub async fn run_for_stack(client: &Client, args: StackMoveArgs) -> Result<()> {
+    let route = format!("/stacks/{}/move", segment(&args.stack));
+    let started: StartedMove = decode(client.post(&route, &[("node", args.node.as_deref())], None).await?)?;
+    if started.volumes.is_empty() {
+        eprintln!("the volumes of {} are on {} already", args.stack, crate::output::escape::line(&started.node));
+    }
+    wait(client, &started, args.detach).await?;
+    write_out(&format!("{}\n", args.stack));
+    Ok(())
+}
+
+/// Moves every volume that the node `id` holds: one project after another, or all at once with `detach`. Those with a standby
+/// are left to the cluster, which switches them over.
 pub async fn evacuate(client: &Client, id: &str, detach: bool) -> Result<()> {
     let mut failures: Vec<CliError> = Vec::new();
-    for volume in cluster::held_by(client, id).await? {
+    // The others then follow them to the standby's node.
+    let deadline = Instant::now() + OUTAGE_TIMEOUT;
+    let mut held = cluster::held_by(client, id).await?;
+    while held.iter().any(|volume| volume.awaits_switch_over) && Instant::now() < deadline {
+        tokio::time::sleep(POLL_INTERVAL).await;
+        held = cluster::held_by(client, id).await?;
+    }
+    for volume in held {
         let name = volume.name.as_str();
         // It may be moving together with an earlier one, or have left with it.
         if state_on(id, cluster::inspect(client, name).await)?.is_none_or(|state| state.moving.is_some()) {
             continue;
         }
-        let Err(error) = move_volume(client, name, None, detach).await else { continue };
+        let Err(error) = move_volume(client, name, ("drain", Some("1")), detach).await else { continue };
         let has_left = matches!(state_on(id, cluster::inspect(client, name).await), Ok(None));
         // Volumes that share a task fail for the same reason.
         if !has_left && failures.iter().all(|known| known.to_string() != error.to_string()) {
@@ -74,16 +105,20 @@ pub(super) fn path(name: &str) -> String {
     format!("/cluster-volumes/{}", segment(name))
 }
 
-async fn move_volume(client: &Client, name: &str, node: Option<&str>, detach: bool) -> Result<()> {
-    let started: StartedMove = decode(client.post(&format!("{}/move", path(name)), &[("node", node)], None).await?)?;
+async fn move_volume(client: &Client, name: &str, option: (&str, Option<&str>), detach: bool) -> Result<()> {
+    let started: StartedMove = decode(client.post(&format!("{}/move", path(name)), &[option], None).await?)?;
     for other in started.volumes.iter().map(|volume| volume.name.as_str()).filter(|other| *other != name) {
-        eprintln!("volume {other} moves too, because it shares a task with {name}");
+        eprintln!("volume {other} moves too, because it belongs with {name}");
     }
+    wait(client, &started, detach).await
+}
+
+async fn wait(client: &Client, started: &StartedMove, detach: bool) -> Result<()> {
     if detach {
         return Ok(());
     }
     let mut board = Board::new();
-    let result = follow(client, &started, &mut board).await;
+    let result = follow(client, started, &mut board).await;
     board.finish();
     result
 }
@@ -135,10 +170,13 @@ fn progress(state: &ClusterVolume, target: &str, size: i64) -> Result<String> {
         }
         return Err(CliError::usage(format!("volume {name} was not moved and stays on {node}: {error}")));
     };
+    if moving.is_promotion {
+        return Err(CliError::usage(format!("volume {name} was not moved: {error}")));
+    }
     let (to, copied) = (&moving.node, moving.copied_bytes.unwrap_or(0));
     Ok(match moving.phase {
         Phase::Copy if copied < 0 => format!("waiting for {to}, which is not responding"),
-        Phase::Copy if copied < size => {
+        Phase::Copy if copied < size && !moving.is_switch_over => {
             format!("copying to {to}: {} of {}", human_size(copied, 3), human_size(size, 3))
         }
         Phase::Copy => format!("copying recent changes to {to}"),

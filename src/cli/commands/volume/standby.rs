@@ -85,7 +85,8 @@ pub async fn promote(client: &Client, args: PromoteArgs) -> Result<()> {
     let group: StandbyGroup = decode(client.post(&route, &[("check", Some("1")), host_is_off], None).await?)?;
     let copy = group.copy.as_ref().ok_or_else(|| CliError::usage(format!("volume {} has no standby", args.name)))?;
     let (names, source, target) = (group.volumes.join(", "), escape::line(&group.node), escape::line(&copy.node));
-    eprintln!("The standby of {names} on {target} is {} old. The writes since then are given up.", age(copy));
+    let copied = swarm_model::WallTime(copy.time).rfc3339();
+    eprintln!("The standby of {names} on {target} is {} old. The writes since {copied} are given up.", age(copy));
     eprintln!("The data on {source} is kept as a separate copy.");
     let awaits_lease = group.lease_wait_ms > 0 && !args.host_is_off;
     if awaits_lease {

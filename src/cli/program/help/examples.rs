@@ -108,6 +108,7 @@ pub const EXAMPLES: &[(&str, &str)] = &[
     ),
     ("port-forward", "swarm port-forward shop_db 15432:5432"),
     ("debug", "swarm debug shop_web\nswarm debug --image nicolaka/netshoot shop_web.2 ss -tlpn"),
+    ("stack move", "swarm stack move shop host2"),
     ("stack plan", "swarm stack plan -c compose.yml shop"),
     ("stack rollback", "swarm stack history shop\nswarm stack rollback --to 3 shop"),
     (

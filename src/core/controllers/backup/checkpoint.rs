@@ -3,13 +3,14 @@
 //! A deploy takes its checkpoint before it writes anything, and records it in its own transaction. So no migration runs
 //! without one, and a deploy that is interrupted leaves only copies that expire. [`undo`](super::restore::undo) goes back.
 
+use super::coverage;
 use super::restore::{has_completed, members, no_such_stack};
-use super::{coverage, unit_of};
 use crate::control::{Deployment, Refusal, Refused, present_revision};
 use crate::database::is_database;
 use crate::model::*;
 use crate::store::{Change, Object, ObjectRef, Precondition, Txn, View};
 use crate::trash::{Captured, Entry, RETENTION_DAYS};
+use crate::unit::owner_of;
 use crate::{NodeId, StackId, WallTime, copies, feature, hazard};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -126,7 +127,7 @@ fn covered_volumes<'a>(view: &'a View, stack: &str, services: &[&Service]) -> Ve
     }
     let is_shared = |record: &Volume| {
         let mut users = view.users(ObjectRef::Volume(record.id)).filter(|user| !user.removing);
-        users.any(|user| unit_of(user) != stack && coverage::writes(user, &record.name))
+        users.any(|user| owner_of(user) != stack && coverage::writes(user, &record.name))
     };
     let records = names.iter().filter_map(|name| view.volume_by_name(name)).map(AsRef::as_ref);
     records.filter(|record| !is_shared(record)).collect()

@@ -1,9 +1,10 @@
 //! Finds the data that services write and no backup covers.
 
-use super::{default_target, is_scattered, subjects, unit_of};
+use super::{default_target, is_scattered, subjects};
 use crate::model::{Advice, Problem, ProblemKind, Remedy, Service, ServiceSpec, advise, stack_of};
 use crate::spec::{mounted, volumes_in_slot};
 use crate::store::View;
+use crate::unit::owner_of;
 use crate::{RepositoryId, WallTime, copies, spec};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +13,7 @@ const SLOTS_MAX: u64 = 1000;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Unprotected {
-    /// See [`unit_of`].
+    /// See [`owner_of`].
     pub stack: String,
     /// A volume's name, or a path on a host.
     pub name: String,
@@ -132,7 +133,7 @@ pub fn unprotected(view: &View, is_asked: impl Fn(&Service) -> bool) -> Vec<Unpr
         let volumes = volumes_of(view, service).into_iter().filter(is_exposed);
         let paths = spec::host_paths(container).filter(|(mount, _)| !mount.read_only);
         let data = |name: String, is_host_directory, wants_backup| Unprotected {
-            stack: unit_of(service).to_owned(),
+            stack: owner_of(service).to_owned(),
             name,
             is_host_directory,
             service: service.spec.name.clone(),

@@ -25,9 +25,10 @@ pub mod writer;
 pub use protocol::{Location, Operation, Progress, Reply, Save, Saved, Stage, Verify};
 
 use crate::group::replicas;
-use crate::model::{BackupPolicy, BackupTarget, Repository, Service, Task, stack_of};
+use crate::model::{BackupPolicy, BackupTarget, Repository, Service, Task};
 use crate::spec::{self, Refusal};
 use crate::store::View;
+use crate::unit::owner_of;
 use crate::{RepositoryId, TargetId, copies, template};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -47,11 +48,6 @@ pub fn find_target<'a>(view: &'a View, name: &str) -> Result<&'a Arc<BackupTarge
     view.backup_target(TargetId::of(name)).ok_or_else(|| {
         Refusal::NotFound(format!("no such backup target: {name}; create it with \"swarm backup target create\""))
     })
-}
-
-/// What is backed up and restored together: the service's stack, or the service itself if it has none.
-pub fn unit_of(service: &Service) -> &str {
-    stack_of(&service.spec.labels).unwrap_or(&service.spec.name)
 }
 
 /// The number of the stack's present revision; 0 if it has no history.
@@ -144,9 +140,9 @@ impl<'a> Subject<'a> {
         Location::of_volume(&self.target.access, &self.volume)
     }
 
-    /// See [`unit_of`]. `None` for the cluster.
+    /// See [`owner_of`]. `None` for the cluster.
     pub fn unit(&self) -> Option<&'a str> {
-        self.owner.map(|(service, _)| unit_of(service))
+        self.owner.map(|(service, _)| owner_of(service))
     }
 
     /// The newest task of the owner that mounts the volume, preferably one that runs.

@@ -9,8 +9,8 @@ use crate::image::Named;
 use crate::model::*;
 use crate::schedule::{CORRECTION_MIN, Calendar};
 use crate::store::View;
+use crate::unit::Unit;
 use crate::volume_move::plan::needed_image;
-use crate::volume_move::plan::with_companions;
 use crate::{ClusterId, NodeId, RepositoryId, TargetId, TaskId, WallTime, copies, volume};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -273,7 +273,7 @@ impl Subject<'_> {
     /// since one could start between two backups.
     pub(super) fn companions(&self, view: &View) -> Vec<String> {
         let record = view.volume_by_name(&self.volume).filter(|_| self.is_frozen());
-        record.map(|record| with_companions(view, record)).unwrap_or_default()
+        record.map(|record| Unit::tied_to(view, record).names).unwrap_or_default()
     }
 
     pub(super) fn is_among(&self, target: TargetId, companions: &[String]) -> bool {

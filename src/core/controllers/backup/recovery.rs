@@ -7,7 +7,8 @@ use crate::image::copies::is_ready;
 use crate::model::{Advice, PlatformImage, Volume};
 use crate::spec::Refusal;
 use crate::store::View;
-use crate::volume_move::plan::{candidates, with_companions};
+use crate::unit::Unit;
+use crate::volume_move::plan::candidates;
 use crate::{NodeId, RepositoryId, TargetId, copies};
 use std::collections::BTreeSet;
 
@@ -48,7 +49,7 @@ pub fn lost_volumes(view: &View, target: TargetId) -> BTreeSet<Vec<String>> {
     let records = all.filter_map(|subject| view.volume_by_name(&subject.volume)).filter(|it| is_lost(view, it));
     let records: Vec<_> = records.collect();
     let is_listed = |name: &String| records.iter().any(|record| record.name == *name);
-    records.iter().map(|record| with_companions(view, record).into_iter().filter(is_listed).collect()).collect()
+    records.iter().map(|record| Unit::tied_to(view, record).names.into_iter().filter(is_listed).collect()).collect()
 }
 
 /// The sets of volumes that one freeze backs up to `target`.

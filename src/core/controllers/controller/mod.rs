@@ -71,6 +71,16 @@ impl<R> Input<R> {
             Self::Read(op, _) | Self::Written(op, _) | Self::Response(op, _) => Some(*op),
         }
     }
+
+    /// The same input, for a part of a controller that has responses of its own.
+    pub fn map<S>(self, convert: impl FnOnce(R) -> S) -> Input<S> {
+        match self {
+            Self::Wake => Input::Wake,
+            Self::Read(op, view) => Input::Read(op, view),
+            Self::Written(op, outcome) => Input::Written(op, outcome),
+            Self::Response(op, response) => Input::Response(op, convert(response)),
+        }
+    }
 }
 
 /// How a proposed transaction ended.

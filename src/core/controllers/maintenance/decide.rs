@@ -6,7 +6,7 @@ use crate::consensus::MemberStatus;
 use crate::model::*;
 use crate::scheduler::NodeTable;
 use crate::store::{Txn, View};
-use crate::{NodeId, WallTime, readiness, volume};
+use crate::{NodeId, WallTime, readiness, standby, volume};
 use std::time::Duration;
 
 /// Time between decisions while a run waits.
@@ -158,6 +158,7 @@ fn advance(
         }
         StepPhase::Draining => {
             may_leave(view, observed, node)?;
+            has_switched(view, node, now)?;
             has_moved(view, step)?;
             edit.enter(StepPhase::Stopping);
         }
@@ -293,6 +294,17 @@ fn baselines<'a>(
 ) -> impl Iterator<Item = (&'a Service, &'a ServiceBaseline)> {
     let all = step.services.iter().filter_map(|baseline| Some((&**view.service(baseline.service)?, baseline)));
     all.filter(|(service, _)| !service.removing)
+}
+
+/// The volumes of services without a task leave too, so that a job finds them while the node is away.
+fn has_switched(view: &View, node: &Node, now: WallTime) -> Result<(), String> {
+    for group in standby::groups(view).iter().filter(|group| group.unit.node == node.id) {
+        let is_moving = group.unit.records(view).any(|record| record.moving.is_some());
+        if is_moving || standby::switch_over::due(view, group, now).is_some() {
+            return Err(format!("{} is being switched over to its standby", group.list()));
+        }
+    }
+    Ok(())
 }
 
 fn has_moved(view: &View, step: &MaintenanceStep) -> Result<(), String> {

@@ -3,8 +3,9 @@
 use super::{replicas, serving};
 use crate::model::*;
 use crate::scheduler::{self, NodeTable};
+use crate::standby::{self, switch_over};
 use crate::store::View;
-use crate::{NodeId, ServiceId, volume};
+use crate::{NodeId, ServiceId, WallTime, volume};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -59,6 +60,7 @@ enum Fate {
 /// `table` is that of `view`. Without `drain`, all tasks are expected to stay.
 pub(crate) fn forecast(view: &View, table: &NodeTable, node: &Node, drain: bool) -> Forecast {
     let (mut forecast, mut table) = (Forecast::default(), table.clone());
+    let switched = switched_volumes(view, node);
     let live = || view.tasks_of_node(node.id).filter(|task| task.is_wanted() && volume::is_live(task));
     let services: BTreeSet<ServiceId> = live().map(|task| task.service).collect();
     for service in services.into_iter().filter_map(|id| view.service(id)).filter(|service| !service.removing) {
@@ -83,8 +85,12 @@ pub(crate) fn forecast(view: &View, table: &NodeTable, node: &Node, drain: bool)
         let mut slots: BTreeSet<u64> = others.iter().map(|task| task.slot).filter(|slot| *slot > 0).collect();
         here.retain(|task| slots.insert(task.slot));
         let others = replicas(others.into_iter());
-        let mut fate =
-            |task| if drain { fate(view, &mut table, node, task, &mut forecast.obstacles) } else { Fate::Waits };
+        let is_switched = |task: &Task| volume::anchor(view, task).is_some_and(|claim| switched.contains(&claim.name));
+        let mut fate = |task| match drain {
+            true if is_switched(task) => Fate::Moves,
+            true => fate(view, &mut table, node, task, &mut forecast.obstacles),
+            false => Fate::Waits,
+        };
         let fates: Vec<Fate> = here.iter().map(|task| fate(task)).collect();
         let count = |wanted: Fate| fates.iter().filter(|fate| **fate == wanted).count() as u64;
         let (elsewhere, total) = (others + count(Fate::Moves), others + count(Fate::Moves) + count(Fate::Waits));
@@ -101,6 +107,8 @@ pub(crate) fn forecast(view: &View, table: &NodeTable, node: &Node, drain: bool)
         let Some(task) = here.first().filter(|_| drain && others == 0) else { continue };
         let host = node.display_name();
         let outage = match volume::anchor(view, task) {
+            // Its requests are held for the few seconds that this takes.
+            Some(_) if is_switched(task) => continue,
             Some(claim) => format!("while {host} is away, because volume {} is there", claim.name),
             None if elsewhere == 0 => format!("while {host} is away, because it can run nowhere else"),
             None if total > 1 || view.moves_start_first(service) => continue,
@@ -113,6 +121,14 @@ pub(crate) fn forecast(view: &View, table: &NodeTable, node: &Node, drain: bool)
     let moving = view.volumes().filter(is_involved);
     forecast.obstacles.extend(moving.map(|volume| Obstacle::VolumeMove { volume: volume.name.clone() }));
     forecast
+}
+
+/// The node's volumes that a drain would switch over to their standby.
+fn switched_volumes(view: &View, node: &Node) -> Vec<String> {
+    let here = standby::groups(view).into_iter().filter(|group| group.unit.node == node.id);
+    // The time is only that of the transaction, which is not used.
+    let switched = here.filter(|group| switch_over::start(view, group, WallTime::default()).is_ok());
+    switched.flat_map(|group| group.unit.names).collect()
 }
 
 /// A task that moves takes its room in `table`.

@@ -45,6 +45,11 @@ pub fn is_away(view: &View, node: NodeId) -> bool {
         .is_some_and(|(run, step)| run.state == MaintenanceState::Running && step.phase > StepPhase::Checking)
 }
 
+/// As [`is_away`], once the node's tasks have moved or stopped. A node that is lost before that has failed.
+pub fn may_be_rebooting(view: &View, node: NodeId) -> bool {
+    is_away(view, node) && step_on(view, node).is_some_and(|(_, step)| step.phase > StepPhase::Draining)
+}
+
 /// Whether a run has drained the node and will restore its availability.
 pub fn has_drained(view: &View, node: NodeId) -> bool {
     step_on(view, node).is_some_and(|(_, step)| step.restore.is_some())

@@ -64,6 +64,11 @@ impl DiskCheck {
         self.error.as_ref().map(|error| format!("cannot write to {path}: {error}")).or_else(hang)
     }
 
+    /// Whether it rejects writes, or has hung for so long that databases have failed their clients.
+    pub fn has_failed(&self) -> bool {
+        self.error.is_some() || self.pending >= 2 * WRITE_DEADLINE
+    }
+
     /// Whether it is full, low on space or inodes, or filling up.
     pub fn is_short(&self) -> bool {
         self.shortage().is_some()
@@ -92,8 +97,7 @@ impl DiskCheck {
             let remedy = "if it is a network share, check its server; otherwise see the kernel's log there, and repair or \
                           replace the disk";
             let problem = of_node(node, "disk", now, message, remedy);
-            Problem { severity: Severity::Unknown, ..problem }
-                .critical_if(self.error.is_some() || self.pending >= 2 * WRITE_DEADLINE)
+            Problem { severity: Severity::Unknown, ..problem }.critical_if(self.has_failed())
         });
         // Otherwise the condition DiskPressure says the same.
         let is_news = !self.has_data_dir || self.is_full() || self.full_in.is_some() || self.volume.is_some();

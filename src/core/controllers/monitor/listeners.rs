@@ -57,12 +57,7 @@ pub(super) fn problem(
     let routes = endpoint.routes.iter().filter(|it| super::routes::is_forwarded(it));
     let ports: BTreeSet<u16> = published.chain(routes.map(|route| route.port)).collect();
     // Another runtime may have its own TCP stack, and a task that can change its firewall may forward the port.
-    let may_forward = |name: &String| ["NET_ADMIN", "ALL"].iter().any(|it| name.to_ascii_uppercase().ends_with(it));
-    if ports.is_empty()
-        || !container.runtime.is_empty()
-        || container.privileged
-        || container.cap_add.iter().any(may_forward)
-    {
+    if ports.is_empty() || !container.runtime.is_empty() || container.may_change_network() {
         return None;
     }
     let current = plan::serving(view, service.id).filter(|task| plan::is_current(view, service, task));

@@ -5,6 +5,7 @@
 
 mod deploys;
 mod disks;
+mod entries;
 mod hosts;
 mod incidents;
 mod listeners;
@@ -19,7 +20,7 @@ mod traffic;
 
 pub use disks::{DiskCheck, Forecast, VolumeUsage};
 pub use listeners::Listeners;
-pub use observation::{Fault, Observation, Traffic};
+pub use observation::{Entry, Fault, Observation, Traffic};
 pub use route_checks::{CheckResult, RouteCheck};
 
 use crate::controller::{CallError, Controller, Effects, Input, Now, OpId};

@@ -3,6 +3,7 @@
 use crate::{NodeId, ServiceId, TaskId, WallTime};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, SocketAddr};
 
 /// Readings and counters, without any judgement. A counter starts again at 0 with the process that keeps it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,6 +30,11 @@ pub struct Observation {
     pub is_network_unknown: bool,
     pub name_servers: crate::fabric::NameServers,
     pub has_lost_default_route: bool,
+    /// The HTTP ports of the few nodes that this one tries. One that has never been open to it is left out, because a
+    /// firewall may be meant to keep the nodes from it.
+    pub entries: BTreeMap<NodeId, Entry>,
+    /// Those of the host's interfaces.
+    pub addresses: BTreeSet<IpAddr>,
     pub lacks_memory_controller: bool,
     pub faults: Vec<Fault>,
     /// The IDs of the containers whose shim does not respond.
@@ -54,6 +60,14 @@ pub struct Traffic {
     pub unanswered: u64,
     /// By the client's fault, so they are neither failures nor successes.
     pub rejected: u64,
+}
+
+/// Whether a node's HTTP port accepts connections.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Entry {
+    Open,
+    /// It was open at this address earlier.
+    Closed(SocketAddr),
 }
 
 /// A lasting failure of a part of the daemon.

@@ -2,7 +2,7 @@
 
 use super::moves::{self, Moves};
 use super::routes::Routes;
-use super::{Observation, hosts, listeners};
+use super::{Observation, entries, hosts, listeners};
 use crate::controller::CallError;
 use crate::fabric::NameServers;
 use crate::health::{self, Certificate, Kind, OOM_SHOWN, Problem};
@@ -53,6 +53,10 @@ impl Observer {
         let is_shown = match problem.kind {
             // The node's own state replaces this one.
             Kind::Node if problem.code == "silent" => true,
+            Kind::Node if problem.code == entries::CLOSED => {
+                let mut named = view.nodes().filter(|node| node.display_name() == problem.name);
+                named.all(|node| entries::is_settled(view, node, &self.nodes))
+            }
             Kind::Node => view.nodes().any(|node| is_known(node.id) && node.display_name() == problem.name),
             Kind::Service => view.service_by_name(&problem.name).is_none_or(|service| {
                 let mut nodes = crate::plan::serving(view, service.id).filter_map(|task| view.node(task.node?));
@@ -113,6 +117,8 @@ impl Observer {
             }
         }
         found.extend(self.without_gossip(&responding, now));
+        let of_entries = entries::problems(view, &responding, &self.nodes, now);
+        checked.extend(of_entries.into_iter().map(|problem| (problem, entries::ROUNDS)));
         // A node that does not respond keeps its last reading, so its silence resolves nothing.
         let seen = self.nodes.values().flat_map(|seen| &seen.listeners).map(|(task, ports)| (*task, ports)).collect();
         let deaf = view.services().filter_map(|service| listeners::problem(view, service, &seen, now));

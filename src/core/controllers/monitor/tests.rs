@@ -206,6 +206,47 @@ fn what_nodes_observe_names_the_node_at_fault() {
 }
 
 #[test]
+fn an_entry_is_closed_if_no_node_reaches_it_and_until_one_does() {
+    let closed = Entry::Closed("192.0.2.3:80".parse().unwrap());
+    let tries = |first: Option<Entry>, second: Option<Entry>| {
+        move |node: u128, seen: &mut Result<Observation, CallError>| {
+            let entry = [first, second, None][node as usize - 1];
+            seen.as_mut().unwrap().entries.extend(entry.map(|entry| (NodeId(3), entry)));
+        }
+    };
+    let mut world = World::new();
+    world.run(40, tries(Some(closed), Some(Entry::Open)));
+    assert_eq!(world.shown(), [""; 0]);
+    world.run(30, tries(Some(closed), None));
+    world.run(120, tries(None, None));
+    assert_eq!(world.recorded(), ["node/host3/entry critical"]);
+    world.run(120, tries(None, Some(Entry::Open)));
+    assert_eq!(world.notices(), ["opened node/host3/entry", "resolved node/host3/entry"]);
+}
+
+#[test]
+fn only_a_floating_address_is_a_problem_when_several_nodes_hold_it() {
+    let mut world = World::new();
+    let [_, host, _] = control::predefined_networks([1, 2, 3].map(crate::NetworkId));
+    let env = vec!["ADDRESS=192.0.2.100".to_owned()];
+    let container = ContainerSpec { env, cap_add: vec!["NET_ADMIN".into()], ..ContainerSpec::default() };
+    let mut spec = ServiceSpec::new("keepalived", ServiceMode::Global, container);
+    spec.task.networks = vec![NetworkTarget::on(host.id)];
+    let changes = vec![
+        Change::Create(Object::Network(host.into())),
+        Change::Create(Object::Service(Service::new(ServiceId(8), spec).into())),
+    ];
+    world.harness.commit(&Txn { changes, ..Txn::default() });
+    for (holders, expected) in [(1, false), (2, true)] {
+        world.run(30, |node, seen| {
+            let addresses = ["172.17.0.1"].into_iter().chain((node <= holders).then_some("192.0.2.100"));
+            seen.as_mut().unwrap().addresses = addresses.map(|address| address.parse().unwrap()).collect();
+        });
+        assert_eq!(world.shown().contains(&"service/keepalived/floating-address".to_owned()), expected);
+    }
+}
+
+#[test]
 fn a_node_that_is_silent_or_fails_to_respond_is_unknown() {
     let mut world = World::new();
     world.run(20, |node, seen| match node {
@@ -414,7 +455,7 @@ fn a_resolver_that_does_not_respond_resolves_no_problem_of_name_servers() {
 fn a_move_is_a_problem_until_more_data_arrives() {
     for (phase, harmless, severity) in [(MovePhase::Copy, 580, "warning"), (MovePhase::Cutover, 20, "critical")] {
         let mut world = World::new();
-        let moving = Some(VolumeMove { to: NodeId(3), phase, started: WallTime(1), restore: None });
+        let moving = Some(VolumeMove { phase, ..VolumeMove::new(NodeId(3), WallTime(1)) });
         let volume = Volume { moving, ..Volume::new("data", NodeId(1)) };
         world.harness.commit(&Txn { changes: vec![Change::Create(volume.into())], ..Txn::default() });
         let at = |bytes| move |seen: &mut Observation| seen.received_bytes = [("data".to_owned(), bytes)].into();
@@ -450,8 +491,14 @@ fn each_automatic_promotion_is_announced() {
     let mut world = World::new();
     for write in [crate::store::Change::Create, crate::store::Change::Replace] {
         let started = world.harness.now.leader;
-        let promoted =
-            Some(Promotion { started, from: "host1".into(), lineage: 1, copied: WallTime(0), is_automatic: true });
+        let promoted = Some(Promotion {
+            started,
+            from: "host1".into(),
+            lineage: 1,
+            copied: WallTime(0),
+            is_automatic: true,
+            loss: None,
+        });
         let changes = vec![write(Volume { promoted, ..Volume::new("data", NodeId(2)) }.into())];
         world.harness.commit(&crate::store::Txn { changes, ..Default::default() });
         world.run(20, |_, _| {});

@@ -1,75 +1,101 @@
-//! Finds the volumes that are copied and promoted as one: those that tasks or pods mount together, directly or through others.
+//! Finds the volumes that have one standby node and one promotion: those of a [`Unit`] that ask for a standby.
 
+use crate::backup::recovery::is_lost;
 use crate::copies::{self, Verdict};
 use crate::image::copies::is_ready;
-use crate::model::{Advice, GivenUpCopy, Remedy, ReplacedCopy, StandbyCopy, StandbyPolicy, Task, Volume, advise};
-use crate::spec::volumes_in_slot;
+use crate::model::{Advice, GivenUpCopy, Remedy, ReplacedCopy, StandbyCopy, StandbyPolicy, Volume, advise};
 use crate::store::View;
-use crate::volume_move::plan::{candidates, check_target, with_companions};
+use crate::unit::{self, Unit};
+use crate::volume_move::plan::{candidates, check_target};
 use crate::{NodeId, volume};
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Group {
-    pub node: NodeId,
-    /// Sorted, and not empty.
-    pub names: Vec<String>,
+    /// It is not empty.
+    pub unit: Unit,
     pub policy: StandbyPolicy,
+}
+
+/// How a group's volumes are out of reach.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Loss {
+    /// Their node is down or removed.
+    Node,
+    /// Their node is up, and its disk hangs or takes no writes.
+    Disk,
+    /// Their node is up, and no longer has one of them.
+    Data,
 }
 
 /// The groups that are to have a standby. A volume that holds only project files needs none of its own.
 pub fn groups(view: &View) -> Vec<Group> {
-    let mut all: Vec<Group> = Vec::new();
-    for service in view.services().filter(|it| !it.removing && it.spec.task.one_off.is_none()) {
-        let Some(policy) = service.spec.task.standby else { continue };
-        let main = view.main_of(service).unwrap_or(service);
-        // A stopped service keeps its standby, and a mistyped count must not cost a pass for each replica.
-        let slots = main.wanted_replicas().unwrap_or(1).min(view.volumes().count() as u64).max(1);
-        for slot in 1..=slots {
-            let mounted = view.sidecars_of(main).chain([main]).flat_map(|member| volumes_in_slot(member, slot));
-            let mut by_node: BTreeMap<NodeId, Vec<String>> = BTreeMap::new();
-            for record in mounted.filter_map(|(name, _)| view.volume_by_name(&name)) {
-                by_node.entry(record.node).or_default().extend(with_companions(view, record));
-            }
-            by_node.into_iter().for_each(|(node, names)| add(&mut all, Group { node, names, policy }));
+    let mut all = Vec::new();
+    let mut by_project: BTreeMap<_, Vec<Group>> = BTreeMap::new();
+    for tied in tied_groups(view) {
+        // Volumes for which a user has chosen different rules of promotion keep them.
+        let rules = (tied.policy.failover_after.is_some(), tied.policy.auto_promote_within);
+        match tied.unit.project(view) {
+            Some(project) => by_project.entry((tied.unit.node, project, rules)).or_default().push(tied),
+            None => all.push(tied),
         }
     }
-    for group in &mut all {
-        group.names.retain(|name| view.volume_by_name(name).is_some_and(|it| !copies::is_removed(view, it)));
+    for parts in by_project.into_values() {
+        let Some(whole) = parts.iter().cloned().reduce(Group::merge) else { continue };
+        let is_divided = match whole.loss(view) {
+            None => false,
+            // The others would give up writes for nothing.
+            Some(Loss::Data) => true,
+            // A part was added after the last round, and must not cost the others their standby.
+            Some(Loss::Node | Loss::Disk) => whole.promotable(view).is_none(),
+        };
+        all.extend(if is_divided { parts } else { vec![whole] });
     }
-    all.retain(|group| group.records(view).any(|record| !copies::is_unwritten(view, record)));
-    all.sort_by(|one, other| one.names.cmp(&other.names));
+    all.sort_by(|one, other| one.unit.names.cmp(&other.unit.names));
     all
 }
 
-fn add(all: &mut Vec<Group>, mut new: Group) {
-    let overlaps =
-        |other: &mut Group| other.node == new.node && other.names.iter().any(|name| new.names.contains(name));
-    for other in all.extract_if(.., overlaps).collect::<Vec<_>>() {
-        new.names.extend(other.names);
-        new.policy = new.policy.merge(other.policy);
+/// A task needs all its volumes to start, so a policy covers those that are tied to its own.
+fn tied_groups(view: &View) -> Vec<Group> {
+    let mut all: Vec<Group> = Vec::new();
+    let mut places: BTreeMap<String, usize> = BTreeMap::new();
+    for service in view.services().filter(|service| !service.removing && service.spec.task.one_off.is_none()) {
+        let Some(policy) = service.spec.task.standby else { continue };
+        for record in unit::pods(view, service).flatten().filter_map(|id| view.volume(id)) {
+            if let Some(known) = places.get(&record.name).and_then(|place| all.get_mut(*place)) {
+                known.policy = known.policy.merge(policy);
+            } else {
+                let unit = Unit::tied_to(view, record);
+                places.extend(unit.names.iter().map(|name| (name.clone(), all.len())));
+                all.push(Group { unit, policy });
+            }
+        }
     }
-    new.names.sort();
-    new.names.dedup();
-    all.push(new);
+    for group in &mut all {
+        group
+            .unit
+            .names
+            .retain(|name| view.volume_by_name(name).is_some_and(|record| !copies::is_removed(view, record)));
+    }
+    all.retain(|group| group.unit.records(view).any(|record| !copies::is_unwritten(view, record)));
+    all
 }
 
 /// The volume's group. A lost volume keeps its standby after its policy has gone, and then has the default one.
 pub fn group_of(view: &View, record: &Volume) -> Group {
-    let found = groups(view).into_iter().find(|group| group.names.contains(&record.name));
-    found.unwrap_or_else(|| Group {
-        node: record.node,
-        names: with_companions(view, record),
-        policy: StandbyPolicy::default(),
-    })
+    let found = groups(view).into_iter().find(|group| group.unit.contains(&record.name));
+    found.unwrap_or_else(|| Group { unit: Unit::tied_to(view, record), policy: StandbyPolicy::default() })
 }
 
 /// Whether the volume is at rest on a node that responds and has its data. Otherwise its standby may be all there is.
 pub(super) fn is_healthy(view: &View, record: &Volume) -> bool {
-    record.moving.is_none()
-        && record.current.is_some()
+    record.moving.is_none() && is_readable(view, record)
+}
+
+fn is_readable(view: &View, record: &Volume) -> bool {
+    record.current.is_some()
         && is_ready(view, record.node)
+        && !volume::has_failed_disk(view, record.node)
         && copies::judge(view, record) == Verdict::Use
 }
 
@@ -93,25 +119,55 @@ pub(super) fn orphaned<'a>(view: &'a View, record: &'a Volume) -> impl Iterator<
     away.filter(move |lineage| !is_promoted(*lineage) && !is_current(*lineage))
 }
 
+fn oldest(copies: impl Iterator<Item = Option<StandbyCopy>>) -> Option<StandbyCopy> {
+    let all: Vec<StandbyCopy> = copies.collect::<Option<_>>()?;
+    let oldest = all.iter().copied().min_by_key(|copy| copy.time)?;
+    all.iter().all(|copy| copy.node == oldest.node).then_some(oldest)
+}
+
 impl Group {
-    pub fn records<'a>(&'a self, view: &'a View) -> impl Iterator<Item = &'a Volume> {
-        self.names.iter().filter_map(|name| view.volume_by_name(name)).map(|record| &**record)
+    fn merge(mut self, other: Self) -> Self {
+        self.unit.add(other.unit);
+        Self { policy: self.policy.merge(other.policy), ..self }
     }
 
-    /// The tasks that use the volumes or wait to. One may come several times.
-    pub fn tasks<'a>(&'a self, view: &'a View) -> impl Iterator<Item = &'a Arc<Task>> {
-        self.names.iter().flat_map(|name| volume::users(view, name))
+    /// The volumes' names, for a message.
+    pub fn list(&self) -> String {
+        self.unit.names.join(", ")
+    }
+
+    pub fn loss(&self, view: &View) -> Option<Loss> {
+        if view.is_node_lost(self.unit.node) {
+            Some(Loss::Node)
+        } else if volume::has_failed_disk(view, self.unit.node) {
+            Some(Loss::Disk)
+        } else {
+            self.unit.records(view).any(|record| is_lost(view, record)).then_some(Loss::Data)
+        }
     }
 
     /// The oldest of the volumes' copies, if each has one and all are on one node.
     pub fn copy(&self, view: &View) -> Option<StandbyCopy> {
-        let all: Vec<StandbyCopy> = self.records(view).map(Volume::standby_copy).collect::<Option<_>>()?;
-        all.iter().copied().min_by_key(|copy| copy.time).filter(|oldest| all.iter().all(|it| it.node == oldest.node))
+        oldest(self.unit.records(view).map(Volume::standby_copy))
+    }
+
+    /// As [`Self::copy`], but a copy from before a restore counts too.
+    pub fn promotable(&self, view: &View) -> Option<StandbyCopy> {
+        oldest(self.unit.records(view).map(|record| self.promotable_of(view, record)))
+    }
+
+    pub(super) fn promotable_of(&self, view: &View, record: &Volume) -> Option<StandbyCopy> {
+        record.standby_copy().or_else(|| {
+            let copy = record.standby.as_ref().filter(|standby| standby.predates_restore)?.copy?;
+            let is_parent = record.current.as_ref()?.parent == copy.lineage && copy.node != record.node;
+            (is_parent && crate::backup::restore::take_back::is_possible(view, record, &self.unit.names))
+                .then_some(copy)
+        })
     }
 
     /// Fails if a promotion on `node` would replace a copy that another service uses.
     pub(super) fn check_forks(&self, view: &View, node: NodeId) -> Result<(), String> {
-        match self.records(view).flat_map(|record| &record.forks).find(|(_, at)| **at == node) {
+        match self.unit.records(view).flat_map(|record| &record.forks).find(|(_, at)| **at == node) {
             Some((service, _)) => Err(format!("service {service} has a separate copy on {}", view.node_name(node))),
             None => Ok(()),
         }
@@ -119,7 +175,8 @@ impl Group {
 
     /// The way on if only some of the volumes have a copy, because the others were added after the last round.
     pub(super) fn partial_remedy(&self, view: &View) -> Option<Remedy> {
-        let [with, without] = [true, false].map(|has| self.records(view).find(|it| it.standby_copy().is_some() == has));
+        let [with, without] =
+            [true, false].map(|has| self.unit.records(view).find(|it| it.standby_copy().is_some() == has));
         let (with, without) = (&with?.name, &without?.name);
         Some(advise!(
             "run {} to go on without the data of that volume, which has no standby, and then {}",
@@ -131,17 +188,24 @@ impl Group {
     /// Why the tasks would not start on the standby's node, although that is available.
     pub fn misfit(&self, view: &View) -> Option<String> {
         let node = self.copy(view).map(|copy| copy.node).filter(|node| volume::obstacle(view, *node).is_none())?;
-        check_target(view, &self.names, node).err()
+        check_target(view, &self.unit.names, node).err()
     }
 
     /// The nodes that could keep the standby, best first.
     pub fn targets(&self, view: &View) -> Vec<NodeId> {
-        let mut nodes = candidates(view, &self.names);
-        nodes.retain(|node| *node != self.node && self.check_forks(view, *node).is_ok());
+        let mut nodes = candidates(view, &self.unit.names);
+        nodes.retain(|node| {
+            *node != self.unit.node && volume::obstacle(view, *node).is_none() && self.check_forks(view, *node).is_ok()
+        });
         nodes
     }
 
     pub fn is_healthy(&self, view: &View) -> bool {
-        self.records(view).all(|record| is_healthy(view, record))
+        self.unit.records(view).all(|record| is_healthy(view, record))
+    }
+
+    /// Whether a round can run. One also runs while a move or a restore copies, which may take hours.
+    pub(super) fn can_be_copied(&self, view: &View) -> bool {
+        self.unit.records(view).all(|record| record.allows_rounds() && is_readable(view, record))
     }
 }

@@ -2,19 +2,23 @@
 //!
 //! The [`Replicator`] runs a round for each group. The target keeps two [generations](Generations) of a volume, patches
 //! the spare one and then publishes it, so an interrupted round never damages the standby. A [promotion] is a restore
-//! whose data is already on its node: it adds no rule about which copy wins.
+//! whose data is already on its node: it adds no rule about which copy wins. A [switch-over](switch_over) is a move
+//! to the standby's node, and loses nothing.
 
 mod group;
 pub mod promotion;
 mod replicator;
-mod round;
+pub(crate) mod round;
+mod shutdown;
 pub mod space;
 pub mod status;
 mod survey;
+pub mod switch_over;
+mod target;
 #[cfg(test)]
 mod tests;
 
-pub use group::{Group, group_of, groups};
+pub use group::{Group, Loss, group_of, groups};
 pub use replicator::{Replicator, Request};
 pub use swarm_model::standby::*;
 

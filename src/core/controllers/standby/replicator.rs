@@ -1,16 +1,21 @@
-//! The controller of standbys. It chooses each group's target, runs its rounds, keeps its images there, and promotes it.
+//! The controller of standbys. It runs each group's rounds, keeps its images on the target, and starts its promotion or its
+//! switch-over.
 
 use super::group::is_healthy;
-use super::round::{self, End, Round};
+use super::round::{End, Purpose, Round};
+use super::shutdown::Notices;
+use super::status::FAILURES;
 use super::survey::Survey;
-use super::{Group, Operation, Reply, Transfer, groups, promotion, update};
+use super::target::{NoTarget, Targets};
+use super::{Group, Operation, Reply, Transfer, groups, promotion, switch_over, update};
 use crate::controller::{CallError, CallErrorKind, Controller, Effects, Input, Now, OpId, WriteOutcome};
 use crate::image::copies::is_ready;
-use crate::model::{Standby, TaskStatus, Volume};
+use crate::model::{Standby, TaskStatus};
 use crate::store::{Txn, View};
+use crate::unit::order;
 use crate::volume_move::NeededImage;
 use crate::volume_move::plan::images;
-use crate::{Mono, NodeId};
+use crate::{Mono, NodeId, feature, volume};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -39,6 +44,7 @@ pub enum Request {
 pub struct Replicator {
     jobs: Vec<Job>,
     survey: Survey,
+    notices: Notices,
 }
 
 /// The work on one group.
@@ -53,10 +59,11 @@ struct Job {
     not_before: Mono,
     promoted: Option<Mono>,
     failures: u32,
-    /// The last round's target, which may have most of the data even if that round failed.
-    target: Option<NodeId>,
-    /// Targets that have failed by their own fault, such as a full disk. Each is tried again once all have.
-    avoided: BTreeSet<NodeId>,
+    targets: Targets,
+    /// The copy has all that the tasks wrote before their node began to shut down.
+    has_last_round: bool,
+    /// At the last wakeup.
+    was_shutting_down: bool,
     fetch: Option<Fetch>,
     image_error: String,
 }
@@ -83,8 +90,9 @@ impl Controller for Replicator {
         if let Some(job) = self.jobs.iter_mut().find(|job| job.ops().any(|own| own == op)) {
             return job.input(now, view, input, effects);
         }
-        let is_target =
-            |name: &String, node| self.jobs.iter().any(|it| it.target == Some(node) && it.group.names.contains(name));
+        let is_target = |name: &String, node| {
+            self.jobs.iter().any(|job| job.targets.last == Some(node) && job.group.unit.contains(name))
+        };
         self.survey.input(now, view, input, is_target, effects);
     }
 }
@@ -96,18 +104,21 @@ impl Replicator {
             return;
         }
         let mut old: BTreeMap<_, _> =
-            self.jobs.drain(..).map(|job| ((job.group.node, job.group.names.clone()), job)).collect();
+            self.jobs.drain(..).map(|job| ((job.group.unit.node, job.group.unit.names.clone()), job)).collect();
         for group in groups(view) {
-            self.jobs.push(match old.remove(&(group.node, group.names.clone())) {
+            self.jobs.push(match old.remove(&(group.unit.node, group.unit.names.clone())) {
                 Some(job) => Job { group, ..job },
                 None => Job::new(group),
             });
         }
         old.values().flat_map(Job::ops).for_each(|op| effects.cancel(op));
         self.jobs.iter_mut().for_each(|job| job.wake(now, view, effects));
-        self.survey.wake(now, view, self.jobs.iter().filter_map(|job| job.target), effects);
+        self.survey.wake(now, view, self.jobs.iter().filter_map(|job| job.targets.last), effects);
+        let is_safe =
+            |node| self.jobs.iter().filter(|job| job.group.unit.node == node).all(|job| job.is_safe(now, view));
+        self.notices.wake(now, view, is_safe, effects);
 
-        let wanted: BTreeSet<&String> = self.jobs.iter().flat_map(|job| &job.group.names).collect();
+        let wanted: BTreeSet<&String> = self.jobs.iter().flat_map(|job| &job.group.unit.names).collect();
         let unwanted = view.volumes().filter(|it| it.standby.is_some() && !wanted.contains(&it.name));
         for record in unwanted.filter(|record| is_healthy(view, record)) {
             tracing::info!(volume = record.name, "no service asks for its standby any more");
@@ -126,8 +137,9 @@ impl Job {
             not_before: Mono::default(),
             promoted: None,
             failures: 0,
-            target: None,
-            avoided: BTreeSet::new(),
+            targets: Targets::default(),
+            has_last_round: false,
+            was_shutting_down: false,
             fetch: None,
             image_error: String::new(),
         }
@@ -139,73 +151,111 @@ impl Job {
     }
 
     fn wake(&mut self, now: Now, view: &View, effects: &mut Effects<Request>) {
-        let is_lost = view.is_node_lost(self.group.node);
-        if let Some(round) =
-            self.round.take_if(|it| is_lost || view.is_node_lost(it.target) || !it.is_current(view, &self.group))
-        {
+        let is_lost = self.group.loss(view).is_some();
+        let is_shutting_down = self.is_shutting_down(view);
+        // Rounds that failed while the tasks ran, as for a freeze that is too long, say nothing about the last one.
+        if is_shutting_down != std::mem::replace(&mut self.was_shutting_down, is_shutting_down) {
+            self.has_last_round = false;
+            self.failures = 0;
+            self.not_before = now.mono;
+        }
+        let is_useless = |round: &mut Round| {
+            let has_lost_target = view.is_node_lost(round.target) || volume::has_failed_disk(view, round.target);
+            is_lost || has_lost_target || !round.is_current(view, &self.group)
+        };
+        if let Some(round) = self.round.take_if(is_useless) {
             effects.cancel(round.op);
         }
-        if self.round.is_some() || self.write.is_some() {
+        if self.round.is_some() {
+            return self.follow_round(now, view, Input::Wake, effects);
+        }
+        if self.write.is_some() {
             return;
         }
-        if self.group.records(view).any(|record| record.standby.is_none() && record.moving.is_none()) {
-            self.commit(update(self.group.records(view), now.leader, |_, standby| Some(standby)), None, effects);
+        if let Some(txn) = self.note_state(now, view) {
+            self.commit(txn, None, effects);
         } else if is_lost {
             self.promote(now, view, effects);
-        } else if self.group.is_healthy(view) && effects.is_due(self.due(now, view), now) {
-            self.began = Some(now.mono);
-            match self.choose_target(view) {
-                Ok(target) => {
-                    (self.target, self.round) = (Some(target), Some(Round::open(view, &self.group, target, effects)))
-                }
-                Err(why) => {
-                    self.fail(now, view, why, effects);
-                    // Nothing was frozen, and a node may join at any time.
-                    self.not_before = now.mono + RETRY_DELAY;
-                    effects.wake_at(self.not_before);
-                }
+        } else if is_shutting_down && !self.has_last_round && self.failures < FAILURES {
+            if self.has_stopped(view) && effects.is_due(self.not_before, now) {
+                self.begin_round(now, view, Purpose::Shutdown, effects);
             }
+        } else if let Some(txn) = switch_over::due(view, &self.group, now.leader) {
+            tracing::info!(volumes = self.group.list(), "switching over to the standby");
+            self.commit(txn, None, effects);
+        } else if !is_shutting_down && effects.is_due(self.due(now, view), now) {
+            self.begin_round(now, view, Purpose::Standby, effects);
         }
+    }
+
+    /// Gives new volumes their record of a standby, and notes since when the volumes are out of reach.
+    fn note_state(&self, now: Now, view: &View) -> Option<Txn> {
+        // A daemon that was stopped renews no lease either.
+        let is_away = self.group.loss(view).is_some() || !is_ready(view, self.group.unit.node);
+        let lost = (is_away && feature::level(view) >= 5).then_some(now.leader);
+        let records =
+            self.group.unit.records(view).filter(|record| record.standby.is_some() || record.moving.is_none());
+        let txn = update(records, now.leader, |_, old| Some(Standby { lost: lost.and(old.lost).or(lost), ..old }));
+        (!txn.changes.is_empty()).then_some(txn)
+    }
+
+    fn is_shutting_down(&self, view: &View) -> bool {
+        view.node(self.group.unit.node).is_some_and(|node| node.is_shutting_down())
+    }
+
+    /// Whether the tasks that a shutdown stops have ended.
+    fn has_stopped(&self, view: &View) -> bool {
+        !self.group.unit.tasks(view).any(|task| volume::is_live(task) && order::has_paused_volume(view, task))
+    }
+
+    /// Whether a node that is shutting down has nothing left to wait for.
+    fn is_safe(&self, now: Now, view: &View) -> bool {
+        let is_moving = self.group.unit.records(view).any(|record| record.moving.is_some() && !record.allows_rounds());
+        let is_hopeless =
+            self.failures >= FAILURES || self.group.loss(view).is_some() || !self.group.can_be_copied(view);
+        let is_done = self.has_last_round && switch_over::due(view, &self.group, now.leader).is_none();
+        !is_moving && self.write.is_none() && (is_done || is_hopeless)
     }
 
     fn due(&self, now: Now, view: &View) -> Mono {
         let copy = self.group.copy(view).filter(|copy| self.failures == 0 && !view.is_node_lost(copy.node));
         let Some(copy) = copy else { return self.not_before };
-        let passed = self.began.map_or(now.leader.since(copy.time), |began| now.mono.since(began));
+        // After a switch-over the old copy is still a volume, which a user could remove.
+        let is_old_copy = self.group.unit.records(view).any(|record| record.stale.contains(&copy.node));
+        let first = if is_old_copy { Duration::MAX } else { now.leader.since(copy.time) };
+        let passed = self.began.map_or(first, |began| now.mono.since(began));
         (now.mono + self.group.policy.every.saturating_sub(passed)).max(self.not_before)
     }
 
-    /// Keeps the node that has the data for as long as that can run the tasks, because another needs a full copy.
-    fn choose_target(&mut self, view: &View) -> Result<NodeId, String> {
-        let recorded = self.group.records(view).find_map(|record| Some(record.standby.as_ref()?.copy?.node));
-        let recorded = recorded.filter(|node| *node != self.group.node && !view.is_node_lost(*node));
-        if let Some(node) = recorded.filter(|node| !is_ready(view, *node)) {
-            return Err(format!("{} is not responding", view.node_name(node)));
+    fn begin_round(&mut self, now: Now, view: &View, purpose: Purpose, effects: &mut Effects<Request>) {
+        if !self.group.can_be_copied(view) {
+            return;
         }
-        let nodes = self.group.targets(view);
-        if nodes.iter().all(|node| self.avoided.contains(node)) {
-            self.avoided.clear();
+        match self.targets.choose(view, &self.group, now.leader) {
+            Ok(target) => {
+                self.began = Some(now.mono);
+                self.targets.last = Some(target);
+                self.round = Some(Round::open(view, &self.group, target, purpose, now, effects));
+            }
+            Err(why) => {
+                // A host that is shutting down cannot wait for another one's return.
+                if why != NoTarget::Away || purpose == Purpose::Shutdown {
+                    self.fail(now, view, why.to_string(), effects);
+                }
+                // Nothing was frozen, and a node may join or return at any time.
+                self.not_before = now.mono + RETRY_DELAY;
+                effects.wake_at(self.not_before);
+            }
         }
-        let rank = |node: &NodeId| (self.avoided.contains(node), Some(*node) != recorded, Some(*node) != self.target);
-        // A copy on a drained node is better than none.
-        nodes.into_iter().min_by_key(rank).or(recorded).ok_or_else(|| {
-            "no other node can run its tasks; add a host, or check their constraints, reservations, host ports \
-             and replicas per node"
-                .to_owned()
-        })
     }
 
     fn promote(&mut self, now: Now, view: &View, effects: &mut Effects<Request>) {
         match promotion::automatic(view, &self.group, now.leader) {
             Ok(Some(txn)) if self.promoted.is_none_or(|at| now.mono.since(at) >= PROMOTION_RETRY_DELAY) => {
-                let age = self.group.copy(view).map(|copy| now.leader.since(copy.time));
-                tracing::warn!(
-                    volumes = self.group.names.join(", "),
-                    ?age,
-                    "promoting a standby; later writes are given up"
-                );
+                let age = self.group.promotable(view).map(|copy| now.leader.since(copy.time));
+                tracing::warn!(volumes = self.group.list(), ?age, "promoting a standby; later writes are given up");
                 for warning in promotion::warnings(view, &self.group, now.leader) {
-                    tracing::warn!(volumes = self.group.names.join(", "), "{warning}");
+                    tracing::warn!(volumes = self.group.list(), "{warning}");
                 }
                 self.promoted = Some(now.mono);
                 self.commit(txn, None, effects);
@@ -221,6 +271,7 @@ impl Job {
             Input::Written(_, outcome) => match (self.write.take().and_then(|(_, round)| round), outcome) {
                 (Some(round), WriteOutcome::Applied) => {
                     effects.succeeded();
+                    self.has_last_round = round.purpose == Purpose::Shutdown;
                     self.fetch_images(now, view, round.target, effects);
                 }
                 // The recorded copy is older than the published one, which is safe. The next round is due at once.
@@ -231,58 +282,57 @@ impl Job {
             Input::Response(op, response) if self.fetch.as_ref().is_some_and(|fetch| fetch.op == op) => {
                 self.image_error = response.err().map(|error| describe(view, &error)).unwrap_or_default();
             }
-            input => {
-                let Some(mut round) = self.round.take() else { return };
-                match round.input(now, &self.group, input, effects) {
-                    None => self.round = Some(round),
-                    Some(End::Published) if round.is_current(view, &self.group) => {
-                        self.record(now, view, round, effects)
-                    }
-                    Some(End::Published | End::Overtaken) => {
-                        (self.began, self.not_before) = (None, now.mono + RETRY_DELAY)
-                    }
-                    Some(End::Failed(error)) => {
-                        if error.node == round.target && error.kind != CallErrorKind::Unavailable {
-                            self.avoided.insert(round.target);
-                        }
-                        self.fail(now, view, describe(view, &error), effects);
-                    }
+            input => self.follow_round(now, view, input, effects),
+        }
+    }
+
+    fn follow_round(
+        &mut self,
+        now: Now,
+        view: &View,
+        input: Input<Result<Reply, CallError>>,
+        effects: &mut Effects<Request>,
+    ) {
+        let Some(mut round) = self.round.take() else { return };
+        match round.input(now, &self.group, input, effects) {
+            None => self.round = Some(round),
+            Some(End::Published) if round.is_current(view, &self.group) => self.record(now, view, round, effects),
+            Some(End::Published | End::Overtaken) => {
+                self.began = None;
+                self.not_before = now.mono + RETRY_DELAY;
+            }
+            Some(End::Failed(error)) => {
+                // One error that may pass is not worth a full copy elsewhere.
+                let is_lasting = error.kind != CallErrorKind::Unavailable || self.failures + 1 >= FAILURES;
+                if error.node == round.target && is_lasting {
+                    self.targets.avoided.insert(round.target);
                 }
+                self.fail(now, view, describe(view, &error), effects);
             }
         }
     }
 
     fn record(&mut self, now: Now, view: &View, round: Round, effects: &mut Effects<Request>) {
-        round::log(&self.group, "record");
         if self.group.copy(view).is_none_or(|copy| copy.node != round.target) {
-            tracing::info!(
-                volumes = self.group.names.join(", "),
-                node = view.node_name(round.target),
-                "created a standby"
-            );
+            tracing::info!(volumes = self.group.list(), node = view.node_name(round.target), "created a standby");
         }
         self.failures = 0;
-        self.avoided.clear();
-        let with_copy = |record: &Volume, old: Standby| {
-            Some(Standby {
-                since: old.since,
-                copy: round.copy_of(record),
-                image_error: self.image_error.clone(),
-                ..Standby::default()
-            })
-        };
-        self.commit(update(self.group.records(view), now.leader, with_copy), Some(round), effects);
+        self.targets.avoided.clear();
+        let txn = round.record(view, &self.group, Some(&self.image_error), now.leader);
+        self.commit(txn, Some(round), effects);
     }
 
     fn fail(&mut self, now: Now, view: &View, error: String, effects: &mut Effects<Request>) {
-        let delay = RETRY_DELAY.saturating_mul(1 << self.failures.min(16)).min(self.group.policy.every);
+        let longest = if self.is_shutting_down(view) { RETRY_DELAY } else { self.group.policy.every };
+        let delay = RETRY_DELAY.saturating_mul(1 << self.failures.min(16)).min(longest);
         (self.failures, self.not_before) = (self.failures.saturating_add(1), now.mono + delay);
         // The count stops where it matters, so that the same failure is not written for ever.
-        let txn = update(self.group.records(view).filter(|it| it.moving.is_none()), now.leader, |_, old| {
-            Some(Standby { failures: (old.failures + 1).min(super::status::FAILURES), error: error.clone(), ..old })
+        let records = self.group.unit.records(view).filter(|record| record.moving.is_none());
+        let txn = update(records, now.leader, |_, old| {
+            Some(Standby { failures: (old.failures + 1).min(FAILURES), error: error.clone(), ..old })
         });
         if !txn.changes.is_empty() {
-            tracing::warn!(volumes = self.group.names.join(", "), error, "a standby round failed");
+            tracing::warn!(volumes = self.group.list(), error, "a standby round failed");
             self.commit(txn, None, effects);
         }
     }
@@ -293,7 +343,7 @@ impl Job {
 
     /// It follows the record, which is what entitles the target to the images. No round waits for it.
     fn fetch_images(&mut self, now: Now, view: &View, target: NodeId, effects: &mut Effects<Request>) {
-        let images = images(view, &self.group.names);
+        let images = images(view, &self.group.unit.names);
         let wanted = (target, images.iter().map(|image| image.name.clone()).collect());
         if self.fetch.as_ref().is_none_or(|last| last.wanted != wanted || now.mono.since(last.at) >= IMAGE_INTERVAL) {
             self.fetch = Some(Fetch { op: effects.call(Request::FetchImages(target, images)), at: now.mono, wanted });

@@ -21,7 +21,10 @@ pub fn added(view: &View, txns: &[Txn]) -> Vec<Group> {
         return Vec::new();
     }
     let before = groups(view);
-    groups(&store.view()).into_iter().filter(|group| before.iter().all(|old| old.names != group.names)).collect()
+    groups(&store.view())
+        .into_iter()
+        .filter(|group| before.iter().all(|old| old.unit.names != group.unit.names))
+        .collect()
 }
 
 /// Why volumes of this size cannot have a standby. `most_free` is that of the roomiest target, if there is any.

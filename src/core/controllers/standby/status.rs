@@ -1,8 +1,8 @@
 //! What needs attention about standbys.
 
 use super::promotion::{self, Obstacle};
-use super::{Group, groups};
-use crate::model::{Advice, Problem, ProblemKind, Remedy, Volume, advise};
+use super::{Group, Loss, groups, target};
+use crate::model::{Advice, Problem, ProblemKind, Promotion, Remedy, Volume, advise};
 use crate::store::View;
 use crate::units::{format_duration, rough_duration};
 
@@ -27,29 +27,36 @@ pub fn problems(view: &View, now: WallTime) -> Vec<Problem> {
 
 /// Why the group's rounds keep failing.
 pub(super) fn failure<'a>(view: &'a View, group: &'a Group) -> Option<&'a str> {
-    let mut all = group.records(view).filter_map(|record| record.standby.as_ref());
+    let mut all = group.unit.records(view).filter_map(|record| record.standby.as_ref());
     all.find(|standby| standby.failures >= FAILURES).map(|standby| standby.error.as_str())
 }
 
 /// The group's most urgent problem.
 pub fn problem(view: &View, group: &Group, now: WallTime) -> Option<Problem> {
-    let name = group.names.first()?;
+    let name = group.unit.names.first()?;
     let new = |message, remedy| Problem::advised(ProblemKind::Volume, name, "standby", now, message, remedy);
-    if view.is_drill() || group.records(view).any(|record| record.promotion().is_some()) {
+    if view.is_drill() || group.unit.records(view).any(|record| record.promotion().is_some()) {
         return None;
     }
-    if view.is_node_lost(group.node) || group.records(view).any(|it| crate::backup::recovery::is_lost(view, it)) {
+    // The run pauses if its node does not return, and that is reported.
+    let is_planned = target::is_in_maintenance(view, group);
+    if group.loss(view).is_some() && !crate::maintenance::may_be_rebooting(view, group.unit.node) {
         let (message, remedy) = lost(view, group, now);
-        let node = view.is_node_down(group.node).then(|| view.node_name(group.node));
+        let node = view.is_node_down(group.unit.node).then(|| view.node_name(group.unit.node));
         return Some(new(message, remedy).critical_if(true).caused_by(node.as_deref()));
     }
-    let message = behind(view, group, now).or_else(|| unfit(view, group, now))?;
+    if is_planned {
+        return None;
+    }
+    let is_switching = group.unit.records(view).any(|record| !record.allows_rounds());
+    let is_passing = is_switching || target::is_absent_briefly(view, group, now);
+    let message = behind(view, group, now).or_else(|| unfit(view, group, now).filter(|_| !is_passing))?;
     Some(new(message, advise!("see {}", Advice::volume_standbys())))
 }
 
 fn lost(view: &View, group: &Group, now: WallTime) -> (String, Remedy) {
-    let (name, source) = (&group.names[0], view.node_name(group.node));
-    let Some(copy) = group.copy(view) else {
+    let (name, source) = (&group.unit.names[0], view.node_name(group.unit.node));
+    let Some(copy) = group.promotable(view) else {
         let way_on = group.partial_remedy(view).unwrap_or_else(|| crate::copies::loss_advice(name));
         let remedy = advise!("bring that data back, or {}", way_on);
         return (format!("its data on {source} is out of reach, and it has no complete standby"), remedy);
@@ -59,17 +66,17 @@ fn lost(view: &View, group: &Group, now: WallTime) -> (String, Remedy) {
         let remedy = advise!("bring one of those hosts back, or {}", crate::copies::loss_advice(name));
         return (format!("its data on {source} is out of reach, and so is its standby on {target}"), remedy);
     }
-    let failed = group.records(view).find(|record| !record.error.is_empty());
+    let failed = group.unit.records(view).find(|record| !record.error.is_empty());
     let next = match promotion::automatic(view, group, now) {
-        Ok(_) => "it will be promoted unless the host returns in time".to_owned(),
-        Err(Obstacle::NotLost) if !view.is_node_lost(group.node) => {
-            "it is not promoted unattended while the host is up".to_owned()
+        Ok(_) if group.loss(view) == Some(Loss::Node) => {
+            "it will be promoted unless the host returns in time".to_owned()
         }
+        Ok(_) => "it will be promoted unless the disk returns in time".to_owned(),
         Err(obstacle) => format!("it is not promoted unattended, because {obstacle}"),
     };
     let failed =
         failed.map(|record| format!("; the last move or promotion failed: {}", record.error)).unwrap_or_default();
-    let backup = match group.records(view).all(|record| crate::copies::has_newer_standby(view, record)) {
+    let backup = match group.unit.records(view).all(|record| crate::copies::has_newer_standby(view, record)) {
         true => Remedy::default(),
         false => advise!("; its backup is newer, and {} uses that", Advice::backup_restore()),
     };
@@ -94,7 +101,7 @@ fn behind(view: &View, group: &Group, now: WallTime) -> Option<String> {
             )
         }
         None => {
-            let since = group.records(view).filter_map(|record| Some(record.standby.as_ref()?.since)).max()?;
+            let since = group.unit.records(view).filter_map(|record| Some(record.standby.as_ref()?.since)).max()?;
             ("it has no standby yet".to_owned(), now.since(since) > LATENESS_MAX)
         }
     };
@@ -106,9 +113,9 @@ fn behind(view: &View, group: &Group, now: WallTime) -> Option<String> {
 
 /// What would keep a punctual standby from taking over.
 fn unfit(view: &View, group: &Group, now: WallTime) -> Option<String> {
-    match promotion::check(view, group, now + promotion::wait(view, group)) {
+    match promotion::forecast(view, group, now) {
         Ok(_) | Err(Obstacle::Manual | Obstacle::NoCopy | Obstacle::Unused) => {
-            let mut errors = group.records(view).filter_map(|it| Some(it.standby.as_ref()?.image_error.clone()));
+            let mut errors = group.unit.records(view).filter_map(|it| Some(it.standby.as_ref()?.image_error.clone()));
             let why = errors.find(|it| !it.is_empty()).or_else(|| group.misfit(view))?;
             Some(format!("its tasks may not start on the standby's node: {why}"))
         }
@@ -119,17 +126,32 @@ fn unfit(view: &View, group: &Group, now: WallTime) -> Option<String> {
 /// Nobody was asked, so the loss is reported for a day.
 fn promoted(record: &Volume, now: WallTime) -> Option<Problem> {
     let promotion = record.promoted.as_ref().filter(|it| it.is_automatic && now.since(it.started) < PROMOTED_TIME)?;
-    let (from, age) = (&promotion.from, rough_duration(promotion.started.since(promotion.copied)));
-
-    let message = format!(
-        "{from} was lost, so its standby was promoted; the copy was {age} old, and the writes since it were given up"
-    );
+    let from = &promotion.from;
+    let message = format!("{from} was lost, so its standby was promoted; {}", given_up(promotion));
     let remedy = format!(
         "if {from} returns, its data is kept as a separate copy; mute this problem once you have checked the application"
     );
     let problem = Problem::new(ProblemKind::Volume, &record.name, PROMOTED, promotion.started, message, remedy);
     // In the group of the outage it would join that incident, and get no notice of its own.
     Some(Problem { group: format!("{PROMOTED}/{}", promotion.started.0), ..problem })
+}
+
+/// The writes that a promotion gives up, as an interval that users can pass on to their customers.
+pub fn given_up(promotion: &Promotion) -> String {
+    // The times are shown in whole seconds, and the interval must contain every lost write.
+    let end = |time: WallTime| (time + Duration::from_millis(999)).rfc3339();
+    let copied = promotion.copied.rfc3339();
+    match promotion.loss {
+        Some(loss) if loss.fenced > loss.noticed => format!(
+            "the writes from {copied} to {} were given up, or to {} if the application ran on",
+            end(loss.noticed),
+            end(loss.fenced)
+        ),
+        loss => format!(
+            "the writes from {copied} to {} were given up",
+            end(loss.map_or(promotion.started, |loss| loss.fenced))
+        ),
+    }
 }
 
 /// The volumes of several replicas that no service owns. They have no record, and so no copy that is the current one.

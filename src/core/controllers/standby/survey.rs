@@ -121,7 +121,7 @@ impl Visit {
                 return None;
             }
             let listed = self.listing.get(name).cloned().flatten();
-            let is_wanted = all.iter().any(|group| group.names.contains(name));
+            let is_wanted = all.iter().any(|group| group.unit.contains(name));
             let has_other = record.standby_copy().is_some_and(|it| it.node != self.node && is_ready(view, it.node));
             let is_spare = !is_wanted || self.node == record.node || has_other && !is_target(name, self.node);
             if record.is_released() || is_spare && is_healthy(view, record) {

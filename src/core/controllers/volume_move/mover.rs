@@ -9,13 +9,18 @@
 //! A late [seal](super::Seal) applies only to a source that no task has used since, and a cancellation voids it.
 //!
 //! A restore is a move whose passes read a snapshot, a standby or the trash. It needs nothing of the volume's node, which may be lost.
+//!
+//! A [switch-over](crate::standby::switch_over) is a move whose passes are the standby's rounds. Its last round runs while
+//! no container uses the source, and the target then gives a ticket for what that round has published.
 
 use super::plan::{self, Move, RetryBudget};
 use super::{Arrival, Expected, Inventory, NeededImage, Pass, Seal};
 use crate::backup::{Stage, restore};
 use crate::control::{Refusal, volume as control};
 use crate::controller::{CallError, CallErrorKind, Controller, Effects, Input, Now, OpId, WriteOutcome};
-use crate::model::{Availability, MovePhase, NodeState, Promotion, RestoreSource};
+use crate::model::{Availability, MovePhase, NodeState, Promotion, RestoreSource, StandbyCopy};
+use crate::standby::round::{End, Purpose, Round};
+use crate::standby::{self, Group, switch_over};
 use crate::store::{Txn, View};
 use crate::{Mono, NodeId, volume};
 use std::collections::{BTreeMap, VecDeque};
@@ -26,6 +31,8 @@ const CUTOVER_POLL_INTERVAL: Duration = Duration::from_millis(20);
 const GATE_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// For how long the source may go on using a volume whose tasks have all ended. The service is down meanwhile.
 const SOURCE_USE_MAX: Duration = Duration::from_secs(60);
+/// Live rounds of a switch-over whose freeze may fail before it goes on without one.
+const DISTURBED_ROUNDS_MAX: u32 = 2;
 const REPORT_POLLS_MAX: u32 = 500;
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
@@ -81,6 +88,14 @@ pub enum Request {
         name: String,
         seal: Seal,
     },
+    /// A part of a switch-over.
+    Standby(standby::Request),
+}
+
+impl From<standby::Request> for Request {
+    fn from(request: standby::Request) -> Self {
+        Self::Standby(request)
+    }
 }
 
 #[derive(Debug)]
@@ -95,6 +110,7 @@ pub enum Response {
         name: String,
         pass: Pass,
     },
+    Standby(standby::Reply),
 }
 
 #[derive(Debug, Default)]
@@ -173,6 +189,13 @@ struct Attempt {
     tickets: BTreeMap<String, String>,
     /// By volume, from the last inspection.
     seals: BTreeMap<String, Seal>,
+    /// The round of a switch-over that is under way.
+    round: Option<(Group, Round)>,
+    /// By volume, what the last round has published.
+    copies: BTreeMap<String, StandbyCopy>,
+    /// The volume whose old copy the source is making the standby.
+    reversing: Option<String>,
+    disturbed_rounds: u32,
 }
 
 impl Attempt {
@@ -181,12 +204,16 @@ impl Attempt {
     }
 }
 
-/// The first two are operations. The others are an attempt's stages in order, each of which queues what follows it.
+/// The first four are operations. The others are an attempt's stages in order, each of which queues what follows it.
 #[derive(Debug)]
 enum Step {
     /// Get a linearizable view in which the move is still under way.
     Read,
     Call(Request),
+    /// Run a round of the volumes that are switched over, and record its copy.
+    Round(Purpose),
+    /// Make the source's copy of this volume its standby.
+    Reverse(String),
     Begin,
     /// Copy while the tasks run, until another pass would not shorten the last one.
     CopyLive,
@@ -195,6 +222,8 @@ enum Step {
     AwaitGate,
     AwaitStop,
     CopyLast,
+    /// Get the tickets for what the last round has published.
+    StageStandbys,
     Install,
     /// Until the target has reported its copy, the volume would be shown as missing there.
     AwaitReport {
@@ -222,6 +251,15 @@ fn give_up(reason: String) -> Interruption {
     Interruption::GiveUp(Cancellation { reason, is_occupied: false })
 }
 
+fn interruption(plan: &Move, view: &View, error: &CallError) -> Interruption {
+    let reason = format!("{}: {error}", view.node_name(error.node));
+    let is_occupied = error.kind == CallErrorKind::Conflict && error.node == plan.to;
+    match error.kind {
+        CallErrorKind::Unavailable => Interruption::Retry(reason),
+        _ => Interruption::GiveUp(Cancellation { reason, is_occupied }),
+    }
+}
+
 impl Job {
     fn new(plan: Move, now: Mono) -> Self {
         let (state, attempt) = (State::Ready(now), Attempt::new(now));
@@ -235,7 +273,10 @@ impl Job {
         input: Input<Result<Response, CallError>>,
         effects: &mut Effects<Request>,
     ) {
-        if input.op().is_some() {
+        if self.attempt.round.is_some() {
+            let next = self.follow_round(now, replica, input, effects);
+            self.state = next.unwrap_or_else(|why| self.restart(why, now.mono, replica));
+        } else if input.op().is_some() {
             let next = self.accept(input).map(|()| State::Ready(now.mono));
             self.state = next.unwrap_or_else(|why| self.restart(why, now.mono, replica));
         }
@@ -244,11 +285,65 @@ impl Job {
         }
     }
 
+    /// Passes an input on to the round of a switch-over.
+    fn follow_round(
+        &mut self,
+        now: Now,
+        replica: &View,
+        input: Input<Result<Response, CallError>>,
+        effects: &mut Effects<Request>,
+    ) -> Result<State, Interruption> {
+        let attempt = &mut self.attempt;
+        let Some((group, mut round)) = attempt.round.take() else { return Ok(self.state) };
+        let input = input.map(|response| {
+            response.map(|response| if let Response::Standby(reply) = response { reply } else { standby::Reply::Done })
+        });
+        if let Err(why) = check_nodes(&self.plan, replica) {
+            effects.cancel(round.op);
+            return Err(why);
+        }
+        match round.input(now, &group, input, effects) {
+            None => Ok(State::Waiting(attempt.round.insert((group, round)).1.op)),
+            Some(End::Published) if round.is_current(replica, &group) => {
+                let copy_of = |record: &crate::model::Volume| Some((record.name.clone(), round.copy_of(record)?));
+                attempt.copies = group.unit.records(replica).filter_map(copy_of).collect();
+                if let Some(cost) = attempt.costs.last_mut() {
+                    *cost = cost.saturating_add(round.sent_bytes());
+                }
+                // If the source is lost from here on, a promotion knows how little is missing.
+                Ok(State::Writing(effects.write(round.record(replica, &group, None, now.leader))))
+            }
+            Some(End::Published | End::Overtaken) => Err(Interruption::Retry("its volumes have changed".to_owned())),
+            // A container has started or stopped during the freeze.
+            Some(End::Failed(error))
+                if error.kind == CallErrorKind::Conflict && round.purpose == Purpose::SwitchOver =>
+            {
+                attempt.costs.pop();
+                attempt.disturbed_rounds += 1;
+                if attempt.disturbed_rounds < DISTURBED_ROUNDS_MAX {
+                    return Ok(State::Ready(now.mono + RETRY_DELAY));
+                }
+                // The last round needs no freeze.
+                attempt.costs.push(0);
+                Ok(State::Ready(now.mono))
+            }
+            Some(End::Failed(error)) => Err(interruption(&self.plan, replica, &error)),
+        }
+    }
+
     /// Takes the result of an operation.
     fn accept(&mut self, input: Input<Result<Response, CallError>>) -> Result<(), Interruption> {
         let attempt = &mut self.attempt;
+        let reversing = attempt.reversing.take();
         match input {
-            Input::Wake | Input::Written(_, WriteOutcome::Applied) | Input::Response(_, Ok(Response::Done)) => {}
+            Input::Wake
+            | Input::Written(_, WriteOutcome::Applied)
+            | Input::Response(_, Ok(Response::Done | Response::Standby(_))) => {}
+            // The volume then gets a new standby, which is no reason to keep its tasks down.
+            Input::Response(_, Err(error)) if let Some(volume) = reversing => {
+                tracing::warn!(volume, %error, "the old copy does not become the standby");
+                attempt.copies.remove(&volume);
+            }
             Input::Read(_, None) => return Err(Interruption::Retry("the managers have no quorum".to_owned())),
             Input::Read(_, Some(view)) => {
                 self.plan.phase(&view).ok_or(Interruption::Over)?;
@@ -268,20 +363,14 @@ impl Job {
                 }
                 attempt.tickets.insert(name, pass.ticket);
             }
-            Input::Response(_, Err(error)) => {
-                let reason = format!("{}: {error}", attempt.view.node_name(error.node));
-                let is_occupied = error.kind == CallErrorKind::Conflict && error.node == self.plan.to;
-                return Err(match error.kind {
-                    CallErrorKind::Unavailable => Interruption::Retry(reason),
-                    _ => Interruption::GiveUp(Cancellation { reason, is_occupied }),
-                });
-            }
+            Input::Response(_, Err(error)) => return Err(interruption(&self.plan, &attempt.view, &error)),
         }
         Ok(())
     }
 
     fn step(&mut self, now: Now, replica: &View, effects: &mut Effects<Request>) -> Result<State, Interruption> {
-        let Attempt { steps, view, costs, source_in_use, idle_since, tickets, seals, .. } = &mut self.attempt;
+        let Attempt { steps, view, costs, source_in_use, idle_since, tickets, seals, round, copies, reversing, .. } =
+            &mut self.attempt;
         let (plan, view) = (&self.plan, &*view);
         let &Move { from, to, ref names, .. } = plan;
         // The source also knows the containers that the store does not.
@@ -290,19 +379,24 @@ impl Job {
             .iter()
             .filter(|_| !is_restore)
             .map(|name| Step::Call(Request::Inspect { node: from, name: name.clone() }));
+        let switched = plan.switched(view);
         let passes = |last: bool| {
             let source = |name: &str| view.volume_by_name(name)?.restore().cloned();
             let pass = |name: &String| match source(name) {
                 Some(RestoreSource { standby: Some(promotion), .. }) => {
-                    Ok(Request::Promote { node: to, name: name.clone(), move_id: plan.id(), promotion })
+                    Ok(Request::Promote { node: to, name: name.clone(), move_id: plan.tag(), promotion })
                 }
                 Some(RestoreSource { is_in_trash: true, snapshot, .. }) => {
-                    Ok(Request::Undelete { node: to, name: name.clone(), move_id: plan.id(), id: snapshot })
+                    Ok(Request::Undelete { node: to, name: name.clone(), move_id: plan.tag(), id: snapshot })
                 }
                 _ if is_restore => Ok(Request::Restore { node: to, stage: Box::new(plan.stage(view, name)?) }),
                 _ => Ok(Request::Pass { from, to, name: name.clone(), arrival: plan.arrival(view, name), last }),
             };
-            let passes: Result<Vec<Step>, Refusal> = names.iter().map(|name| pass(name).map(Step::Call)).collect();
+            let copied = names.iter().filter(|name| !switched.contains(name));
+            let purpose = if last { Purpose::Cutover } else { Purpose::SwitchOver };
+            let round = (!switched.is_empty()).then_some(Ok(Step::Round(purpose)));
+            let passes: Result<Vec<Step>, Refusal> =
+                copied.map(|name| pass(name).map(Step::Call)).chain(round).collect();
             passes.map(Vec::into_iter).map_err(|refusal| give_up(refusal.to_string()))
         };
         let delivered = |name: &str| match is_restore {
@@ -319,6 +413,19 @@ impl Job {
         match step {
             Step::Read => return Ok(State::Waiting(effects.read())),
             Step::Call(request) => return Ok(State::Waiting(effects.call(request))),
+            Step::Round(purpose) => {
+                let group = switch_over::group(view, from, switched);
+                let opened = Round::open(view, &group, to, purpose, now, effects);
+                return Ok(State::Waiting(round.insert((group, opened)).1.op));
+            }
+            Step::Reverse(name) => {
+                let Some(&StandbyCopy { lineage, time, .. }) = copies.get(&name) else {
+                    return Ok(State::Ready(now.mono));
+                };
+                *reversing = Some(name.clone());
+                let reverse = standby::Operation::Reverse { name, move_id: plan.tag(), lineage, time };
+                return Ok(State::Waiting(effects.call(standby::Request::Node(from, reverse).into())));
+            }
             Step::Begin => {
                 if let Some(Cancellation { reason, is_occupied }) = &self.cancellation {
                     return commit(plan, effects, |name| {
@@ -399,12 +506,27 @@ impl Job {
             }
             Step::CopyLast => {
                 tickets.clear();
-                steps.extend(passes(true)?.chain([Step::Read, Step::Install]));
+                steps.extend(passes(true)?.chain([Step::StageStandbys]));
+            }
+            Step::StageStandbys => {
+                for (name, copy) in &*copies {
+                    let promotion = switch_over::promotion(*copy);
+                    steps.push_back(Step::Call(Request::Promote {
+                        node: to,
+                        name: name.clone(),
+                        move_id: plan.tag(),
+                        promotion,
+                    }));
+                }
+                steps.extend([Step::Read, Step::Install]);
             }
             Step::Install => {
                 // A target that is only restarting is retried; one that was drained would leave the tasks waiting.
                 if from != to && view.node(to).is_some_and(|node| node.spec.availability != Availability::Active) {
                     return Err(give_up(format!("{} no longer takes tasks", view.node_name(to))));
+                }
+                if !is_restore && view.node(to).is_some_and(|node| node.is_shutting_down()) {
+                    return Err(give_up(format!("{} is shutting down", view.node_name(to))));
                 }
                 for (name, ticket) in std::mem::take(tickets) {
                     let arrival = Arrival { stamp: delivered(&name), ..plan.arrival(view, &name) };
@@ -413,6 +535,7 @@ impl Job {
                 for (name, seal) in seals.clone() {
                     steps.push_back(Step::Call(Request::Seal { node: from, name, seal }));
                 }
+                steps.extend(switched.into_iter().map(Step::Reverse));
                 steps.extend([Step::AwaitReport { polls: REPORT_POLLS_MAX }, Step::Read, Step::Finish]);
             }
             Step::AwaitReport { polls } => {
@@ -423,8 +546,12 @@ impl Job {
                 }
             }
             Step::Finish => {
-                let finish = |name: &str| control::finish_move(view, name, delivered(name).as_ref(), now.leader);
-                return commit(plan, effects, finish);
+                let finish = |name: &str| {
+                    let txn = control::finish_move(view, name, delivered(name).as_ref(), now.leader)?;
+                    Ok(switch_over::with_standby(txn, copies.get(name).map(|copy| StandbyCopy { node: from, ..*copy })))
+                };
+                let txn = plan::for_each(names, finish).and_then(|txn| restore::take_back::add(view, names, txn));
+                return Ok(State::Writing(effects.write(txn.map_err(|refusal| give_up(refusal.to_string()))?)));
             }
         }
         Ok(State::Ready(now.mono))
@@ -470,7 +597,11 @@ fn check_nodes(plan: &Move, view: &View) -> Result<(), Interruption> {
         let node = view.node(id).ok_or_else(|| give_up(format!("node {id} was removed")))?;
         if node.status.state != NodeState::Ready {
             let obstacle = volume::obstacle(view, id).unwrap_or_default();
-            return Err(Interruption::Retry(format!("{} {obstacle}", view.node_name(id))));
+            let reason = format!("{} {obstacle}", view.node_name(id));
+            // Requests are being held, and the source can serve them.
+            let is_stopped = plan.phase(view) == Some(MovePhase::Cutover) && !plan.switched(view).is_empty();
+            let is_hopeless = is_stopped && id == plan.to && view.is_node_down(id);
+            return Err(if is_hopeless { give_up(reason) } else { Interruption::Retry(reason) });
         }
     }
     Ok(())

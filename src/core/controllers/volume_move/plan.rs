@@ -4,9 +4,12 @@ use super::{Arrival, Expected, Inventory, NeededImage, Pass, Seal, VolumeCopy};
 use crate::backup::{Location, Stage};
 use crate::control::Refusal;
 use crate::distribution::Need;
-use crate::model::{CopyOrigin, CopyStamp, Handover, MovePhase, NodeState, PullPolicy, Task, Volume, VolumeMove};
+use crate::model::{
+    CopyOrigin, CopyStamp, Handover, MovePhase, NodeState, PullPolicy, Service, Task, Volume, VolumeMove,
+};
 use crate::scheduler::{self, NodeTable};
-use crate::store::{Change, Object, ObjectRef, Txn, View};
+use crate::store::{Change, Object, Txn, View};
+use crate::unit::{self, Unit};
 use crate::{NodeId, VolumeId, WallTime, copies, spec, volume};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -31,6 +34,7 @@ pub struct Move {
     pub from: NodeId,
     pub to: NodeId,
     pub started: WallTime,
+    pub id: u64,
     pub names: Vec<String>,
 }
 
@@ -39,10 +43,16 @@ pub fn moves(view: &View) -> BTreeSet<Move> {
     let mut groups: BTreeMap<_, Vec<String>> = BTreeMap::new();
     for volume in view.volumes() {
         if let Some(moving) = &volume.moving {
-            groups.entry((volume.node, moving.to, moving.started)).or_default().push(volume.name.clone());
+            groups.entry((volume.node, moving.to, moving.started, moving.id)).or_default().push(volume.name.clone());
         }
     }
-    groups.into_iter().map(|((from, to, started), names)| Move { from, to, started, names }).collect()
+    groups.into_iter().map(|((from, to, started, id), names)| Move { from, to, started, id, names }).collect()
+}
+
+/// The ID for a move of these volumes. A volume is in one move at a time, so no other move that starts now has it.
+pub fn new_id<'a>(view: &View, names: impl IntoIterator<Item = &'a String>) -> u64 {
+    let first = names.into_iter().min().filter(|_| crate::feature::level(view) >= 5);
+    first.map_or(0, |name| VolumeId::of(name).0 as u64)
 }
 
 impl Move {
@@ -55,8 +65,19 @@ impl Move {
         self.names.iter().map(phase).collect::<Option<Vec<_>>>()?.pop()
     }
 
-    pub(super) fn id(&self) -> String {
-        VolumeMove { to: self.to, phase: MovePhase::Copy, started: self.started, restore: None }.id(self.from)
+    /// See [`VolumeMove::tag`].
+    pub(super) fn tag(&self) -> String {
+        VolumeMove::new(self.to, self.started).tag(self.from)
+    }
+
+    /// Its volumes whose data travels in their standby's rounds.
+    pub fn switched(&self, view: &View) -> Vec<String> {
+        let is_switched = |name: &&String| {
+            view.volume_by_name(name)
+                .and_then(|record| record.moving.as_ref())
+                .is_some_and(|moving| moving.is_switch_over)
+        };
+        self.names.iter().filter(is_switched).cloned().collect()
     }
 
     /// The seal for the source's `copy` of a volume. Fails if that is not the recorded copy. `None` if the record has no
@@ -65,11 +86,11 @@ impl Move {
         let current = view.volume_by_name(name).and_then(|record| record.current.clone());
         let Some(mut current) = current else { return Ok(None) };
         // An earlier attempt may have sealed it.
-        current.cancelled.push(self.id());
+        current.cancelled.push(self.tag());
         let found = copy.held.as_ref().map(|held| &held.stamp);
         let stamp =
             current.check(found).map_err(|why| format!("volume {name} on {} {why}", view.node_name(self.from)))?;
-        let stamp = CopyStamp { handover: Some(Handover { move_id: self.id(), to: self.to }), ..stamp };
+        let stamp = CopyStamp { handover: Some(Handover { move_id: self.tag(), to: self.to }), ..stamp };
         Ok(found.map(|found| Seal { stamp, lineage: found.lineage }))
     }
 
@@ -84,20 +105,20 @@ impl Move {
         let source = source.ok_or_else(|| Refusal::NotNow(format!("volume {name} is not being restored")))?;
         let access = crate::backup::find_target(view, &source.target)?.access.clone();
         let location = Location::of_volume(&access, &source.volume);
-        Ok(Stage { location, snapshot: source.snapshot.clone(), name: name.to_owned(), move_id: self.id() })
+        Ok(Stage { location, snapshot: source.snapshot.clone(), name: name.to_owned(), move_id: self.tag() })
     }
 
     /// The stamp of a restored copy: a new lineage that supersedes the recorded one. It is the same in every attempt.
     pub fn restored(&self, view: &View, name: &str) -> CopyStamp {
         let parent = view.volume_by_name(name).and_then(|it| it.current.as_ref()).map_or(0, |current| current.lineage);
-        let lineage = VolumeId::of(&format!("{name} {}", self.id())).0 as u64;
+        let lineage = VolumeId::of(&format!("{name} {}", self.tag())).0 as u64;
         CopyStamp { parent, generation: 1, is_restored: true, ..CopyStamp::new(lineage, CopyOrigin::Move) }
     }
 
     pub fn arrival(&self, view: &View, name: &str) -> Arrival {
         Arrival {
             keep_as: self.is_restore(view).then(|| kept_name(name, self.started)),
-            move_id: self.id(),
+            move_id: self.tag(),
             stamp: None,
             replace: view.volume_by_name(name).is_some_and(|volume| volume.stale.contains(&self.to)),
         }
@@ -129,24 +150,6 @@ pub(crate) fn note_replaced(view: &View, record: &mut Volume) {
     };
     record.replaced.retain(|old| is_in_trash(old) || copies::with_data(view, &old.name).next().is_some());
     record.replaced.push(new);
-}
-
-/// The volume, and all others on its node that a task or service mounts together with one of these. A task can run only
-/// where all its volumes are.
-pub fn with_companions(view: &View, first: &Volume) -> Vec<String> {
-    let (mut found, mut queue) = (BTreeSet::from([first.name.clone()]), vec![first]);
-    while let Some(next) = queue.pop() {
-        let of_tasks =
-            volume::users(view, &next.name).flat_map(|task| volume::claims(view, task)).map(|claim| claim.id);
-        let services = view.users(ObjectRef::Volume(next.id));
-        let of_services = services.flat_map(|service| spec::volume_ids(&service.spec.task.container));
-        for other in of_tasks.chain(of_services).filter_map(|id| view.volume(id)) {
-            if other.node == first.node && found.insert(other.name.clone()) {
-                queue.push(other);
-            }
-        }
-    }
-    found.into_iter().collect()
 }
 
 /// One transaction that takes a step for each volume.
@@ -216,6 +219,43 @@ pub fn candidates(view: &View, names: &[String]) -> Vec<NodeId> {
     nodes.into_iter().map(|(_, node)| node).filter(&mut takes_all).collect()
 }
 
+/// The other nodes that could take the unit, best first: that of its standby, which has most of the data, and then those
+/// with its project's other data.
+pub fn destinations(view: &View, unit: &Unit) -> Vec<NodeId> {
+    let standbys = unit.records(view).filter_map(Volume::standby_copy).map(|copy| copy.node);
+    let preferred: Vec<NodeId> = standbys.chain(unit.project_nodes(view)).collect();
+    let mut nodes = candidates(view, &unit.names);
+    nodes.retain(|node| *node != unit.node && volume::obstacle(view, *node).is_none());
+    nodes.sort_by_key(|node| preferred.iter().position(|other| other == node).unwrap_or(preferred.len()));
+    nodes
+}
+
+/// What a drain moves together with the volume. The unit is split only if no node can run all of its tasks.
+pub fn for_drain(view: &View, record: &Volume) -> Unit {
+    let mut unit = Unit::of(view, record);
+    let is_staying = |other: &Arc<Volume>| other.moving.is_none() && !copies::is_gone(view, other);
+    unit.names.retain(|name| *name == record.name || view.volume_by_name(name).is_some_and(is_staying));
+    if destinations(view, &unit).is_empty() { Unit::tied_to(view, record) } else { unit }
+}
+
+/// The volumes of the stack's services, by node. Those of replicas that each have their own stay where they are, because
+/// they are meant to be apart.
+pub fn of_stack(view: &View, stack: &str) -> Vec<Unit> {
+    let is_moved = |record: &Volume| {
+        let users = unit::services(view, record);
+        let is_replica = |user: &&Service| {
+            !spec::is_singleton(&user.spec) && spec::volume_ids(&user.task_spec().container).all(|id| id != record.id)
+        };
+        users.iter().any(|user| unit::owner_of(user) == stack) && !users.iter().any(is_replica)
+    };
+    let mut by_node: BTreeMap<NodeId, Unit> = BTreeMap::new();
+    for record in view.volumes().filter(|record| !copies::is_gone(view, record) && is_moved(record)) {
+        let tied = Unit::tied_to(view, record);
+        by_node.entry(record.node).or_insert_with(|| tied.clone()).add(tied);
+    }
+    by_node.into_values().collect()
+}
+
 /// Fails if the volumes' tasks could not start on `to`.
 pub fn check_target(view: &View, names: &[String], to: NodeId) -> Result<(), String> {
     let node = view.node_name(to);
@@ -272,7 +312,7 @@ pub fn expected(view: &View) -> BTreeMap<NodeId, Expected> {
         }
     }
     for group in crate::standby::groups(view) {
-        nodes.entry(group.node).or_default().shadows.extend(group.names);
+        nodes.entry(group.unit.node).or_default().shadows.extend(group.unit.names);
     }
     for (name, retention) in super::project_data::retentions(view) {
         let recorded = view.volume_by_name(&name).map(|record| record.node);

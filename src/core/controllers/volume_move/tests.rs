@@ -14,7 +14,7 @@ const SOURCE: NodeId = NodeId(1);
 const TARGET: NodeId = NodeId(2);
 
 fn moving<C: Controller + Default>(phase: MovePhase) -> Harness<C> {
-    let moving = Some(VolumeMove { to: TARGET, phase, started: WallTime(1), restore: None });
+    let moving = Some(VolumeMove { phase, ..VolumeMove::new(TARGET, WallTime(1)) });
     Harness::new(C::default(), [Volume { moving, ..Volume::new("data", SOURCE) }.into()])
 }
 

@@ -209,7 +209,7 @@ fn a_write_during_a_move_is_recorded() {
     let up = Some(NodeState::Ready);
     let view = store([(up, Recorded), (up, Nothing), (up, Nothing)]).view();
     let mut record = Volume::clone(view.volume_by_name(NAME).unwrap());
-    record.moving = Some(VolumeMove { to: NodeId(2), phase: MovePhase::Copy, started: WallTime(0), restore: None });
+    record.moving = Some(VolumeMove::new(NodeId(2), WallTime(0)));
     assert_eq!(follow(&view, &record), []);
     let written = record.clone();
     record.current.iter_mut().for_each(|current| current.is_empty = true);

@@ -10,6 +10,7 @@ pub mod release;
 mod startup;
 
 pub use startup::began_too_early;
+pub(crate) use startup::needs_time_to_listen;
 
 use crate::ServiceId;
 use crate::model::*;

@@ -14,6 +14,16 @@ const START_TIME: Duration = Duration::from_secs(5);
 /// The same for a new database, which first creates its files.
 const FIRST_START_TIME: Duration = Duration::from_secs(30);
 
+fn is_checked(task: &Task) -> bool {
+    let container = task.status.container.as_ref();
+    container.is_some_and(|container| container.health == Health::Healthy || container.ready.is_some())
+}
+
+/// How long after it came up a task is assumed to accept connections.
+pub(crate) fn needs_time_to_listen(task: &Task) -> Duration {
+    if is_checked(task) { Duration::ZERO } else { START_TIME }
+}
+
 /// Whether this ended task of a project's service began before a dependency from the same deploy could serve it. The
 /// project's databases count as dependencies, declared or not. O(services).
 pub fn began_too_early(view: &View, service: &Service, task: &Task) -> bool {
@@ -26,15 +36,9 @@ pub fn began_too_early(view: &View, service: &Service, task: &Task) -> bool {
     };
     let was_starting = |other: &Service, its: &Task| {
         let Some(up_since) = its.up_since else { return true };
-        let is_checked =
-            its.status.container.as_ref().is_some_and(|it| it.health == Health::Healthy || it.ready.is_some());
         let is_new_database =
             other.meta.created.index >= service.spec_written.index && is_database(&its.spec.container);
-        let needed = match (is_checked, is_new_database) {
-            (true, _) => Duration::ZERO,
-            (false, true) => FIRST_START_TIME,
-            (false, false) => START_TIME,
-        };
+        let needed = if is_new_database && !is_checked(its) { FIRST_START_TIME } else { needs_time_to_listen(its) };
         began < up_since + needed
     };
     view.services().filter(|other| is_dependency(other) && !other.spec.runs_with_release()).any(|other| {

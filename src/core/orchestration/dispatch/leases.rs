@@ -43,15 +43,26 @@ impl Dispatch {
         }
     }
 
-    pub(super) fn confirmed(&mut self, leads: bool, out: &mut Effects) {
+    pub(super) fn confirmed(&mut self, now: Mono, leads: bool, out: &mut Effects) {
         let asked = self.leases.asked.take().unwrap_or_default();
         for (session, sequence) in asked.into_iter().filter(|_| leads) {
-            let node = self.sessions.get(&session).map(|open| open.node);
-            if node.is_some_and(|node| !self.is_given_up(node)) {
+            let Some(node) = self.sessions.get(&session).map(|open| open.node) else { continue };
+            if self.is_fenced(node) {
+                self.dirty.insert(node);
+            } else if !self.is_given_up(node) {
+                self.presence(node).last_lease = now;
                 out.sends.push((session, Message::Lease { sequence }));
             }
         }
         self.ask_quorum(out);
+    }
+
+    /// A task on a disk that hangs may never report its end. So a node with a failed disk is treated like one that is cut
+    /// off, if a standby can take its place: it gets no lease, and its tasks are over when the last one has passed.
+    fn is_fenced(&self, node: NodeId) -> bool {
+        let view = &self.view;
+        let has_standby = || view.volumes().any(|record| record.node == node && record.standby_copy().is_some());
+        view.node(node).is_some_and(|node| node.has_failed_disk()) && has_standby()
     }
 
     fn is_given_up(&self, node: NodeId) -> bool {
@@ -72,21 +83,22 @@ impl Dispatch {
     /// Of a lost node, the tasks whose lease and grace have passed for certain. Only of one that the store shows as down
     /// or disconnected. A restart grace does not extend a lease, so the task's replacement need not wait for it.
     pub(super) fn over(&mut self, now: Mono, wall: WallTime, node: NodeId) -> Vec<Change> {
+        let is_fenced = self.is_fenced(node);
         let Some(presence) = self.nodes.get_mut(&node) else { return Vec::new() };
         let state = self.view.node(node).map(|node| node.status.state);
         let is_lost =
             presence.session.is_none() && matches!(state, None | Some(NodeState::Down | NodeState::Disconnected));
         presence.over_at = None;
         // After a leader change, every tick asks this of every node that has not reconnected yet.
-        if !is_lost && self.leases.over.is_empty() {
+        if !is_lost && !is_fenced && self.leases.over.is_empty() {
             return Vec::new();
         }
         let mut changes = Vec::new();
         for task in self.view.tasks_of_node(node) {
             let Some(after) = task_over_after(task) else { continue };
-            let at = presence.lost_since + after;
+            let at = if is_lost { presence.lost_since } else { presence.last_lease } + after;
             if !self.leases.over.contains(&task.id) {
-                if !is_lost {
+                if !is_lost && !is_fenced {
                     continue;
                 }
                 if at > now {
@@ -95,11 +107,12 @@ impl Dispatch {
                 }
                 self.leases.over.insert(task.id);
             }
+            let fault = if is_fenced { "its node's disk has failed" } else { "its node is unreachable" };
             let status = TaskStatus {
                 state: TaskState::Orphaned,
                 timestamp: wall,
                 message: "orphaned".to_owned(),
-                err: format!("its node is unreachable and its {} lease has expired", crate::lease::kind(task)),
+                err: format!("{fault} and its {} lease has expired", crate::lease::kind(task)),
                 cause: crate::Cause::LeaseExpired,
                 ..task.status.clone()
             };

@@ -240,6 +240,8 @@ struct Presence {
     opened: Option<(IpAddr, NodeDescription)>,
     /// When the next of its tasks with a lease is over for certain.
     over_at: Option<Mono>,
+    /// No lease was granted for a heartbeat that it sent later.
+    last_lease: Mono,
     /// Whether it has a task with a lease. Every heartbeat asks, so it is kept until one of its tasks changes.
     has_leases: Option<bool>,
 }
@@ -257,6 +259,7 @@ impl Presence {
             grace: None,
             opened: None,
             over_at: None,
+            last_lease: started,
             has_leases: None,
         }
     }
@@ -408,7 +411,7 @@ impl Dispatch {
             }
             Input::Resuming { session, held } => self.resuming = Some((session, held)),
             Input::HeartbeatInterval { session, interval } => self.slow_down(session, interval),
-            Input::Confirmed { leads } => self.confirmed(leads, out),
+            Input::Confirmed { leads } => self.confirmed(now, leads, out),
             Input::Reported { session, heard, sequence, reports } => {
                 self.reported(now, heard, session, sequence, reports);
             }
@@ -615,7 +618,8 @@ impl Dispatch {
     fn tick(&mut self, now: Mono, out: &mut Effects) {
         let late = self.wake_at.map_or(Duration::ZERO, |due| now.since(due));
         self.ticked = now;
-        self.dirty.extend(self.nodes.iter().filter(|(_, presence)| presence.session.is_none()).map(|(id, _)| *id));
+        let is_due = |presence: &Presence| presence.session.is_none() || presence.over_at.is_some_and(|at| at <= now);
+        self.dirty.extend(self.nodes.iter().filter(|(_, presence)| is_due(presence)).map(|(id, _)| *id));
         if late > LATE {
             // This process stood still, and what was sent to it meanwhile is still on its way to us.
             for session in self.sessions.values_mut().filter(|session| !session.spared) {

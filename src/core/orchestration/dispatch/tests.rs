@@ -419,6 +419,35 @@ fn a_task_of_a_lost_node_is_over_when_lease_and_grace_have_passed_since() {
 }
 
 #[test]
+fn a_node_with_a_failed_disk_gets_no_lease_if_a_standby_can_take_over() {
+    for has_standby in [false, true] {
+        let mut bench = Bench::with_single();
+        let copy = StandbyCopy { node: NodeId(2), lineage: 7, time: WallTime(0), cost: RoundCost::default() };
+        let record = Volume {
+            current: Some(CurrentCopy::of(&CopyStamp::new(7, CopyOrigin::Local))),
+            standby: has_standby.then(|| Standby { copy: Some(copy), ..Standby::default() }),
+            ..Volume::new("data", NODE)
+        };
+        let cluster = Cluster::new(crate::ClusterId(1), ClusterSpec::default(), ClusterCa::default());
+        let cluster = Object::Cluster(Arc::new(Cluster { feature_level: crate::feature::LEVEL, ..cluster }));
+        bench.commit(vec![Change::Create(record.into()), Change::Create(cluster)]);
+        let addr = "192.0.2.1".parse().unwrap();
+        let engine_labels = [(LABEL_FAILED_DISK.to_owned(), String::new())].into();
+        let description = NodeDescription { engine_labels, ..NodeDescription::default() };
+        let source = SocketAddr::new(addr, 2377);
+        let write = bench.give(Input::Opened { session: SESSION, node: NODE, source, addr, description }).write;
+        bench.commit(write.unwrap());
+        for sequence in 0..OVER.as_secs() + 2 {
+            assert_eq!(bench.task_state(5) == TaskState::Orphaned, has_standby && sequence > OVER.as_secs());
+            bench.beat(sequence);
+            let sends = bench.give(Input::Confirmed { leads: true }).sends;
+            assert_eq!(sends.contains(&(SESSION, Message::Lease { sequence })), !has_standby);
+            bench.live(Duration::from_secs(1));
+        }
+    }
+}
+
+#[test]
 fn a_new_leader_counts_from_its_own_beginning_and_a_node_that_is_back_is_not_given_up() {
     let mut bench = Bench::with_single();
     bench.live(OVER - Duration::from_millis(10));

@@ -4,8 +4,9 @@
 //! each step with one that looks at every service, and say so when a rule is missing.
 
 use crate::dependency::{has_started, is_healthy, network, release};
-use crate::model::{Disk, Network, Node, Service, Stack, Task, TaskState, stack_of};
+use crate::model::{Disk, Network, Node, Service, Stack, Task, TaskOrigin, TaskState, stack_of};
 use crate::store::{Changed, Delta, ObjectRef, View};
+use crate::unit::{self, order};
 use crate::{NodeId, ServiceId, TaskId, VolumeId, group, plan};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -20,6 +21,7 @@ pub(super) fn affected(delta: &Delta, view: &View) -> BTreeSet<ServiceId> {
     services.extend(delta.services.iter().flat_map(Changed::both).map(|service| service.id));
     services.extend(delta.tasks.iter().flat_map(Changed::both).map(|task| task.service));
     services.extend(bereft(delta, view));
+    services.extend(in_order(delta, view));
     if may_open_a_release_gate(delta, view) {
         services.extend(view.services().filter(|it| !it.spec.depends_on.is_empty()).map(|service| service.id));
     }
@@ -72,6 +74,28 @@ pub(super) fn affected(delta: &Delta, view: &View) -> BTreeSet<ServiceId> {
         with_mounts.filter_map(|it| Some(view.service_by_name(&it.spec.task.network_of)?.id)).collect();
     services.extend(lenders);
     with_pods(delta, view, services)
+}
+
+/// The services that may stop or start in [their project's order](order) after `delta`.
+fn in_order(delta: &Delta, view: &View) -> Vec<ServiceId> {
+    let is_project = |service: &&Arc<Service>| service.spec.compose.is_some();
+    let has_cutover = delta.volumes.iter().flat_map(Changed::both).any(|record| record.cutover().is_some());
+    let has_shutdown = delta.nodes.iter().flat_map(Changed::both).any(|node| node.is_shutting_down());
+    let is_pausing = view.volumes().any(|record| record.cutover().is_some() || order::is_paused(view, record));
+    if has_cutover || has_shutdown || is_pausing {
+        return view.services().filter(is_project).map(|service| service.id).collect();
+    }
+    let of_tasks = delta.tasks.iter().flat_map(Changed::both).map(|task| task.service);
+    let nodes = delta.nodes.iter().filter(|node| matters(node)).filter_map(|node| node.both().next());
+    let of_nodes = nodes.flat_map(|node| view.tasks_of_node(node.id)).map(|task| task.service);
+    let changed: BTreeSet<ServiceId> = of_tasks.chain(of_nodes).collect();
+    let changed =
+        changed.into_iter().filter_map(|id| view.service(id)).chain(delta.services.iter().flat_map(Changed::both));
+    let by_project: BTreeMap<&str, &Arc<Service>> =
+        changed.filter(is_project).map(|service| (unit::owner_of(service), service)).collect();
+    let is_held = |task: &Arc<Task>| task.origin == TaskOrigin::Resume && task.desired == TaskState::Ready;
+    let members = by_project.into_values().flat_map(|service| order::members(view, service));
+    members.filter(|id| view.tasks_of_service(*id).any(is_held)).collect()
 }
 
 /// Adds the other services of their pods.

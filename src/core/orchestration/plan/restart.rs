@@ -14,7 +14,8 @@ use super::update::{Failures, is_excused, is_under_way};
 use super::version::is_current;
 use crate::model::*;
 use crate::store::View;
-use crate::{WallTime, dependency, group, volume};
+use crate::unit::order::{self, Pause};
+use crate::{Cause, WallTime, dependency, feature, group, volume};
 use rand::Rng;
 use std::sync::Arc;
 
@@ -132,15 +133,18 @@ fn serves_volumes(view: &View, task: &Task, node: &Node) -> bool {
 enum Loss {
     Ended,
     Node(Ground),
+    /// Planned work needs it stopped for a moment.
+    Pause,
 }
 
 pub(super) fn restart<R: Rng>(view: &View, service: &Service, now: WallTime, rng: &mut R, plan: &mut Plan) {
     let (mut failures, mut allowance) = (Failures::of(service), Allowance::of(view, service));
+    let pause = Pause::of(view, service);
     for (key, slot) in plan.slots(view, service).iter() {
         if plan.is_full() {
             return;
         }
-        restart_slot(view, service, *key, slot, now, rng, &mut failures, &mut allowance, plan);
+        restart_slot(view, service, *key, slot, pause, now, rng, &mut failures, &mut allowance, plan);
         if let Some(rollback) = failures.take_rollback() {
             plan.add(vec![rollback]);
             return;
@@ -154,6 +158,7 @@ fn restart_slot<R: Rng>(
     service: &Service,
     key: SlotKey,
     slot: &Slot,
+    pause: Pause,
     now: WallTime,
     rng: &mut R,
     failures: &mut Failures,
@@ -167,7 +172,7 @@ fn restart_slot<R: Rng>(
     let mut lost: Vec<(Arc<Task>, Loss)> = Vec::new();
     let mut left: Vec<Arc<Task>> = Vec::new();
     for task in slot.wanted() {
-        let mut loss = loss(view, service, key, task);
+        let mut loss = loss(view, service, key, task, pause);
         // A cutover has already been allowed, and a task in another's network namespace has lost its network.
         let is_optional = || task.network_of.is_none() && volume::in_cutover(view, task).is_none();
         if loss == Some(Loss::Node(Ground::Leaving)) && is_optional() && !allowance.take([&**task]) {
@@ -192,7 +197,7 @@ fn restart_slot<R: Rng>(
         }
         changes.push(match loss {
             Loss::Node(Ground::Down) => absence::supersede(slot, task),
-            Loss::Ended | Loss::Node(_) => desire(task, TaskState::Shutdown),
+            Loss::Ended | Loss::Node(_) | Loss::Pause => desire(task, TaskState::Shutdown),
         });
         if *loss == Loss::Ended {
             failures.note(view, service, task, now, &mut changes);
@@ -232,9 +237,13 @@ fn to_replace(
     lost_current.into_iter().chain(lost_outdated).collect()
 }
 
-fn loss(view: &View, service: &Service, key: SlotKey, task: &Task) -> Option<Loss> {
+fn loss(view: &View, service: &Service, key: SlotKey, task: &Task, pause: Pause) -> Option<Loss> {
     if task.status.state.is_terminal() {
         return Some(if was_cut_off(view, task) { Loss::Node(Ground::Leaving) } else { Loss::Ended });
+    }
+    let is_at_volume = || volume::anchor(view, task).is_some() && order::has_paused_volume(view, task);
+    if volume::is_live(task) && (pause.is_entry && task.desired == TaskState::Running || is_at_volume()) {
+        return (!pause.is_needed).then_some(Loss::Pause);
     }
     if volume::is_live(task) && volume::in_cutover(view, task).is_some_and(|moved| Some(moved.node) == task.node) {
         return Some(Loss::Node(Ground::Leaving));
@@ -301,10 +310,12 @@ fn next<R: Rng>(
             let is_updating = is_own_step && is_under_way(service) && is_current(view, service, old);
             if is_updating && is_excused(view, service, old) {
                 new.origin = TaskOrigin::Update;
+            } else if old.status.cause == Cause::LeaseExpired {
+                new.origin = resuming(view);
             }
             Some(new)
         }
-        Loss::Node(ground) => {
+        Loss::Node(_) | Loss::Pause => {
             // Global services have no other node for it; what must not run twice does not.
             let started = old.status.state >= TaskState::Starting;
             if matches!(key, SlotKey::Node(_)) || policy.condition == RestartCondition::None && started {
@@ -317,7 +328,10 @@ fn next<R: Rng>(
             if old.up_since.is_none() && old.spec_version == new.spec_version {
                 new.origin = old.origin;
             }
-            if ground != Ground::Leaving && new.start_after.is_none() {
+            if loss == Loss::Pause && new.origin != TaskOrigin::Update {
+                new.origin = resuming(view);
+            }
+            if !matches!(loss, Loss::Node(Ground::Leaving) | Loss::Pause) && new.start_after.is_none() {
                 new.desired = TaskState::Running;
             }
             Some(new)
@@ -325,12 +339,20 @@ fn next<R: Rng>(
     }
 }
 
+fn resuming(view: &View) -> TaskOrigin {
+    if feature::level(view) >= 5 { TaskOrigin::Resume } else { TaskOrigin::Restart }
+}
+
 /// What follows a task that ended, after its delay.
 fn again<R: Rng>(view: &View, service: &Service, key: SlotKey, old: &Task, now: WallTime, rng: &mut R) -> Task {
     let policy = &policy(view, service, old);
     let mut new = successor(view, service, key, old, rng);
     new.restarts = history(policy, old, new.spec_version, now);
-    new.start_after = Some(now + backoff::delay(policy, new.restarts.in_a_row));
+    if old.was_lost_with_host() {
+        new.restarts.in_a_row = 0;
+    } else {
+        new.start_after = Some(now + backoff::delay(policy, new.restarts.in_a_row));
+    }
     new
 }
 

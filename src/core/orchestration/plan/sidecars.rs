@@ -87,7 +87,7 @@ fn beside<R: Rng>(view: &View, service: &Service, main: &Task, rng: &mut R) -> T
     // A sidecar whose failure has rolled its update back must not run again.
     let has_failed = view.tasks_beside(main, service.id).any(|task| has_exited(task));
     // Pods that return with their node wait for their turn, or a broken version would take them all down at once.
-    let is_new_pod = main.origin != TaskOrigin::Restart && main.up_since.is_none();
+    let is_new_pod = !main.origin.is_restart() && main.up_since.is_none();
     let is_planned = (is_new_pod || has_failed) && is_open(view, service);
     match earlier.max_by_key(likeness) {
         None => Some(added(view, service, key, rng))

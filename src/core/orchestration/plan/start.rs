@@ -18,6 +18,8 @@ pub(super) enum Hold {
     Delay,
     /// This task of its slot, which was told to stop.
     Stopping(Arc<Task>),
+    /// The service of this name, which resumes first.
+    Dependency(String),
 }
 
 pub(super) fn start(view: &View, service: &Service, now: WallTime, plan: &mut Plan) {
@@ -59,7 +61,13 @@ pub(super) fn hold(
         let until = (task.meta.created.wall + patience).min(now + patience);
         (until, Hold::Stopping(Arc::clone(other)))
     });
-    stops.chain(due.map(|due| (due, Hold::Delay))).filter(|(until, _)| *until > now).max_by_key(|(until, _)| *until)
+    let dependency = crate::unit::order::awaited(view, service, task, now);
+    let dependency = dependency.map(|(until, other)| (until, Hold::Dependency(other.spec.name.clone())));
+    stops
+        .chain(due.map(|due| (due, Hold::Delay)))
+        .chain(dependency)
+        .filter(|(until, _)| *until > now)
+        .max_by_key(|(until, _)| *until)
 }
 
 /// It was told to stop and a node that answers still has it.

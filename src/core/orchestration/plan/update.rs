@@ -175,7 +175,7 @@ fn is_brought_in(service: &Service, task: &Task) -> bool {
         && match task.origin {
             TaskOrigin::Update => true,
             TaskOrigin::Scale => status(service).is_some_and(refills),
-            TaskOrigin::Restart | TaskOrigin::Move => false,
+            TaskOrigin::Restart | TaskOrigin::Move | TaskOrigin::Resume => false,
         }
 }
 

@@ -109,6 +109,7 @@ fn held(view: &View, task: &Task, now: WallTime) -> Option<String> {
             let left = seconds(until.since(now));
             format!("waiting for {} to stop, at most {left}", other.name())
         }
+        Some((_, Hold::Dependency(name))) => format!("waiting for service {name} to start again"),
         None => "prepared; waiting for the orchestrator".to_owned(),
     };
     Some(words)

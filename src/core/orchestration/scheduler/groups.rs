@@ -9,7 +9,7 @@ use crate::group::replicas;
 use crate::model::{Service, Task};
 use crate::store::View;
 use crate::store::images::Parts;
-use crate::{NodeId, ServiceId, group, volume};
+use crate::{NodeId, ServiceId, group, unit, volume};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -25,7 +25,7 @@ impl<'a> Groups<'a> {
     /// Whether its project has a say in where the task goes. It must be called before the other methods.
     pub fn concerns(&mut self, view: &'a View, task: &Task) -> bool {
         let Some(service) = view.service(task.service).filter(|it| it.spec.compose.is_some()) else { return false };
-        let members = self.members.entry(service.id).or_insert_with(|| group::of(view, service));
+        let members = self.members.entry(service.id).or_insert_with(|| unit::services_with(view, service));
         group::needs_manager(&service.spec)
             || !group::path_nodes(service).is_empty()
             || replicas::share_directory(view, service)

@@ -5,7 +5,7 @@ use crate::copies::{self, Discovery};
 use crate::model::{CopyContent, CopyOrigin, HeldCopy, Task};
 use crate::store::{ObjectRef, View};
 use crate::volume::{self, Claim};
-use crate::{NodeId, ServiceId, VolumeId};
+use crate::{NodeId, ServiceId, VolumeId, unit};
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -94,7 +94,7 @@ impl NewHomes {
             homes = vec![*lost];
         }
         let mut homes = homes.into_iter();
-        let Some((name, node)) = homes.next().or_else(|| sharers_data(view, task, claims)) else {
+        let Some((name, node)) = homes.next().or_else(|| new_volume_home(view, task, claims)) else {
             let node = volume::host_node(view, task).filter(|_| task.node.is_none());
             let obstacle = |node| volume::obstacle(view, node).filter(|_| volume::waits_for_host(view, task));
             return node.map_or(Binding::Free, |node| match obstacle(node) {
@@ -174,24 +174,11 @@ pub(super) fn is_new(view: &View, task: &Task, claim: &Claim) -> bool {
     task.spec.container.has_files_in(&claim.name) || view.copies(&claim.name).next().is_none()
 }
 
-/// A new volume of the task, and the node on which another service that mounts it has its data. That service cannot follow
-/// the volume, so it must be created there.
-fn sharers_data<'a>(view: &View, task: &Task, claims: &'a [Claim]) -> Option<(&'a String, NodeId)> {
-    let can_be_shared = |claim: &&Claim| !claim.per_slot && is_new(view, task, claim);
-    let data_node = |other: &Arc<Task>| {
-        let recorded = volume::claims(view, other).iter().find_map(|claim| Some(view.volume(claim.id)?.node));
-        recorded.or_else(|| volume::host_anchor(view, other))
-    };
-    let can_go = |id: NodeId| {
-        volume::obstacle(view, id).is_none() && view.node(id).is_some_and(|node| fits(&task.spec.placement, node))
-    };
+/// A new volume of a task that nothing else binds, and the node on which it [has to be created](unit::node_for_new).
+fn new_volume_home<'a>(view: &View, task: &Task, claims: &'a [Claim]) -> Option<(&'a String, NodeId)> {
     let is_free = task.node.is_none() && volume::host_node(view, task).is_none();
-    claims.iter().filter(|_| is_free).filter(can_be_shared).find_map(|claim| {
-        // By service, since the task that will mount it may not exist yet.
-        let sharers = view.users(ObjectRef::Volume(claim.id)).filter(|other| other.id != task.service);
-        let tasks = sharers.flat_map(|other| view.tasks_of_service(other.id)).filter(|other| other.is_wanted());
-        Some((&claim.name, tasks.filter_map(data_node).find(|node| can_go(*node))?))
-    })
+    let mut shareable = claims.iter().filter(|claim| is_free && !claim.per_slot && is_new(view, task, claim));
+    shareable.find_map(|claim| Some((&claim.name, unit::node_for_new(view, task, claim.id)?)))
 }
 
 /// The nodes that have data of the task's volumes and no replica of its service that stays. A recorded copy comes last.

@@ -5,7 +5,7 @@ use crate::backup::{Subject, default_target, find_target, passphrase, subjects};
 use crate::model::*;
 use crate::schedule::Calendar;
 use crate::store::{Change, Object, ObjectRef, Precondition, Txn, View};
-use crate::volume_move::plan::with_companions;
+use crate::unit::Unit;
 use crate::{NodeId, ServiceId, VolumeId, WallTime, feature, spec, volume};
 
 const TARGETS_MAX: usize = 16;
@@ -161,6 +161,7 @@ pub(crate) fn start_held_restore(
     now: WallTime,
 ) -> Result<Txn, Refusal> {
     let mut all = txn(now, vec![Precondition::Present(ObjectRef::Node(to))], Vec::new());
+    let id = crate::volume_move::plan::new_id(view, volumes.iter().map(|(name, _)| name));
     for (name, source) in volumes {
         let cannot =
             |why: String| Refusal::NotNow(format!("cannot restore volume {name} on {}: {why}", view.node_name(to)));
@@ -179,11 +180,12 @@ pub(crate) fn start_held_restore(
         }
         let is_left = |other: &String| volumes.iter().all(|(name, _)| name != other);
         let is_here = |other: &String| view.volume_by_name(other).is_some_and(|it| !view.is_node_lost(it.node));
-        if let Some(other) = with_companions(view, &new).iter().find(|it| new.node != to && is_left(it) && is_here(it))
+        if let Some(other) =
+            Unit::tied_to(view, &new).names.iter().find(|it| new.node != to && is_left(it) && is_here(it))
         {
             return Err(cannot(format!("its tasks also need volume {other}; restore both, or stay on their node")));
         }
-        new.moving = Some(VolumeMove { to, phase: MovePhase::Copy, started: now, restore: Some(source.clone()) });
+        new.moving = Some(VolumeMove { id, restore: Some(source.clone()), ..VolumeMove::new(to, now) });
         new.error.clear();
         crate::volume_move::plan::note_replaced(view, &mut new);
         match old.or(view.released_volume(VolumeId::of(name))) {

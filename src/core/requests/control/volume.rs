@@ -6,7 +6,8 @@
 use super::{Refusal, txn};
 use crate::model::*;
 use crate::store::{Change, ObjectRef, Precondition, Txn, View};
-use crate::{NodeId, ServiceId, TaskId, VolumeId, WallTime, copies, group, volume};
+use crate::volume_move::plan;
+use crate::{NodeId, ServiceId, TaskId, VolumeId, WallTime, copies, feature, group, standby, volume};
 use std::collections::BTreeSet;
 
 /// The length of [`CurrentCopy::cancelled`].
@@ -53,6 +54,22 @@ pub fn register(view: &View, name: &str, node: NodeId, now: WallTime) -> Result<
 
 /// Begins to move the volume to node `to`.
 pub fn start_move(view: &View, name: &str, to: NodeId, now: WallTime) -> Result<Txn, Refusal> {
+    start_moves(view, &[name.to_owned()], to, now)
+}
+
+/// Begins one move of volumes on one node. Those that have their standby on `to` are switched over.
+pub fn start_moves(view: &View, names: &[String], to: NodeId, now: WallTime) -> Result<Txn, Refusal> {
+    let switched = standby::switch_over::volumes(view, names, to);
+    let id = plan::new_id(view, names);
+    plan::for_each(names, |name| {
+        let is_switch_over = switched.iter().any(|other| other == name);
+        begin_move(view, name, VolumeMove { id, is_switch_over, ..VolumeMove::new(to, now) })
+    })
+}
+
+pub(crate) fn begin_move(view: &View, name: &str, moving: VolumeMove) -> Result<Txn, Refusal> {
+    let to = moving.to;
+    let now = moving.started;
     let old = find(view, name)?;
     let (source, target) = (view.node_name(old.node), view.node_name(to));
     let cannot = |why: String| not_now(format!("cannot move volume {name} to {target}: {why}"));
@@ -81,8 +98,7 @@ pub fn start_move(view: &View, name: &str, to: NodeId, now: WallTime) -> Result<
     if let Some(service) = cannot_spare(view, name) {
         return cannot(format!("service {service} would have fewer replicas up than its min-available"));
     }
-    let moving = Some(VolumeMove { to, phase: MovePhase::Copy, started: now, restore: None });
-    Ok(replace(Volume { moving, error: String::new(), ..old.clone() }, now))
+    Ok(replace(Volume { moving: Some(moving), error: String::new(), ..old.clone() }, now))
 }
 
 /// Why a task that uses the volume could not be stopped and started again on `to`.
@@ -172,6 +188,9 @@ pub fn finish_move(view: &View, name: &str, stamp: Option<&CopyStamp>, now: Wall
     // Its standby may need a first copy again, which is not late yet.
     if let Some(standby) = new.standby.as_mut() {
         (standby.since, standby.failures, standby.error) = (now, 0, String::new());
+        standby.lost = None;
+        let is_restore = old.restore().is_some() && old.promotion().is_none();
+        standby.predates_restore = is_restore && old.standby_copy().is_some() && feature::level(view) >= 5;
     }
     if moving.restore.is_some() {
         new.promoted = old.promotion().cloned();
@@ -185,27 +204,31 @@ pub fn finish_move(view: &View, name: &str, stamp: Option<&CopyStamp>, now: Wall
 
 /// Gives the move up; the tasks run on the source again. `error` says why, and is kept until the next move.
 pub fn cancel_move(view: &View, name: &str, error: &str, now: WallTime) -> Result<Txn, Refusal> {
-    Ok(replace(without_move(view, name, error)?, now))
+    Ok(replace(without_move(view, name, error, now)?, now))
 }
 
 /// As [`cancel_move`], when nobody has asked for that. A restore that fails means that a backup may be useless.
 pub fn fail_move(view: &View, name: &str, error: &str, now: WallTime) -> Result<Txn, Refusal> {
     let restore_failed = find(view, name)?.restore().filter(|it| it.standby.is_none()).map(|_| now);
-    Ok(replace(Volume { restore_failed, ..without_move(view, name, error)? }, now))
+    Ok(replace(Volume { restore_failed, ..without_move(view, name, error, now)? }, now))
 }
 
-fn without_move(view: &View, name: &str, error: &str) -> Result<Volume, Refusal> {
+pub(crate) fn without_move(view: &View, name: &str, error: &str, now: WallTime) -> Result<Volume, Refusal> {
     let old = find(view, name)?;
     if old.moving.is_none() {
         return not_now(format!("volume {name} is not being moved"));
     }
     let mut new = Volume { moving: None, error: error.to_owned(), restore_failed: None, ..old.clone() };
     TaskStatus::cut(&mut new.error);
+    let is_switch_over = old.moving.as_ref().is_some_and(|moving| moving.is_switch_over);
+    if let Some(standby) = new.standby.as_mut().filter(|_| is_switch_over) {
+        standby.switch_failed = Some(now);
+    }
     // The last pass may have put a complete copy in place.
     let to = old.cutover().filter(|moving| moving.restore.is_none()).map(|moving| moving.to);
     new.stale.extend(to.filter(|to| !old.stale.contains(to)));
     if let Some((current, moving)) = new.current.as_mut().zip(old.cutover()) {
-        current.cancelled.insert(0, moving.id(old.node));
+        current.cancelled.insert(0, moving.tag(old.node));
         current.cancelled.truncate(CANCELLED_MAX);
     }
     Ok(new)

@@ -39,7 +39,7 @@ fn is_crash(task: &Task) -> bool {
     match task.status.state {
         TaskState::Complete => task.job_iteration.is_none() && !is_recycled(task),
         TaskState::Rejected => true,
-        TaskState::Failed => task.status.cause != Cause::ContainerLost,
+        TaskState::Failed => !matches!(task.status.cause, Cause::ContainerLost | Cause::LeaseExpired),
         _ => false,
     }
 }

@@ -2,13 +2,14 @@
 
 use super::restarts::{self, FAST_PERIOD, RestartLoop};
 use super::{Findings, Kind, Problem, down_node, is_serving, replicas};
-use crate::WallTime;
 use crate::control::conflict_warning;
 use crate::dependency::release;
 use crate::model::*;
 use crate::plan::{ended_slots, held_back, is_current, service_reason, serving, waiting_reason};
 use crate::store::View;
+use crate::unit::order;
 use crate::units::rough_duration;
+use crate::{NodeId, WallTime, maintenance, volume};
 use std::time::Duration;
 
 /// Distinct reasons shown for one service.
@@ -253,6 +254,9 @@ pub(super) fn overdue(view: &View, service: &Service, up: u64, now: WallTime) ->
         tasks().filter(|task| is_worker && restarts::is_recycled(task)).map(|task| task.ended_index).max();
     let late = |task: &Task| {
         let created = task.meta.created;
+        if waits_for_planned_work(view, service, task, now) {
+            return None;
+        }
         if let Some(node) = down_node(view, task) {
             return Some(node.status.since);
         }
@@ -267,10 +271,26 @@ pub(super) fn overdue(view: &View, service: &Service, up: u64, now: WallTime) ->
         if task.origin == TaskOrigin::Restart && last_recycled > last_failure && !fits_nowhere {
             return Some(task.start_after.unwrap_or(created.wall)).filter(|due| now.since(*due) >= START_TIME);
         }
+        // Its time counts from the end of what it has waited for.
+        if task.origin == TaskOrigin::Resume && !fits_nowhere {
+            let since = task.meta.updated.wall;
+            return (now.since(since) >= if up == 0 { order::DEPENDENCY_TIMEOUT } else { START_TIME }).then_some(since);
+        }
         let allowed = if up == 0 && task.origin != TaskOrigin::Scale { REPLACE_TIME } else { START_TIME };
         (follows_failure || fits_nowhere || now.since(created.wall) >= allowed).then_some(created.wall)
     };
     tasks().filter(|task| task.is_wanted() && !is_serving(view, task)).filter_map(|task| late(task)).min()
+}
+
+/// A move that stands still and a maintenance run that takes too long are problems of their own.
+fn waits_for_planned_work(view: &View, service: &Service, task: &Task, now: WallTime) -> bool {
+    let claims = volume::claims(view, task);
+    let homes = claims.iter().filter_map(|claim| volume::home(view, task, claim)).chain(volume::host_node(view, task));
+    let homes: Vec<NodeId> = homes.collect();
+    let is_on_its_way = order::has_paused_volume(view, task) && homes.iter().all(|node| !view.is_node_lost(*node));
+    let is_in_maintenance = homes.iter().chain(&task.node).any(|node| maintenance::is_away(view, *node));
+    let awaited = order::awaited(view, service, task, now).filter(|_| down_node(view, task).is_none());
+    task.up_since.is_none() && (is_on_its_way || awaited.is_some()) || is_in_maintenance && !has_failed(task)
 }
 
 pub(super) fn has_failed(task: &Task) -> bool {

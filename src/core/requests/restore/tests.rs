@@ -144,7 +144,7 @@ fn a_volume_that_moved_after_the_backup_stays_where_it_was_last_written() {
     let mut updated = spec.task.clone();
     updated.force_update += 1;
     let writer = |slot| Arc::new(Task { spec: updated.clone().into(), ..task(201, slot, WORKER, 20) });
-    let moving = Some(VolumeMove { to: WORKER, phase: MovePhase::Cutover, started: NOW, restore: None });
+    let moving = Some(VolumeMove { phase: MovePhase::Cutover, ..VolumeMove::new(WORKER, NOW) });
     let volume = Volume { moving, stale: vec![WORKER], ..Volume::new("data", LOST) };
     let changed = [Object::Service(Service::new(WEB, spec).into()), Object::Volume(volume.into())];
     let backup = Store::restore(BACKUP_INDEX, Store::from_view(backup()).objects().into_iter().chain(changed)).view();

@@ -6,11 +6,13 @@ use crate::backend::{internal, usage};
 use crate::tasks::{Notes, Role};
 use api::backend::Failure;
 use runtime::container::{Frozen, Status};
+use runtime::volumes::transfer::{CopyStage, ShadowId};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use swarm_core::model::{CopyContent, CurrentCopy};
+use swarm_core::standby::space::RESERVE_BYTES;
 use swarm_core::units::format_duration;
 use time::OffsetDateTime;
 
@@ -21,13 +23,13 @@ const THAW_TIMEOUT: Duration = Duration::from_secs(2);
 /// dump, a check or a verification holds up no standby.
 pub(super) struct ShadowTurn {
     backups: BoundBackups,
-    volume: String,
+    pub id: ShadowId,
     _guard: tokio::sync::OwnedMutexGuard<()>,
 }
 
 impl Drop for ShadowTurn {
     fn drop(&mut self) {
-        self.backups.transfers.pin_shadow(&self.volume, false);
+        self.backups.transfers.pin_shadow(&self.id, false);
     }
 }
 
@@ -58,12 +60,17 @@ impl BoundBackups {
     pub(super) async fn shadow_turns(&self, volumes: &[(String, CurrentCopy)]) -> Vec<Arc<ShadowTurn>> {
         let mut turns = Vec::new();
         for volume in volumes.iter().map(|(name, _)| name.clone()).collect::<BTreeSet<_>>() {
-            let lock = self.shadow_locks.of(&volume);
-            let guard = lock.lock_owned().await;
-            self.transfers.pin_shadow(&volume, true);
-            turns.push(Arc::new(ShadowTurn { backups: self.clone(), volume, _guard: guard }));
+            turns.push(self.shadow_turn(ShadowId::shared(&volume)).await);
         }
         turns
+    }
+
+    pub(super) async fn shadow_turn(&self, id: ShadowId) -> Arc<ShadowTurn> {
+        // A volume's name has no slash.
+        let lock = self.shadow_locks.of(&format!("{}/{}", id.volume, id.is_for_rounds));
+        let guard = lock.lock_owned().await;
+        self.transfers.pin_shadow(&id, true);
+        Arc::new(ShadowTurn { backups: self.clone(), id, _guard: guard })
     }
 
     /// The volumes' directories. Fails unless each is the copy that the cluster has recorded.
@@ -90,10 +97,13 @@ impl BoundBackups {
         self.check_space(needed.await?, "a freeze keeps a second copy of the volume, which")
     }
 
-    pub(super) async fn update_shadows(&self, turns: &[Arc<ShadowTurn>]) -> Result<(), Failure> {
+    pub(super) async fn update_shadows(&self, turns: &[Arc<ShadowTurn>], stage: CopyStage) -> Result<(), Failure> {
         // The thread keeps the turns, because it runs on if the request is dropped.
         let turns = turns.to_vec();
-        self.on_disk(move |transfers| turns.iter().try_for_each(|turn| transfers.update_shadow(&turn.volume))).await
+        self.on_disk(move |transfers| {
+            turns.iter().try_for_each(|turn| transfers.update_shadow(&turn.id, stage, RESERVE_BYTES))
+        })
+        .await
     }
 
     /// Updates the shadow copies [while nothing writes](Self::while_frozen) to the volumes.
@@ -103,8 +113,8 @@ impl BoundBackups {
         directories: &[PathBuf],
         turns: &[Arc<ShadowTurn>],
     ) -> Result<(OffsetDateTime, Duration), Failure> {
-        let names = turns.iter().map(|turn| turn.volume.clone()).collect();
-        Ok(self.while_frozen(limit, &names, directories, self.update_shadows(turns)).await?)
+        let names = turns.iter().map(|turn| turn.id.volume.clone()).collect();
+        Ok(self.while_frozen(limit, &names, directories, self.update_shadows(turns, CopyStage::Frozen)).await?)
     }
 
     /// Runs `copy` while nothing writes to the volumes. Returns when that was, and how long containers were frozen. A write
@@ -145,7 +155,7 @@ impl BoundBackups {
         if frozen >= limit {
             return Err(Failure::Conflict(format!(
                 "copying the changed files took longer than max_freeze ({}), so the service was thawed; raise \
-                 max_freeze, or keep the volume on a file system with reflinks; a backup can also use the mode command",
+                 max_freeze, or keep the volume on XFS, which has reflinks; a backup can also use the mode command",
                 format_duration(limit)
             ))
             .into());

@@ -5,7 +5,9 @@ mod freeze;
 mod restic;
 mod restore;
 mod save;
+mod shutdown;
 mod standby;
+mod standby_peer;
 mod trash;
 
 use super::{helper, on_own_thread};
@@ -38,6 +40,9 @@ pub struct BoundBackups {
     checkpoint_lock: Arc<tokio::sync::Mutex<()>>,
     /// Of the turns that are being taken.
     progress: Arc<Mutex<BTreeMap<String, Progress>>>,
+    peers: Arc<standby_peer::Peers>,
+    /// Whether the leader has allowed this host to shut down.
+    shutdown: tokio::sync::watch::Sender<bool>,
 }
 
 /// The right to work on one volume's repositories. An earlier leader's request may still be ending.
@@ -72,6 +77,8 @@ impl BoundBackups {
             freeze_locks: NameLocks::default(),
             checkpoint_lock: Arc::default(),
             progress: Arc::default(),
+            peers: Arc::default(),
+            shutdown: tokio::sync::watch::Sender::default(),
         }
     }
 

@@ -11,6 +11,7 @@ use futures_util::TryStreamExt as _;
 use runtime::container::ExecStreams;
 use runtime::spec::ProcessSpec;
 use runtime::volumes::transfer::Scratch;
+use runtime::volumes::transfer::{CopyStage, ShadowId};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -108,11 +109,11 @@ impl BoundBackups {
             BackupMode::Freeze => {
                 turns.iter().for_each(|turn| turn.report("copying", 0, 0));
                 let shadows: Vec<PathBuf> =
-                    save.volumes.iter().map(|(name, _)| self.transfers.shadow_path(name)).collect();
+                    save.volumes.iter().map(|(name, _)| self.transfers.shadow_path(&ShadowId::shared(name))).collect();
                 self.check_shadow_space(directories.clone(), shadows.clone()).await?;
                 // The second update takes in what was written during the first, which may have been long.
                 for _ in 0..2 {
-                    self.update_shadows(shadow_turns).await?;
+                    self.update_shadows(shadow_turns, CopyStage::Live).await?;
                 }
                 (time, frozen) = self.copy_frozen(save.policy.max_freeze, &directories, shadow_turns).await?;
                 directories = shadows;

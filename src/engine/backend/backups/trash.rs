@@ -5,6 +5,7 @@ use super::freeze::FreezeError;
 use super::restic::wall_time;
 use crate::backend::{BoundLocal, usage};
 use api::backend::{Answer, Archive, Failure, Trash};
+use runtime::volumes::transfer::CopyStage;
 use runtime::volumes::transfer::Draft;
 use runtime::volumes::trash::Trashed;
 use std::collections::BTreeSet;
@@ -54,13 +55,16 @@ impl BoundBackups {
         let to_copy = names.clone();
         let drafts = self.on_disk(move |transfers| to_copy.iter().map(|name| transfers.draft(name)).collect());
         let drafts: Drafts = Arc::new(Mutex::new(drafts.await?));
-        self.update_drafts(&drafts).await?;
+        self.update_drafts(&drafts, CopyStage::Live).await?;
 
         let mut attempt = 1;
         let (time, frozen) = loop {
             // The freeze then has only what is written during this pass left to copy.
-            self.update_drafts(&drafts).await?;
-            match self.while_frozen(max_freeze, &names, &directories, self.update_drafts(&drafts)).await {
+            self.update_drafts(&drafts, CopyStage::Live).await?;
+            match self
+                .while_frozen(max_freeze, &names, &directories, self.update_drafts(&drafts, CopyStage::Frozen))
+                .await
+            {
                 Err(FreezeError::Disturbed(_)) if attempt < FREEZE_ATTEMPTS => attempt += 1,
                 result => break result?,
             }
@@ -77,11 +81,11 @@ impl BoundBackups {
         Ok(Captured { entries: kept.await?, frozen })
     }
 
-    async fn update_drafts(&self, drafts: &Drafts) -> Result<(), Failure> {
+    async fn update_drafts(&self, drafts: &Drafts, stage: CopyStage) -> Result<(), Failure> {
         let drafts = Arc::clone(drafts);
         self.on_disk(move |transfers| {
             let mut drafts = drafts.lock().unwrap_or_else(PoisonError::into_inner);
-            drafts.iter_mut().try_for_each(|draft| transfers.update_draft(draft))
+            drafts.iter_mut().try_for_each(|draft| transfers.update_draft(draft, stage))
         })
         .await
     }

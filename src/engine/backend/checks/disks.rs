@@ -2,6 +2,7 @@
 
 use super::lock;
 use crate::backend::{BoundLocal, usage};
+use crate::tasks::LocalEngine;
 use runtime::file_systems::MountTable;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -11,10 +12,12 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use swarm_core::Mono;
+use swarm_core::model::LABEL_FAILED_DISK;
 use swarm_core::monitor::{DiskCheck, Forecast, VolumeUsage};
 
 /// Each write also costs a commit of the file system's journal, which wears flash storage.
 const INTERVAL: Duration = Duration::from_secs(20);
+const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(2);
 /// In the data directory. Overwriting it in place writes less than a new file does.
 const FILE: &str = "write-check";
 const FILE_SYSTEMS_MAX: usize = 64;
@@ -38,6 +41,7 @@ struct Disk {
 struct State {
     result: DiskCheck,
     writing_since: Option<Instant>,
+    has_volumes: bool,
     forecast: Forecast,
 }
 
@@ -50,6 +54,15 @@ struct Sizes {
 impl Disks {
     pub fn results(&self) -> Vec<DiskCheck> {
         lock(&self.0).values().map(|disk| disk.result()).collect()
+    }
+
+    /// Tells the leader while the file system of the volumes has failed, so that their standbys take over.
+    pub(super) async fn announce_failure(&self, engine: &LocalEngine) {
+        loop {
+            let has_failed = |disk: &Arc<Disk>| disk.result().has_failed() && lock(&disk.state).has_volumes;
+            engine.announce(LABEL_FAILED_DISK, lock(&self.0).values().any(has_failed));
+            tokio::time::sleep(ANNOUNCE_INTERVAL).await;
+        }
     }
 
     pub(super) async fn run(&self, local: &BoundLocal) {
@@ -109,6 +122,7 @@ impl Disk {
     /// A write cannot be cancelled, so it gets a thread that nothing waits for, and the next starts only after it.
     fn start(self: &Arc<Self>, volumes: Option<PathBuf>) {
         let (disk, mut state) = (Arc::clone(self), lock(&self.state));
+        state.has_volumes = volumes.is_some();
         if state.writing_since.is_none() {
             match std::thread::Builder::new().name("disk-check".into()).spawn(move || disk.check(volumes)) {
                 Ok(_) => state.writing_since = Some(Instant::now()),

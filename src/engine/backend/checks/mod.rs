@@ -21,6 +21,7 @@ impl BoundLocal {
         let Checks { disks, containers, .. } = &*self.checks;
         tokio::join!(
             disks.run(&self),
+            disks.announce_failure(&self.engine),
             containers.ping_shims(&self.engine.containers),
             containers.list_listeners(&self)
         );

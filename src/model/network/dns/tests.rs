@@ -67,6 +67,7 @@ fn task(service: u128, name: &str, receives: bool, at: &[(NetworkId, &str)]) -> 
         spec_version: 0,
         passes: Vec::new(),
         is_awaited: false,
+        fails_over: false,
     }
 }
 

@@ -164,6 +164,7 @@ mod tests {
             spec_version: 0,
             passes: Vec::new(),
             is_awaited: false,
+            fails_over: false,
         };
         FabricState {
             endpoints: (0..).map(TaskId).zip(endpoints.iter().map(endpoint)).collect(),

@@ -191,6 +191,7 @@ pub(super) fn visible_endpoint(
         hostname: hostname.flatten().unwrap_or_default(),
         stopping: !task.is_wanted(),
         is_awaited: is_awaited(task) && is_published(view, task.service),
+        fails_over: task.spec.standby_lease().is_some() && task.spec.lease().is_some(),
         passes: task.endpoints().to_vec(),
         spec_version: view.service(task.service).filter(|service| publishes(service)).map_or(0, |_| task.spec_version),
     })
@@ -198,7 +199,7 @@ pub(super) fn visible_endpoint(
 
 /// Not the restart of a task that has failed: the port of a service in a crash loop should refuse its clients at once.
 fn is_awaited(task: &Task) -> bool {
-    let is_replacement = matches!(task.origin, TaskOrigin::Update | TaskOrigin::Move);
+    let is_replacement = matches!(task.origin, TaskOrigin::Update | TaskOrigin::Move | TaskOrigin::Resume);
     // Without a probe nobody knows when it listens. Its health check may come much later than that.
     let probed = task.status.container.as_ref().and_then(|container| container.ready);
     let may_listen = probed.unwrap_or_else(|| task.can_serve_unchecked());
@@ -227,6 +228,7 @@ pub(super) fn visible_container(
         spec_version: 0,
         passes: Vec::new(),
         is_awaited: false,
+        fails_over: false,
     })
 }
 

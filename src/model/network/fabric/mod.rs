@@ -171,6 +171,9 @@ pub struct FabricEndpoint {
     /// An update or a move has brought it in, and it does not listen yet. Clients of a published port may wait for it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_awaited: bool,
+    /// It writes to a volume whose standby is promoted if its node stays out of reach.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub fails_over: bool,
     /// The task's, if its service has routes or published ports; otherwise 0.
     #[serde(default)]
     pub spec_version: u64,

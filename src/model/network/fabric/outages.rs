@@ -95,6 +95,7 @@ mod tests {
             spec_version,
             passes: Vec::new(),
             is_awaited: false,
+            fails_over: false,
         };
         FabricState { endpoints: [(TASK, endpoint)].into_iter().collect(), ..FabricState::default() }
     }

@@ -261,6 +261,8 @@ pub enum TunnelMessage<'a> {
     Datagram(NodeId, &'a [u8]),
     /// The peers whose path [needs the tunnel](Path::needs_tunnel). Repeated every second while there are any.
     Peers(Vec<NodeId>),
+    /// The daemon has lost a connection to this node, so the route to it is to be [checked](Path::check).
+    Check(NodeId),
 }
 
 impl<'a> TunnelMessage<'a> {
@@ -271,6 +273,7 @@ impl<'a> TunnelMessage<'a> {
         match self {
             Self::Datagram(node, bytes) => [&[0][..], &node.to_bytes(), bytes].concat(),
             Self::Peers(nodes) => [1].into_iter().chain(nodes.iter().flat_map(|node| node.to_bytes())).collect(),
+            Self::Check(node) => [&[2][..], &node.to_bytes()].concat(),
         }
     }
 
@@ -279,6 +282,7 @@ impl<'a> TunnelMessage<'a> {
         match message.split_first()? {
             (0, rest) => rest.split_first_chunk().map(|(id, bytes)| Self::Datagram(node(id), bytes)),
             (1, rest) => Some(Self::Peers(rest.as_chunks().0.iter().map(node).collect())),
+            (2, rest) => rest.first_chunk().map(|id| Self::Check(node(id))),
             _ => None,
         }
     }

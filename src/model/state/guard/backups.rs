@@ -67,7 +67,7 @@ fn most_of(a: Retention, b: Retention) -> Retention {
 pub(super) fn keep_stronger(failed: &ServiceSpec, previous: &mut ServiceSpec) {
     // Without the lease, which would restart the previous version's tasks.
     if previous.task.standby.is_none() && !previous.mode.is_global() {
-        previous.task.standby = failed.task.standby.map(|policy| StandbyPolicy { auto_promote_within: None, ..policy });
+        previous.task.standby = failed.task.standby.map(StandbyPolicy::manual);
     }
     // The default target backs up whatever is not declined.
     previous.no_backup.retain(|source| failed.declines_backup(source));

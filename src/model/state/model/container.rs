@@ -241,6 +241,13 @@ pub struct ContainerSpec {
 }
 
 impl ContainerSpec {
+    /// Whether it may change the interfaces, routes and firewall of its network namespace.
+    pub fn may_change_network(&self) -> bool {
+        let is_enough =
+            |added: &String| ["NET_ADMIN", "ALL"].iter().any(|name| added.to_ascii_uppercase().ends_with(name));
+        self.privileged || self.cap_add.iter().any(is_enough)
+    }
+
     /// The grace period with its default.
     pub fn stop_grace(&self) -> Duration {
         self.stop_grace_period.unwrap_or(STOP_GRACE_DEFAULT)

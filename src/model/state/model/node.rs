@@ -8,6 +8,9 @@ use std::net::IpAddr;
 
 /// The engine label in which a node advertises [`Node::task_limit`]. Managers of earlier releases would drop a field.
 pub const LABEL_MAX_TASKS: &str = "swarm.max-tasks";
+/// The engine labels behind [`Node::has_failed_disk`] and [`Node::is_shutting_down`]. Only their presence counts.
+pub const LABEL_FAILED_DISK: &str = "swarm.failed-disk";
+pub const LABEL_SHUTTING_DOWN: &str = "swarm.shutting-down";
 
 /// What a node may do in the cluster (API `NodeSpec.Role`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -146,6 +149,22 @@ impl Node {
     /// The most tasks that it takes. Earlier releases have no limit.
     pub fn task_limit(&self) -> Option<u32> {
         self.description.as_ref()?.engine_labels.get(LABEL_MAX_TASKS)?.parse().ok()
+    }
+
+    /// Whether it is up, and the file system with its volumes hangs or takes no writes.
+    pub fn has_failed_disk(&self) -> bool {
+        self.announces(LABEL_FAILED_DISK)
+    }
+
+    /// Whether its host is about to be switched off, and waits until its volumes with a standby are safe.
+    pub fn is_shutting_down(&self) -> bool {
+        self.announces(LABEL_SHUTTING_DOWN)
+    }
+
+    /// A description outlives its session, so only that of a ready node is about the present.
+    fn announces(&self, label: &str) -> bool {
+        let has_label = |description: &NodeDescription| description.engine_labels.contains_key(label);
+        self.status.state == NodeState::Ready && self.description.as_ref().is_some_and(has_label)
     }
 
     /// Whether it has announced that it leaves the cluster.

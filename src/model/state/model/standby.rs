@@ -17,6 +17,9 @@ pub struct StandbyPolicy {
     pub max_freeze: Duration,
     /// In bytes per second.
     pub max_rate: u64,
+    /// The cluster promotes the copy this long after the loss of the volumes. Feature level 5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failover_after: Option<Duration>,
 }
 
 impl Default for StandbyPolicy {
@@ -26,6 +29,7 @@ impl Default for StandbyPolicy {
             auto_promote_within: None,
             max_freeze: Duration::from_secs(5),
             max_rate: 50 << 20,
+            failover_after: None,
         }
     }
 }
@@ -39,7 +43,19 @@ impl StandbyPolicy {
             auto_promote_within: self.auto_promote_within.into_iter().chain(other.auto_promote_within).min(),
             max_freeze: self.max_freeze.max(other.max_freeze),
             max_rate: self.max_rate.max(other.max_rate),
+            failover_after: self.failover_after.max(other.failover_after),
         }
+    }
+
+    /// Whether the cluster promotes the copy by itself.
+    pub fn is_automatic(self) -> bool {
+        self.failover_after.is_some() || self.auto_promote_within.is_some()
+    }
+
+    /// The same policy, with promotions left to a user.
+    #[must_use]
+    pub fn manual(self) -> Self {
+        Self { auto_promote_within: None, failover_after: None, ..self }
     }
 }
 
@@ -55,6 +71,15 @@ pub struct Standby {
     pub error: String,
     /// Why the copy's node lacks an image of the volume's tasks.
     pub image_error: String,
+    /// When the leader found the volume out of reach, if it still is. This and the next two need feature level 5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lost: Option<WallTime>,
+    /// When the last switch-over failed or was cancelled.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub switch_failed: Option<WallTime>,
+    /// A restore has replaced the data that `copy` was made of, and no round has copied the result yet.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub predates_restore: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -85,6 +110,18 @@ pub struct Promotion {
     pub lineage: u64,
     pub copied: WallTime,
     pub is_automatic: bool,
+    /// Feature level 5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub loss: Option<LossTimes>,
+}
+
+/// The end of the writes that a promotion gives up. They begin at [`Promotion::copied`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct LossTimes {
+    /// When the leader noticed the loss. A host that has died wrote nothing later.
+    pub noticed: WallTime,
+    /// A host that was only cut off may have written until then.
+    pub fenced: WallTime,
 }
 
 /// A copy that a restore or a promotion finds on its target, and keeps there under another name. It is recorded before the

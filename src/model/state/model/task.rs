@@ -302,6 +302,15 @@ pub enum TaskOrigin {
     Update,
     /// It takes over from one that still runs on a node it is to leave.
     Move,
+    /// The task before it was stopped for a cutover or by its lease, so its project starts again in order. Feature level 5.
+    Resume,
+}
+
+impl TaskOrigin {
+    /// Whether it only carries on for a task that has stopped.
+    pub fn is_restart(self) -> bool {
+        matches!(self, Self::Restart | Self::Resume)
+    }
 }
 
 /// The stored task.
@@ -396,6 +405,11 @@ pub struct Task {
 }
 
 impl Task {
+    /// Whether it came up, and then ended with its host or with its host's contact to the managers. That is no crash.
+    pub fn was_lost_with_host(&self) -> bool {
+        self.up_since.is_some() && matches!(self.status.cause, crate::Cause::ContainerLost | crate::Cause::LeaseExpired)
+    }
+
     /// A task that was just made: wanted to run, of no node, and nothing given to it yet.
     pub fn new(id: TaskId, service: ServiceId, slot: u64, spec: Arc<TaskSpec>) -> Self {
         Self {

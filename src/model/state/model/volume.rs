@@ -31,11 +31,23 @@ pub struct VolumeMove {
     /// The data comes from a backup, and `to` may be the volume's own node. Feature level 3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore: Option<super::RestoreSource>,
+    /// Shared by the volumes that are cut over together. It is 0 below feature level 5, where moves that start in the same
+    /// millisecond between the same nodes are one move.
+    #[serde(default)]
+    pub id: u64,
+    /// `to` has the volume's standby, so the data travels in that standby's rounds. Feature level 5.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_switch_over: bool,
 }
 
 impl VolumeMove {
-    /// Differs between any two moves of a volume. `from` is the source.
-    pub fn id(&self, from: NodeId) -> String {
+    /// A move that has yet to copy, and has no ID.
+    pub fn new(to: NodeId, started: WallTime) -> Self {
+        Self { to, phase: MovePhase::Copy, started, restore: None, id: 0, is_switch_over: false }
+    }
+
+    /// The name of the move in stamps and on nodes. It differs between any two moves of a volume. `from` is the source.
+    pub fn tag(&self, from: NodeId) -> String {
         format!("{from}-{}", self.started.0)
     }
 }
@@ -163,6 +175,11 @@ impl Volume {
     /// The promotion under way.
     pub fn promotion(&self) -> Option<&super::Promotion> {
         self.restore()?.standby.as_ref()
+    }
+
+    /// Whether its standby's own rounds may run. A switch-over runs them itself, and a cutover is about to change the source.
+    pub fn allows_rounds(&self) -> bool {
+        self.moving.as_ref().is_none_or(|moving| moving.phase == MovePhase::Copy && !moving.is_switch_over)
     }
 
     /// Its standby copy, unless a restore, an adoption or a move has made that useless.

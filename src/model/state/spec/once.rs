@@ -52,7 +52,7 @@ pub fn outlasts_heartbeats(spec: &ServiceSpec, period: Duration) -> Result<(), R
     match spec.task.at_most_one {
         Some(lease) if lease < least => invalid(out_of_range(lease, least)),
         None if spec.task.standby_lease().is_some_and(|lease| lease < least) => invalid(format!(
-            "Swarm.ReplaceAfter: it is the lease of a task with a standby, and must be at least {least:?}"
+            "Swarm.Standby: the task's lease must be at least {least:?}; raise FailoverAfter or Swarm.ReplaceAfter"
         )),
         Some(_) | None => Ok(()),
     }

@@ -503,7 +503,7 @@ fn assign(task: &mut Task, stamp: Stamp, node: Option<crate::NodeId>, message: &
     task.status.set_reason(reason);
 }
 
-fn is_on_host_network(view: &View, spec: &TaskSpec) -> bool {
+pub fn is_on_host_network(view: &View, spec: &TaskSpec) -> bool {
     spec.networks.iter().any(|to| view.network(to.target).is_some_and(|n| n.spec.driver == NetworkDriver::Host))
 }
 

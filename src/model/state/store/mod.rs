@@ -22,6 +22,7 @@ mod txn;
 mod view;
 mod volumes;
 
+pub use apply::is_on_host_network;
 pub use delta::{Changed, Delta, changed_tasks};
 pub use txn::{Change, Conflict, Object, ObjectRef, Precondition, Txn};
 pub use view::View;

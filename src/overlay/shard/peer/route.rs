@@ -56,7 +56,7 @@ impl Peer {
     }
 
     /// Has the path probed with the next tick. False if the peer has none.
-    pub(super) fn check_path(&mut self, now: Instant) -> bool {
+    pub(in crate::shard) fn check_path(&mut self, now: Instant) -> bool {
         let now = self.mono(now);
         self.path.as_mut().map(|path| path.check(now)).is_some()
     }

@@ -29,9 +29,21 @@ async fn get(proxy: &Proxy, target: &str, fields: &str) -> Message {
 async fn behind_balancer(routes: Vec<Route>) -> Proxy {
     let mut proxy = Proxy::start(limits(), Vec::new()).await;
     let trusted_proxies = ["127.0.0.0/8", "10.0.0.0/8"].map(|net| net.parse().unwrap()).into();
-    let settings = Settings { trusted_proxies, health_path: Some("/up".into()), readiness: None };
+    let settings = Settings { trusted_proxies, health_path: Some("/up".into()), ..Settings::default() };
     proxy.apply(Command::Routes { sequence: 7, routes, settings, reachable: None }).await;
     proxy
+}
+
+#[tokio::test]
+async fn a_fenced_node_forwards_no_request_to_an_application_that_fails_over() {
+    let backend = Backend::new().await;
+    let mut proxy = Proxy::start(limits(), Vec::new()).await;
+    for (sequence, (fails_over, is_fenced)) in (7..).zip([(true, false), (false, true), (true, true)]) {
+        let routes = vec![Route { fails_over, ..route(&[backend.address]) }];
+        let settings = Settings { is_fenced, ..Settings::default() };
+        proxy.apply(Command::Routes { sequence, routes, settings, reachable: None }).await;
+        assert_eq!(get(&proxy, "/", "").await.body.contains("lost contact"), fails_over && is_fenced);
+    }
 }
 
 #[tokio::test]

@@ -4,7 +4,7 @@
 //! the volume's shadow copy itself, which a backup keeps locked for as long as it uploads.
 
 use super::error::{Result, TransferError, at};
-use super::shadow::Stamps;
+use super::mirror::{Mirror, Stage};
 use super::{Scratch, Transfers, staging};
 use crate::volumes::{Volume, failed, trash};
 use nix::unistd::syncfs;
@@ -15,7 +15,7 @@ use swarm_model::trash::{Entry, Reason, retired_by};
 pub struct Draft {
     volume: Volume,
     scratch: Scratch,
-    stamps: Stamps,
+    mirror: Mirror,
 }
 
 impl Draft {
@@ -28,15 +28,16 @@ impl Transfers {
     /// An empty copy of the volume.
     pub fn draft(&self, name: &str) -> Result<Draft> {
         let (volume, _) = self.open_source(name)?;
-        Ok(Draft { volume, scratch: self.scratch()?, stamps: Stamps::new() })
+        Ok(Draft { volume, scratch: self.scratch()?, mirror: Mirror::default() })
     }
 
     /// Makes the copy equal to its volume. It is exact only if nothing writes to the volume meanwhile. It fails
     /// as soon as the disk is low, because the applications go on writing too.
-    pub fn update_draft(&self, draft: &mut Draft) -> Result<()> {
-        let old = std::mem::take(&mut draft.stamps);
+    pub fn update_draft(&self, draft: &mut Draft, stage: Stage) -> Result<()> {
+        let mut mirror = std::mem::take(&mut draft.mirror);
         let check_space = || self.volumes.check_headroom();
-        draft.stamps = self.mirror_volume(&draft.volume.name, draft.scratch.path(), old, &check_space)?;
+        self.mirror_volume(&draft.volume.name, draft.scratch.path(), &mut mirror, stage, &check_space)?;
+        draft.mirror = mirror;
         Ok(())
     }
 

@@ -2,11 +2,18 @@
 //!
 //! Both start with a magic line that carries the version, followed by frames: a little-endian `u32` length and a
 //! bincode value. File content follows its [`Record::Data`] frame unencoded. Any change to these types needs a new
-//! version in the magic lines.
+//! version in the magic lines, unless it adds a variant that is sent only to a receiver which has asked for it.
 //!
 //! ```text
 //! stream    = Header directory Done
 //! directory = (Entry(Directory) directory | Entry(File) (Data | Same)* End | Entry(other))* End
+//! ```
+//!
+//! A standby may name the round that it has in place of an index. Its stream then lists only what has changed since:
+//!
+//! ```text
+//! stream  = Header changes Done
+//! changes = (Entry(ChangedDirectory) changes | Entry(Patch) (Data | Hole)* End | Entry(Removed) | an entry as above)* End
 //! ```
 
 use super::error::{Result, TransferError, malformed};
@@ -20,6 +27,8 @@ use std::io::{Read, Write};
 
 pub(super) const STREAM_MAGIC: &[u8] = b"swarm-volume-stream/1\n";
 pub(super) const INDEX_MAGIC: &[u8] = b"swarm-volume-index/1\n";
+/// It has the length of the other, in whose place it stands.
+pub(super) const SINCE_MAGIC: &[u8] = b"swarm-volume-since/1\n";
 
 /// Files are compared in aligned chunks of this size. Smaller chunks resend less and need a larger index.
 pub(super) const CHUNK_BYTES: usize = 128 << 10;
@@ -55,6 +64,8 @@ pub(super) enum Record {
     Done,
     /// The sender failed. It can replace any record.
     Abort(String),
+    /// In a patch.
+    Hole(std::ops::Range<u64>),
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -70,6 +81,14 @@ pub(super) enum Entry {
     Special(Special, Attributes),
     /// The path of an earlier entry.
     HardLink(Vec<u8>),
+    /// The receiver keeps the entries that do not follow.
+    ChangedDirectory(Attributes),
+    /// The receiver keeps the ranges that do not follow.
+    Patch {
+        attributes: Attributes,
+        size: u64,
+    },
+    Removed,
 }
 
 /// A range of a file that holds data, and the digest of that data.

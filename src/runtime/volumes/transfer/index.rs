@@ -4,7 +4,9 @@
 //! claim data that never reached the disk.
 
 use super::error::{Result, TransferError, at, malformed};
-use super::format::{CHUNK_BYTES, Chunk, INDEX_MAGIC, digest, read_frame, read_magic, write_bytes, write_frame};
+use super::format::{
+    CHUNK_BYTES, Chunk, INDEX_MAGIC, SINCE_MAGIC, digest, read_bytes, read_frame, read_magic, write_bytes, write_frame,
+};
 use super::walk::{Step, walk};
 use crate::pieces::Archive;
 use nix::errno::Errno;
@@ -25,6 +27,8 @@ pub(super) struct Index {
     pub id: u128,
     /// Regular files by path. An inode appears under one name only, so patching a file never alters another entry.
     pub files: HashMap<Vec<u8>, IndexedFile>,
+    /// The copy is that of this standby round, and `files` is empty.
+    pub since: Option<u64>,
 }
 
 #[derive(Debug, Default)]
@@ -72,6 +76,10 @@ impl Index {
     }
 
     pub fn write(&self, out: &mut impl Write) -> Result<()> {
+        if let Some(round) = self.since {
+            write_bytes(out, SINCE_MAGIC)?;
+            return write_frame(out, &(self.id, round));
+        }
         write_bytes(out, INDEX_MAGIC)?;
         write_frame(out, &self.id)?;
         for (path, file) in &self.files {
@@ -99,8 +107,14 @@ impl Index {
     }
 
     fn read_items(input: &mut impl Read) -> Result<Self> {
-        read_magic(input, INDEX_MAGIC)?;
-        let mut index = Self { id: read_frame(input)?, files: HashMap::new() };
+        let mut magic = [0; INDEX_MAGIC.len()];
+        read_bytes(input, &mut magic)?;
+        if magic == SINCE_MAGIC {
+            let (id, round) = read_frame(input)?;
+            return super::format::read_end(input).map(|()| Self { id, since: Some(round), ..Self::default() });
+        }
+        read_magic(&mut &magic[..], INDEX_MAGIC)?;
+        let mut index = Self { id: read_frame(input)?, ..Self::default() };
         loop {
             let (path, mut file) = match read_frame(input)? {
                 Item::File(path, stamp) => (path, IndexedFile { stamp, chunks: Vec::new() }),
@@ -128,12 +142,26 @@ pub(super) fn read_chunks(
     buffer: &mut [u8],
     mut visit: impl FnMut(Chunk, &[u8]) -> Result<()>,
 ) -> Result<()> {
+    read_data(file, 0..size, path, buffer, |offset, bytes| {
+        visit(Chunk { offset, length: bytes.len() as u32, digest: digest(bytes) }, bytes)
+    })
+}
+
+/// As [`read_chunks`], for a range, and with each chunk's offset in place of its digest.
+pub(super) fn read_data(
+    file: &File,
+    range: std::ops::Range<u64>,
+    path: &[u8],
+    buffer: &mut [u8],
+    mut visit: impl FnMut(u64, &[u8]) -> Result<()>,
+) -> Result<()> {
+    let size = range.end;
     let seek = |from: u64, whence| match lseek(file, from.cast_signed(), whence) {
         Ok(found) => Ok(found.cast_unsigned().min(size)),
         Err(Errno::ENXIO) => Ok(size),
         Err(error) => Err(at(path)(error)),
     };
-    let mut offset = 0;
+    let mut offset = range.start;
     while offset < size {
         offset = seek(offset, Whence::SeekData)?;
         let hole = seek(offset, Whence::SeekHole)?;
@@ -143,8 +171,7 @@ pub(super) fn read_chunks(
             if length == 0 {
                 return Ok(());
             }
-            let bytes = &buffer[..length];
-            visit(Chunk { offset, length: length as u32, digest: digest(bytes) }, bytes)?;
+            visit(offset, &buffer[..length])?;
             offset += length as u64;
         }
     }

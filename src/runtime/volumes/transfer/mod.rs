@@ -10,13 +10,18 @@
 
 mod archive;
 mod checkpoint;
+mod content;
+mod delta;
 mod error;
+mod extents;
 mod format;
 #[cfg(any(test, feature = "fuzzing"))]
 pub mod fuzzing;
 mod import_mark;
 mod index;
 mod inode;
+mod journal;
+mod mirror;
 mod receive;
 mod restore;
 mod send;
@@ -27,11 +32,13 @@ mod standby;
 mod tests;
 mod trashed_files;
 mod walk;
+mod watcher;
 
 pub use checkpoint::Draft;
 pub use error::TransferError;
+pub use mirror::Stage as CopyStage;
 pub use restore::{Restored, Scratch};
-pub use shadow::NewUsers;
+pub use shadow::{NewUsers, ShadowId, has_standby_sources};
 pub(super) use staging::write_synced;
 
 use super::trash::Pinned;
@@ -73,9 +80,9 @@ pub struct Transfers {
     in_use: InUse,
     incoming: Mutex<BTreeMap<String, Arc<Incoming>>>,
     reserved: Mutex<Reservations>,
-    shadows: Mutex<BTreeMap<String, shadow::Shadow>>,
+    shadows: Mutex<BTreeMap<ShadowId, shadow::Shadow>>,
     standbys: standby::Standbys,
-    pinned_shadows: Mutex<BTreeSet<String>>,
+    pinned_shadows: Mutex<BTreeSet<ShadowId>>,
 }
 
 /// A volume that is being moved here.

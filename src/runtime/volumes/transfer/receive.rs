@@ -3,6 +3,7 @@
 //! The stream is untrusted. Every name must be a single path component and is resolved without following symlinks, so
 //! nothing outside the staging directory can be read or written. No other process writes to that directory.
 
+use super::content;
 use super::error::{Result, TransferError, at, malformed, printable};
 use super::format::{
     CHUNK_BYTES, Chunk, Entry, Header, Record, STREAM_MAGIC, digest, read_bytes, read_frame, read_magic,
@@ -12,12 +13,12 @@ use super::inode::{Attributes, Inode, Special};
 use super::walk::{DEPTH_MAX, join};
 use crate::image::layer::in_root::{create_file, hard_link};
 use crate::image::tree::{self, children, os};
-use nix::fcntl::{FallocateFlags, fallocate};
 use nix::sys::stat::{Mode, SFlag, mkdirat};
 use nix::unistd::syncfs;
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, Read};
+use std::ops::Range;
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::FileExt;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -65,8 +66,9 @@ pub(super) fn apply_pass(
 ) -> Result<Applied> {
     let applied = Applied { index: Index::default(), data_bytes: 0, changes: 0 };
     let buffer = vec![0; CHUNK_BYTES];
+    let listing = if base.since.is_some() { Listing::Changes } else { Listing::Whole };
     let mut receiver = Receiver { input, root, base, applied, unsynced: Some(Vec::new()), progress, buffer };
-    receiver.directory(&Inode::open(root, b".").map_err(at(b""))?, b"", &header.root, 0)?;
+    receiver.directory(&Inode::open(root, b".").map_err(at(b""))?, b"", &header.root, listing, 0)?;
     if !matches!(read_record(&mut receiver.input)?, Record::Done) {
         return malformed("records follow the root directory");
     }
@@ -92,6 +94,13 @@ fn check_name(name: &[u8]) -> Result<()> {
     }
 }
 
+/// Which entries of a directory the stream has.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Listing {
+    Whole,
+    Changes,
+}
+
 struct Receiver<'a, R> {
     input: R,
     root: &'a OwnedFd,
@@ -105,12 +114,22 @@ struct Receiver<'a, R> {
 }
 
 impl<R: Read> Receiver<'_, R> {
-    fn directory(&mut self, dir: &Inode, path: &[u8], attributes: &Attributes, depth: usize) -> Result<()> {
+    fn directory(
+        &mut self,
+        dir: &Inode,
+        path: &[u8],
+        attributes: &Attributes,
+        listing: Listing,
+        depth: usize,
+    ) -> Result<()> {
         if depth > DEPTH_MAX {
             return malformed("directories are nested too deep");
         }
         let changes_before = self.applied.changes;
-        let mut unlisted: BTreeSet<Vec<u8>> = children(&dir.fd).map_err(at(path))?.into_iter().collect();
+        let mut unlisted: BTreeSet<Vec<u8>> = match listing {
+            Listing::Whole => children(&dir.fd).map_err(at(path))?.into_iter().collect(),
+            Listing::Changes => BTreeSet::new(),
+        };
         let mut previous = Vec::new();
         loop {
             let (name, entry) = match read_record(&mut self.input)? {
@@ -139,8 +158,19 @@ impl<R: Read> Receiver<'_, R> {
         match entry {
             Entry::Directory(attributes) => {
                 let dir = self.ensure_directory(parent, name).map_err(at(path))?;
-                self.directory(&dir, path, &attributes, depth + 1)
+                self.directory(&dir, path, &attributes, Listing::Whole, depth + 1)
             }
+            Entry::ChangedDirectory(_) | Entry::Patch { .. } | Entry::Removed if self.base.since.is_none() => {
+                malformed("changes are sent to a copy that has named no round")
+            }
+            Entry::ChangedDirectory(attributes) => {
+                let dir = existing(parent, name, path, SFlag::S_IFDIR)?;
+                self.directory(&dir, path, &attributes, Listing::Changes, depth + 1)
+            }
+            Entry::Patch { attributes, size } => {
+                self.patch(&existing(parent, name, path, SFlag::S_IFREG)?, path, &attributes, size)
+            }
+            Entry::Removed => self.remove(parent, name).map_err(at(path)),
             Entry::File { attributes, size, stamp } => {
                 let chunks = self.file(parent, name, path, &attributes, size)?;
                 self.applied.index.files.insert(path.to_vec(), IndexedFile { stamp, chunks });
@@ -250,20 +280,10 @@ impl<R: Read> Receiver<'_, R> {
                 Record::End => break,
                 _ => return malformed("expected a chunk of a file"),
             };
-            let (length, end) = (chunk.length as usize, chunk.offset.saturating_add(chunk.length.into()));
-            if !(1..=CHUNK_BYTES).contains(&length) || chunk.offset < position || end > size {
-                return malformed("a chunk is out of range");
-            }
+            let end = check_chunk(chunk, position..size)?;
             punch_hole(file, old, position, chunk.offset).map_err(at(path))?;
             if has_data {
-                let bytes = &mut self.buffer[..length];
-                read_bytes(&mut self.input, bytes)?;
-                if digest(bytes) != chunk.digest {
-                    return malformed("a chunk does not match its digest");
-                }
-                file.write_all_at(bytes, chunk.offset).map_err(at(path))?;
-                self.applied.data_bytes += length as u64;
-                self.progress.fetch_add(length as u64, Ordering::Relaxed);
+                self.write_chunk(file, path, chunk)?;
             }
             chunks.push(chunk);
             position = end;
@@ -271,6 +291,53 @@ impl<R: Read> Receiver<'_, R> {
         punch_hole(file, old, position, size).map_err(at(path))?;
         Ok(chunks)
     }
+
+    fn patch(&mut self, inode: &Inode, path: &[u8], attributes: &Attributes, size: u64) -> Result<()> {
+        let file = inode.writer().map_err(at(path))?;
+        file.set_len(size).map_err(at(path))?;
+        loop {
+            match read_record(&mut self.input)? {
+                Record::Data(chunk) => {
+                    check_chunk(chunk, 0..size).and_then(|_| self.write_chunk(&file, path, chunk))?
+                }
+                Record::Hole(hole) if !hole.is_empty() && hole.end <= size => {
+                    content::punch_hole(&file, hole).map_err(at(path))?;
+                }
+                Record::End => break,
+                _ => return malformed("expected a part of a patch"),
+            }
+        }
+        inode.set_attributes(attributes).map_err(at(path))?;
+        self.applied.changes += 1;
+        self.sync_later(file);
+        Ok(())
+    }
+
+    /// Reads the bytes of a chunk that has been checked, and writes them.
+    fn write_chunk(&mut self, file: &File, path: &[u8], chunk: Chunk) -> Result<()> {
+        let bytes = &mut self.buffer[..chunk.length as usize];
+        read_bytes(&mut self.input, bytes)?;
+        if digest(bytes) != chunk.digest {
+            return malformed("a chunk does not match its digest");
+        }
+        file.write_all_at(bytes, chunk.offset).map_err(at(path))?;
+        self.applied.data_bytes += u64::from(chunk.length);
+        self.progress.fetch_add(chunk.length.into(), Ordering::Relaxed);
+        Ok(())
+    }
+}
+
+/// Returns the chunk's end.
+fn check_chunk(chunk: Chunk, within: Range<u64>) -> Result<u64> {
+    let end = chunk.offset.saturating_add(chunk.length.into());
+    let fits =
+        (1..=CHUNK_BYTES).contains(&(chunk.length as usize)) && chunk.offset >= within.start && end <= within.end;
+    if fits { Ok(end) } else { malformed("a chunk is out of range") }
+}
+
+/// An entry that the stream changes. If it is not there, the copy was damaged, and the next pass compares all of it.
+fn existing(parent: &OwnedFd, name: &[u8], path: &[u8], kind: SFlag) -> Result<Inode> {
+    Inode::find(parent, name).map_err(at(path))?.filter(|found| found.kind() == kind).ok_or(TransferError::Superseded)
 }
 
 /// Deallocates `start..end` if the file had data there.
@@ -279,6 +346,5 @@ fn punch_hole(file: &File, old: &IndexedFile, start: u64, end: u64) -> nix::Resu
     if start == end || old.chunks.get(next).is_none_or(|chunk| chunk.offset >= end) {
         return Ok(());
     }
-    let mode = FallocateFlags::FALLOC_FL_PUNCH_HOLE | FallocateFlags::FALLOC_FL_KEEP_SIZE;
-    fallocate(file, mode, start.cast_signed(), (end - start).cast_signed())
+    content::punch_hole(file, start..end)
 }

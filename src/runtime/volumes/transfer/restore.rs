@@ -1,7 +1,7 @@
 //! Scratch directories for backups, and staging a restored copy for [`Transfers::install_arrival`].
 
 use super::error::{Result, TransferError, at};
-use super::{Ready, Stage, Transfers, lock, mounts, shadow, staging};
+use super::{Ready, Stage, Transfers, lock, mirror, mounts, staging};
 use crate::image::layer::in_root::open_host_dir;
 use crate::volumes::trash::Trashed;
 use crate::volumes::{DATA, Volume, Volumes, check, failed};
@@ -91,7 +91,7 @@ impl Transfers {
                 let copy = self.scratch()?;
                 let data = open_host_dir(&source.data()).map_err(failed("open", &source.data()))?;
                 let check_space = || self.volumes.check_headroom();
-                shadow::mirror(&data, &staging::open_data(&copy.path)?, shadow::Stamps::new(), &check_space)?;
+                mirror::copy_tree(&data, &staging::open_data(&copy.path)?, &check_space)?;
                 return self.stage_restored(name, move_id, &copy);
             }
             if source.entry.volume != name {

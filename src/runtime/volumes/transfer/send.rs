@@ -19,7 +19,7 @@ use crate::volumes::Volume;
 use nix::sys::statfs::{BTRFS_SUPER_MAGIC, EXT4_SUPER_MAGIC, XFS_SUPER_MAGIC, fstatfs};
 use std::fs::File;
 use std::io::Write;
-use std::os::fd::{AsRawFd, OwnedFd};
+use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::sync::LazyLock;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -55,10 +55,10 @@ impl Pass<'_> {
         write_bytes(out, STREAM_MAGIC)?;
         let mut buffer = vec![0; chunk_bytes];
         let sent = walk(self.root, |path, step| self.step(out, path, step, &mut buffer)).and_then(|()| confirm());
-        write_frame(out, &sent.map_or_else(|error| Record::Abort(error.one_line()), |()| Record::Done))
+        write_end(out, sent)
     }
 
-    fn step(&self, out: &mut impl Write, path: &[u8], step: Step<'_>, buffer: &mut [u8]) -> Result<()> {
+    pub(super) fn step(&self, out: &mut impl Write, path: &[u8], step: Step<'_>, buffer: &mut [u8]) -> Result<()> {
         let entry = match step {
             Step::Enter(root) if path.is_empty() => {
                 let header = Header {
@@ -100,7 +100,11 @@ impl Pass<'_> {
     }
 }
 
-fn write_entry(out: &mut impl Write, path: &[u8], entry: Entry) -> Result<()> {
+pub(super) fn write_end(out: &mut impl Write, sent: Result<()>) -> Result<()> {
+    write_frame(out, &sent.map_or_else(|error| Record::Abort(error.one_line()), |()| Record::Done))
+}
+
+pub(super) fn write_entry(out: &mut impl Write, path: &[u8], entry: Entry) -> Result<()> {
     write_frame(out, &Record::Entry(split(path).1.to_vec(), entry))
 }
 
@@ -119,9 +123,14 @@ pub(super) fn stamp(inode: &Inode) -> u128 {
 
 /// Makes the next store through any shared mapping of the file update its ctime. False if that is not possible.
 pub(super) fn track_mapped_writes(file: &File) -> bool {
-    let known = [EXT4_SUPER_MAGIC, XFS_SUPER_MAGIC, BTRFS_SUPER_MAGIC];
     let flags = libc::SYNC_FILE_RANGE_WAIT_BEFORE | libc::SYNC_FILE_RANGE_WRITE | libc::SYNC_FILE_RANGE_WAIT_AFTER;
-    fstatfs(file).is_ok_and(|found| known.contains(&found.filesystem_type()))
+    stamps_mapped_writes(file)
         // SAFETY: the descriptor is open, and the call takes no pointers.
         && unsafe { libc::sync_file_range(file.as_raw_fd(), 0, 0, flags) } == 0
+}
+
+/// Whether the file system updates the ctime when a store through a mapping faults.
+pub(super) fn stamps_mapped_writes(file: impl AsFd) -> bool {
+    let known = [EXT4_SUPER_MAGIC, XFS_SUPER_MAGIC, BTRFS_SUPER_MAGIC];
+    fstatfs(file).is_ok_and(|found| known.contains(&found.filesystem_type()))
 }

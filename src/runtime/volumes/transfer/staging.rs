@@ -18,7 +18,7 @@ use swarm_model::model::{CopyOrigin, CopyStamp};
 use swarm_model::trash::{Entry, Reason};
 
 /// Not a valid volume name, so it cannot clash with one.
-const TRANSFER: &str = ".transfer";
+pub(super) const TRANSFER: &str = ".transfer";
 /// In a volume's directory: the id of the move that installed it.
 const MOVE_ID: &str = "move-id";
 

@@ -3,35 +3,56 @@
 //! `.transfer/standby/NAME/0` and `1` each have the layout of a volume, and `.transfer/standbys.json` says which one is
 //! published. That file is read for each decision: after a failed write, only the disk knows what it says.
 
+use super::content::{BLOCK_BYTES, UNCHECKED};
 use super::error::{Result, TransferError, at};
 use super::index::Index;
-use super::{Ready, Transfers, lock, read_json, receive, shadow, staging};
+use super::{Ready, Transfers, entries, lock, mirror, read_json, receive, staging};
 use crate::image::layer::in_root::open_host_dir;
 use crate::pieces::Archive;
 use crate::volumes::{DATA, Volume, check, failed, trash};
 use fsutil::Fsync;
 use nix::fcntl::{RenameFlags, renameat2};
 use nix::unistd::syncfs;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, BufReader, Read};
-use std::path::PathBuf;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex};
 use swarm_model::WallTime;
-use swarm_model::model::{CopyStamp, Promotion};
+use swarm_model::model::{CopyContent, CopyOrigin, CopyStamp, Promotion};
 use swarm_model::standby::{Generations, Listing, Manifest, Published};
 use swarm_model::trash::{Entry, Reason};
 use swarm_model::volume_move::Arrival;
 
-/// A quarter of a move's. A database changes scattered pages, and the spare generation lacks those of two rounds.
-pub(super) const CHUNK_BYTES: usize = 32 << 10;
 const MANIFEST: &str = "standbys.json";
-/// In the directory of a promoted volume: the round that it came from.
+/// In the directory of a volume that stands for the published generation: that generation's round.
 const ROUND: &str = "standby-round";
 
 /// Of both generations, where known. It is locked while the spare one is read or written, and before `rounds`.
-type Indexes = Mutex<[Option<Index>; 2]>;
+type Indexes = Mutex<[Known; 2]>;
+
+/// What is known of a generation's content.
+#[derive(Default)]
+struct Known {
+    index: Option<Index>,
+    /// The round that it is an exact copy of, and its [`mark`] since then.
+    round: Option<(u64, Mark)>,
+}
+
+/// Changes if somebody empties or replaces the directory.
+type Mark = (u64, i64, i64);
+
+fn mark(data: &Path) -> Option<Mark> {
+    fs::metadata(data).ok().map(|found| (found.ino(), found.ctime(), found.ctime_nsec()))
+}
+
+impl Known {
+    fn round(&self, data: &Path) -> Option<u64> {
+        self.round.filter(|(_, known)| mark(data) == Some(*known)).map(|(round, _)| round)
+    }
+}
 
 #[derive(Default)]
 pub(super) struct Standbys {
@@ -69,27 +90,100 @@ impl Transfers {
         Ok(round)
     }
 
-    /// The index of the spare generation, for [`Self::send_shadow`].
-    pub fn standby_index(&self, name: &str, round: u64) -> Result<Archive> {
+    /// Describes the spare generation for [`Self::send_shadow`]: by its round if that is among the source's `bases`, and
+    /// otherwise by an index.
+    pub fn standby_index(&self, name: &str, round: u64, bases: &[u64]) -> Result<Archive> {
         let indexes = self.indexes(name)?;
         let mut indexes = lock(&indexes);
         let spare = self.begin_write(name, round)?;
-        let (dir, other) = (self.generation(name, spare), self.generation(name, 1 - spare).join(DATA));
-        let is_new = !dir.join(DATA).exists();
-        let index = match indexes[spare].take().filter(|_| !is_new) {
-            Some(index) => index,
-            None => {
-                let root = staging::open_data(&dir)?;
-                // This only saves sending the whole volume a second time. The scan finds what is really there.
-                if let Some(published) = open_host_dir(&other).ok().filter(|_| is_new) {
-                    shadow::mirror(&published, &root, HashMap::new(), shadow::UNCHECKED)?;
-                }
-                // Nothing has synced the new directories, or what an interrupted round wrote.
-                syncfs(&root).map_err(at(b""))?;
-                Index::scan_in(&root, CHUNK_BYTES)?
+        self.take_old_copy(name, round)?;
+        let data = self.generation(name, spare).join(DATA);
+        let other = self.generation(name, 1 - spare).join(DATA);
+        let known = std::mem::take(&mut indexes[spare]);
+        let is_new = !data.exists();
+        let root = staging::open_data(&self.generation(name, spare))?;
+        let mut base = known.round(&data);
+        let mut index = known.index.filter(|index| base.is_some() && index.since.is_none());
+        if base.is_none() {
+            // This only saves sending the whole volume a second time.
+            if let Some(published) = open_host_dir(&other).ok().filter(|_| is_new) {
+                mirror::copy_tree(&published, &root, UNCHECKED)?;
+                base = indexes[1 - spare].round(&other);
             }
-        };
-        indexes[spare].insert(index).offer()
+            // Nothing has synced the new directories, or what an interrupted round wrote.
+            syncfs(&root).map_err(at(b""))?;
+        }
+        if let Some(since) = base.filter(|base| bases.contains(base)) {
+            index = Some(Index { since: Some(since), ..Index::default() });
+        }
+        let index = index.map_or_else(|| Index::scan_in(&root, BLOCK_BYTES), Ok)?;
+        // The generation stays what it is until a stream arrives.
+        indexes[spare].round = base.zip(mark(&data));
+        indexes[spare].index.insert(index).offer()
+    }
+
+    /// Renames a volume that a switch-over has left to the generation that it stands for. The round's leader has read that
+    /// the volume's current copy is elsewhere.
+    fn take_old_copy(&self, name: &str, round: u64) -> Result<()> {
+        let mut rounds = lock(&self.standbys.rounds);
+        rounds.begin_write(&self.manifest()?, name, round).ok_or(TransferError::Superseded)?;
+        let Some(published) = self.published(name)? else { return Ok(()) };
+        let generation = self.generation(name, published.generation);
+        if generation.try_exists().map_err(failed("read", &generation))? {
+            return Ok(());
+        }
+        let watch = self.volumes.watches.watch(name);
+        let _changing = self.volumes.changing.of(name).blocking_lock_owned();
+        let is_left_by_move =
+            self.volumes.held(name)?.is_some_and(|copy| is_unused(&copy.stamp) && !copy.stamp.is_restored);
+        if !is_left_by_move || self.swappable(name).is_err() {
+            return Ok(());
+        }
+        let standby = self.standby_path(name);
+        fs::create_dir_all(&standby).map_err(failed("create", &standby))?;
+        let place = self.volumes.dir.join(name);
+        self.volumes
+            .watches
+            .unless_used(&watch, || fs::rename(&place, &generation))
+            .transpose()
+            .map_err(failed("move", &place))?;
+        self.volumes.stamp_changed(name);
+        // What the volume had beside its data, such as the manifest of project files, would be outdated at a promotion.
+        entries(&generation).iter().filter(|path| !path.ends_with(DATA)).for_each(|path| staging::delete(path));
+        File::open(&standby).and_then(|dir| dir.sync_all()).map_err(failed("sync", &standby))?;
+        self.volumes.sync_dir()
+    }
+
+    /// On the source of a switch-over: publishes the volume, which the move `move_id` has sealed, as the standby. It stays a
+    /// volume until the next round, so the move can still be cancelled.
+    pub fn reverse(&self, name: &str, move_id: &str, lineage: u64, time: WallTime) -> Result<()> {
+        let indexes = self.indexes(name)?;
+        let mut indexes = lock(&indexes);
+        let mut rounds = lock(&self.standbys.rounds);
+        let _changing = self.volumes.changing.of(name).blocking_lock_owned();
+        let handover = self.volumes.held(name)?.and_then(|copy| copy.stamp.handover);
+        if handover.is_none_or(|handover| handover.move_id != move_id) {
+            return Err(TransferError::Superseded);
+        }
+        rounds.close(name);
+        *indexes = Default::default();
+        let mut manifest = self.manifest()?;
+        // The manifest must never name a half-deleted directory.
+        if manifest.remove(name).is_some() {
+            self.write_manifest(&manifest)?;
+        }
+        if self.standby_path(name).exists() {
+            self.volumes.discard(&self.standby_path(name));
+        }
+        let round = rand::random::<u64>();
+        let place = self.volumes.dir.join(name);
+        staging::write_synced(&place.join(ROUND), round.to_string().as_bytes())
+            .and_then(|()| File::open(&place)?.sync_all())
+            .and_then(|()| fs::create_dir_all(self.standby_path(name)))
+            .map_err(failed("write", &place))?;
+        let labels = self.volumes.read(name)?.labels;
+        manifest.insert(name.to_owned(), Published { round, generation: 0, lineage, time, labels });
+        self.write_manifest(&manifest)
     }
 
     /// Applies a stream to the spare generation, and syncs it.
@@ -99,11 +193,14 @@ impl Transfers {
         let indexes = self.indexes(name)?;
         let mut indexes = lock(&indexes);
         let spare = self.begin_write(name, round)?;
-        let base = indexes[spare].take_if(|index| index.id == header.base).ok_or(TransferError::Superseded)?;
+        let base = indexes[spare].index.take_if(|index| index.id == header.base).ok_or(TransferError::Superseded)?;
+        indexes[spare].round = None;
+        let is_whole = base.since.is_none();
         let data = self.generation(name, spare).join(DATA);
         let root = open_host_dir(&data).map_err(failed("open", &data))?;
         let applied = receive::apply(stream, &header, &root, base, &AtomicU64::new(0))?;
-        indexes[spare] = Some(Index { id: rand::random(), ..applied.index });
+        let index = is_whole.then(|| Index { id: rand::random(), ..applied.index });
+        indexes[spare] = Known { index, round: Some(round).zip(mark(&data)) };
         lock(&self.standbys.rounds).end_write(name, round, header.labels).ok_or(TransferError::Superseded)
     }
 
@@ -122,7 +219,7 @@ impl Transfers {
         }
         self.keep_if_orphaned(name, orphaned)?;
         rounds.close(name);
-        *indexes = [None, None];
+        *indexes = Default::default();
         let mut manifest = self.manifest()?;
         if let Some(published) = manifest.remove(name) {
             // The spare generation frees the space for the manifest, which must never name a half-deleted directory.
@@ -160,8 +257,11 @@ impl Transfers {
         let (generation, place) = (self.generation(name, published.generation), self.volumes.dir.join(name));
         let exists = || TransferError::Exists { name: name.clone() };
         let changing = self.volumes.changing.of(name).blocking_lock_owned();
-        if self.swappable(name)?.is_some() {
-            let is_aside = if generation.try_exists().map_err(failed("read", &generation))? {
+        let has_generation = generation.try_exists().map_err(failed("read", &generation))?;
+        // A switch-over replaces what any other move would, and keeps nothing.
+        let is_move = has_generation && arrival.keep_as.is_none();
+        if !is_move && self.swappable(name)?.is_some() {
+            let is_aside = if has_generation {
                 let id = arrival.keep_as.clone().ok_or_else(exists)?;
                 // A move has carried such a copy's writes on to the volume that the standby was made of.
                 let is_old_copy = |stamp: &CopyStamp| stamp.handover.is_some() && stamp.lineage == published.lineage;
@@ -172,7 +272,7 @@ impl Transfers {
                 let entry = Entry { id, ..trash::new_entry(name, reason) };
                 self.volumes.move_unused_to_trash(&place, &entry, &ready.watch).map_err(failed("move", &place))?
             } else {
-                // A cancelled promotion has made the generation the volume.
+                // The volume stands for the generation.
                 let rename = || {
                     renameat2(
                         nix::fcntl::AT_FDCWD,
@@ -193,11 +293,15 @@ impl Transfers {
         drop(changing);
         staging::write_synced(&generation.join(ROUND), round.to_string().as_bytes())
             .map_err(failed("write", &generation))?;
-        let stamp = || self.swappable(name)?.map_or(Ok(arrival.stamp.clone()), |_| Err(exists()));
+        let stamp = || match is_move {
+            true => self.check_replaceable(name, arrival).map(|()| arrival.stamp.clone()),
+            false => self.swappable(name)?.map_or(Ok(arrival.stamp.clone()), |_| Err(exists())),
+        };
         self.volumes.swap_in(&generation, &ready.volume, &arrival.move_id, None, &ready.watch, stamp)
     }
 
-    /// The standby, if its data exists. A cancelled promotion may have made it a volume that no task has used.
+    /// The standby, if its data exists. After a switch-over, or a promotion that was cancelled, it may be a volume that no task has
+    /// used since.
     fn published(&self, name: &str) -> Result<Option<Published>> {
         let Some(published) = self.manifest()?.remove(name) else { return Ok(None) };
         let (data, marker) =
@@ -208,7 +312,12 @@ impl Transfers {
         let _changing = self.volumes.changing.of(name).blocking_lock_owned();
         let round = fsutil::if_present(fs::read_to_string(&marker)).map_err(failed("read", &marker))?;
         let is_installed = round == Some(published.round.to_string());
-        Ok((is_installed && self.volumes.held(name)?.is_some_and(|it| it.stamp.is_restored)).then_some(published))
+        Ok((is_installed
+            && self
+                .volumes
+                .held(name)?
+                .is_some_and(|copy| copy.content != CopyContent::Removed && is_unused(&copy.stamp)))
+        .then_some(published))
     }
 
     /// A release, an adoption or a restore deletes no data, and the standby may be the last copy of what it gave up.
@@ -235,7 +344,10 @@ impl Transfers {
         check(name)?;
         let mut all = lock(&self.standbys.indexes);
         // Those of discarded standbys are empty. Nobody can have locked an entry that is not shared.
-        all.retain(|_, indexes| Arc::strong_count(indexes) > 1 || lock(indexes).iter().any(Option::is_some));
+        all.retain(|_, indexes| {
+            Arc::strong_count(indexes) > 1
+                || lock(indexes).iter().any(|known| known.index.is_some() || known.round.is_some())
+        });
         Ok(Arc::clone(all.entry(name.to_owned()).or_default()))
     }
 
@@ -255,4 +367,9 @@ impl Transfers {
         };
         Ok(serde_json::to_vec(manifest).map_err(io::Error::from).and_then(write).map_err(failed("write", &path))?)
     }
+}
+
+/// Whether no task has started on the copy since a move or a promotion delivered or sealed it.
+fn is_unused(stamp: &CopyStamp) -> bool {
+    stamp.origin == CopyOrigin::Move || stamp.handover.is_some()
 }

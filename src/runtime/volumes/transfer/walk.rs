@@ -4,7 +4,7 @@ use super::error::{Result, at};
 use super::inode::{Inode, Special};
 use crate::image::tree::children;
 use nix::sys::stat::SFlag;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::io;
 use std::os::fd::OwnedFd;
 
@@ -25,6 +25,84 @@ pub(super) enum Step<'a> {
 pub(super) fn walk(root: &OwnedFd, visit: impl FnMut(&[u8], Step<'_>) -> Result<()>) -> Result<()> {
     let root = Inode::open(root, b".").map_err(at(b""))?;
     Walk { visit, first_names: HashMap::new() }.directory(&root, b"", 0)
+}
+
+/// A part of a tree.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Selection {
+    /// The entry, with all that is below it.
+    All,
+    /// The entry itself, and these of its children.
+    Only(BTreeMap<Vec<u8>, Selection>),
+}
+
+impl Default for Selection {
+    fn default() -> Self {
+        Self::Only(BTreeMap::new())
+    }
+}
+
+impl Selection {
+    /// Adds `part` at `path`, and so the directories that lead there.
+    pub fn add(&mut self, path: &[u8], part: &Self) {
+        let mut at = self;
+        for name in path.split(|byte| *byte == b'/').filter(|name| !name.is_empty()) {
+            let Self::Only(children) = at else { return };
+            at = children.entry(name.to_vec()).or_default();
+        }
+        match part {
+            Self::All => *at = Self::All,
+            Self::Only(children) => children.iter().for_each(|(name, child)| at.add(name, child)),
+        }
+    }
+}
+
+/// What a walk of a [`Selection`] found at a path.
+pub(super) enum Selected<'a> {
+    /// It is selected with all that is below it. So is anything but a directory and a regular file.
+    Whole(Step<'a>),
+    /// A directory of which only some entries follow, up to [`Step::Leave`].
+    Directory(&'a Inode),
+    File(&'a Inode),
+    Missing,
+}
+
+/// As [`walk`], for a part of the tree. It finds only the hard links within that part.
+pub(super) fn walk_selected(
+    root: &OwnedFd,
+    selection: &Selection,
+    mut visit: impl FnMut(&[u8], Selected<'_>) -> Result<()>,
+) -> Result<()> {
+    let root = Inode::open(root, b".").map_err(at(b""))?;
+    select(Some(root), b"", selection, 0, &mut visit)
+}
+
+fn select(
+    found: Option<Inode>,
+    path: &[u8],
+    selection: &Selection,
+    depth: usize,
+    visit: &mut dyn FnMut(&[u8], Selected<'_>) -> Result<()>,
+) -> Result<()> {
+    let Some(inode) = found.filter(|inode| inode.kind() != SFlag::S_IFSOCK) else {
+        return visit(path, Selected::Missing);
+    };
+    match (selection, inode.kind()) {
+        (Selection::Only(children), SFlag::S_IFDIR) if depth <= DEPTH_MAX => {
+            visit(path, Selected::Directory(&inode))?;
+            for (name, part) in children {
+                let path = join(path, name);
+                select(Inode::find(&inode.fd, name).map_err(at(&path))?, &path, part, depth + 1, visit)?;
+            }
+            visit(path, Selected::Whole(Step::Leave))
+        }
+        (Selection::Only(_), SFlag::S_IFREG) => visit(path, Selected::File(&inode)),
+        (_, kind) => {
+            let visit = |path: &[u8], step: Step<'_>| visit(path, Selected::Whole(step));
+            let mut walk = Walk { visit, first_names: HashMap::new() };
+            if kind == SFlag::S_IFDIR { walk.directory(&inode, path, depth) } else { walk.leaf(&inode, path) }
+        }
+    }
 }
 
 struct Walk<F> {

@@ -186,6 +186,10 @@ impl Cluster for BoundCluster {
         self.writer().ok().map(|(_, writer)| writer.feed.view())
     }
 
+    fn addresses_of(&self, node: NodeId) -> Vec<std::net::SocketAddr> {
+        self.writer().map(|(member, writer)| member.addresses.all_of(&writer.feed.view(), node)).unwrap_or_default()
+    }
+
     fn dial(&self, node: NodeId, within: Duration) -> Answer<'_, Dialled> {
         Box::pin(async move {
             let (member, writer) = self.writer()?;

@@ -81,7 +81,7 @@ pub fn advance(view: &View, run: &mut RestoreRun, stalls: &mut Stalls, now: Wall
             RestoreStep::Queued if run.order.is_rename && !rename::has_copies(view, step.stack) => {}
             RestoreStep::Queued if downloads < DOWNLOADS_MAX || step.stack.volumes.is_empty() => {
                 downloads += usize::from(!step.stack.volumes.is_empty());
-                // Moves that start at the same time between the same nodes are one move.
+                // Below feature level 5, only their times tell the moves of two stacks apart.
                 step.start(WallTime(now.0 + place)).unwrap_or_else(|refusal| step.fail(refusal.to_string()));
             }
             RestoreStep::Downloading | RestoreStep::Stopping | RestoreStep::Installing => {
@@ -207,7 +207,7 @@ impl Step<'_> {
         for volume in &mut self.stack.volumes {
             let (name, to) = (&volume.name, volume.node);
             let from = view.volume_by_name(name).map_or(to, |record| record.node);
-            volume.lineage = Move { from, to, started, names: Vec::new() }.restored(view, name).lineage;
+            volume.lineage = Move { from, to, started, id: 0, names: Vec::new() }.restored(view, name).lineage;
             if view.copies(name).any(|(node, copy)| node == to && copy.content != CopyContent::Removed) {
                 volume.kept_as = kept_name(name, started);
             }

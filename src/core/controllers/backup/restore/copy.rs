@@ -4,11 +4,12 @@ use super::plan::{Chosen, volumes, whose};
 use super::services::{Mounted, has_completed, is_migration, may_write_volume, members};
 use super::{revision, undo};
 use crate::backup::choice::Catalog;
-use crate::backup::{checkpoint, coverage, recovery, revision_of, unit_of};
+use crate::backup::{checkpoint, coverage, recovery, revision_of};
 use crate::control::{Deployment, Refused, copied_name};
 use crate::model::{Outbound, RestoreRun, Service, ServiceSpec, StackRestore, StackRevision};
 use crate::spec::Refusal;
 use crate::store::{Store, Txn, View};
+use crate::unit::owner_of;
 use crate::{ServiceId, copies, volume};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -115,7 +116,7 @@ pub fn plan(
             empty.iter().map(|name| format!("volume {name} is not in the checkpoint, so its copy starts empty")),
         );
     } else {
-        let empty = coverage::unprotected(view, |service| unit_of(service) == from)
+        let empty = coverage::unprotected(view, |service| owner_of(service) == from)
             .into_iter()
             .filter(|it| !it.is_host_directory);
         run.warnings.extend(empty.map(|it| format!("{} has no backup, so its copy starts empty", it.describe())));

@@ -6,11 +6,12 @@
 
 use super::services::{has_completed, is_migration, members};
 use super::{advance, new_run, store, undo};
-use crate::backup::{checkpoint, coverage, unit_of};
+use crate::backup::{checkpoint, coverage};
 use crate::control::{Refusal, copied_name, data_origin};
 use crate::hazard::{self, Harm, Hazard};
 use crate::model::{Checkpoint, RestoreOrder, Service, StackRestore, clean_path};
 use crate::store::{Change, Object, ObjectRef, Txn, View};
+use crate::unit::owner_of;
 use crate::warning::{Warning, WarningCode};
 use crate::{NodeId, ServiceId, VolumeId, WallTime, constraint, copies};
 use std::collections::{BTreeMap, BTreeSet};
@@ -107,7 +108,7 @@ fn pair_volumes(
 ) -> BTreeMap<String, String> {
     let is_own = |name: &String| {
         view.volume_owner(name).is_none_or(|owner| owner == to)
-            && view.users(ObjectRef::Volume(VolumeId::of(name))).all(|user| user.removing || unit_of(user) == to)
+            && view.users(ObjectRef::Volume(VolumeId::of(name))).all(|user| user.removing || owner_of(user) == to)
     };
     let mounted = services.iter().flat_map(|(service, _)| coverage::volumes_of(view, service).into_keys());
     let mut free: BTreeSet<String> = mounted.filter(is_own).collect();
@@ -158,7 +159,7 @@ fn unfilled(
     let mut found = BTreeSet::new();
     for (service, _) in services {
         for (name, source) in coverage::volumes_of(view, service) {
-            let is_own = view.volume_owner(&name).is_none_or(|owner| owner == unit_of(service));
+            let is_own = view.volume_owner(&name).is_none_or(|owner| owner == owner_of(service));
             let is_data = coverage::writes(service, &source) && !service.spec.task.container.has_files_in(&source);
             if is_own && is_data && volumes.values().all(|filled| *filled != name) {
                 found.insert(name);

@@ -12,6 +12,7 @@ pub mod rename;
 pub mod restorer;
 mod revision;
 mod services;
+pub mod take_back;
 pub mod trial;
 pub mod undo;
 

@@ -5,12 +5,13 @@ use super::{revision, undo};
 use crate::backup::choice::{Catalog, Choice, Wanted};
 use crate::backup::snapshot::Snapshot;
 use crate::backup::writer::Whose;
-use crate::backup::{Location, Subject, checkpoint, coverage, find_target, recovery, revision_of, subjects, unit_of};
+use crate::backup::{Location, Subject, checkpoint, coverage, find_target, recovery, revision_of, subjects};
 use crate::image::kept;
 use crate::model::*;
 use crate::spec::Refusal;
 use crate::store::View;
-use crate::volume_move::plan::{candidates, with_companions};
+use crate::unit::{Unit, owner_of};
+use crate::volume_move::plan::candidates;
 use crate::{NodeId, WallTime, copies, volume};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -65,7 +66,7 @@ pub fn plan(view: &View, run: &mut RestoreRun, catalog: &Catalog) -> Result<(), 
             )));
         }
         run.warnings.extend(recovery::check_standbys(view, &chosen, order.at.is_some())?);
-        let unprotected = coverage::unprotected(view, |service| unit_of(service) == name);
+        let unprotected = coverage::unprotected(view, |service| owner_of(service) == name);
         run.warnings
             .extend(unprotected.iter().map(|it| format!("{} has no backup and keeps its present data", it.describe())));
         run.stacks.push(stack(view, (name, &services), &order, &chosen, None, &mut run.warnings)?);
@@ -187,7 +188,7 @@ pub(super) fn volumes(
 ) -> Result<Vec<VolumeRestore>, Refusal> {
     let restore = |(name, (target, snapshot)): (&String, &(String, Snapshot))| {
         let group =
-            view.volume_by_name(name).map_or_else(|| vec![name.clone()], |record| with_companions(view, record));
+            view.volume_by_name(name).map_or_else(|| vec![name.clone()], |record| Unit::tied_to(view, record).names);
         let any = || view.nodes().map(|node| node.id).find(|node| volume::obstacle(view, *node).is_none());
         let node = preferred(&group).or_else(|| candidates(view, &group).first().copied()).or_else(any);
         Ok(VolumeRestore {

@@ -1,10 +1,10 @@
 //! Relates a snapshot to the history of its stack, to tell which code and which migrations its data has seen.
 
 use crate::backup::snapshot::Snapshot;
-use crate::backup::unit_of;
 use crate::backup::writer::Whose;
 use crate::model::{ContainerSpec, Service, ServiceSpec, StackRevision, TaskState};
 use crate::store::View;
+use crate::unit::owner_of;
 
 /// The stack's revision when the snapshot was taken. The numbers begin again when a stack is removed, and those of
 /// another cluster mean nothing here.
@@ -23,7 +23,7 @@ pub(super) fn deployable<'a>(view: &'a View, stack: &str, number: u64) -> Option
 /// Whether the data is known to be from before the first run of the migration's present version. It then lacks that
 /// version's changes, and cannot have those of a later one.
 pub(super) fn precedes_first_run(view: &View, migration: &Service, whose: &Whose, snapshot: &Snapshot) -> bool {
-    let stack = unit_of(migration);
+    let stack = owner_of(migration);
     let present = work(&migration.spec);
     let has_it =
         |revision: &&StackRevision| revision.service(&migration.spec.name).is_some_and(|old| work(old) == present);

@@ -3,10 +3,11 @@
 use super::revision;
 use crate::backup::snapshot::Snapshot;
 use crate::backup::writer::Whose;
-use crate::backup::{coverage, recovery, unit_of};
+use crate::backup::{coverage, recovery};
 use crate::dependency::release;
 use crate::model::{RestoreScope, Service, TaskState, Volume};
 use crate::store::View;
+use crate::unit::owner_of;
 use crate::warning::{Warning, WarningCode};
 use crate::{ServiceId, WallTime, copies, health, plan, template};
 use std::collections::{BTreeMap, BTreeSet};
@@ -41,7 +42,7 @@ impl Affected {
 pub fn members(view: &View) -> BTreeMap<&str, Vec<&Service>> {
     let mut all: BTreeMap<&str, Vec<&Service>> = BTreeMap::new();
     for service in view.services().filter(|it| !it.removing && it.spec.task.one_off.is_none()) {
-        all.entry(unit_of(service)).or_default().push(service);
+        all.entry(owner_of(service)).or_default().push(service);
     }
     all
 }
@@ -91,7 +92,7 @@ pub(super) fn affected_by<Content>(
         {
             // The data may have the schema of the release that was rolled back, which this version could damage.
             found.completed.push(name.clone());
-            let renames = view.renames_of(unit_of(service));
+            let renames = view.renames_of(owner_of(service));
             let is_from_rename = renames.first().is_some_and(|rename| rename.index > service.spec_written.index);
             let reason = if is_from_rename { "last ran before its stack was renamed" } else { "was rolled back" };
             found.missed.push((name.clone(), reason));

@@ -7,12 +7,13 @@ use super::plan::{Chosen, volumes};
 use super::services::{has_completed, members};
 use crate::backup::snapshot::{Snapshot, stack_tags};
 use crate::backup::writer::Ancestry;
-use crate::backup::{checkpoint, coverage, unit_of};
+use crate::backup::{checkpoint, coverage};
 use crate::control::{Deployment, Refusal, Refused, RollbackGuards};
 use crate::database::is_database;
 use crate::hazard::{Data, Harm, Hazard, written_services};
 use crate::model::*;
 use crate::store::{Change, Object, Txn, View};
+use crate::unit::owner_of;
 use crate::{ServiceId, StackId, WallTime, copies, feature, spec};
 use rand::{RngExt as _, SeedableRng as _};
 use std::sync::Arc;
@@ -200,7 +201,7 @@ fn settle_one_shots(view: &View, stack: &mut StackRestore, checkpoint: &Checkpoi
 
 /// Refuses a change of services whose stack is returning to a checkpoint. The undo would overwrite it, or start it on old data.
 pub fn check_untouched(view: &View, txns: &[Txn]) -> Result<(), Refusal> {
-    written_services(txns).try_for_each(|service| check_idle(view, unit_of(service)))
+    written_services(txns).try_for_each(|service| check_idle(view, owner_of(service)))
 }
 
 /// Fails while the stack is returning to a checkpoint, or is being filled or renamed.

@@ -51,6 +51,7 @@ mod schedule;
 mod stop;
 mod succession;
 mod undo;
+mod units;
 mod update;
 mod volumes;
 mod waits;

@@ -10,6 +10,7 @@ pub enum Obstacle {
     Drained,
     Paused,
     Disconnected,
+    ShuttingDown,
     Unheard,
 }
 
@@ -20,6 +21,7 @@ impl Obstacle {
             Self::Drained => "drained",
             Self::Paused => "paused",
             Self::Disconnected => "disconnected",
+            Self::ShuttingDown => "shutting down",
             Self::Unheard => "not connected yet",
         }
     }
@@ -33,7 +35,7 @@ pub fn obstacle(node: &NodeInfo) -> Option<Obstacle> {
         Availability::Active => {}
     }
     match node.node.status.state {
-        NodeState::Ready => None,
+        NodeState::Ready => node.node.is_shutting_down().then_some(Obstacle::ShuttingDown),
         NodeState::Down => Some(Obstacle::Down),
         NodeState::Unknown => Some(Obstacle::Unheard),
         NodeState::Disconnected => Some(Obstacle::Disconnected),

@@ -41,7 +41,7 @@ impl Backups {
 fn since_standby(view: &View, group: &Group, name: &str, now: WallTime) -> Option<Effect> {
     let copy = group.copy(view).filter(|copy| !view.is_node_lost(copy.node))?;
     let (node, age) = (view.node_name(copy.node), rough_duration(now.since(copy.time)));
-    let remedy = match promotion::check(view, group, now + promotion::wait(view, group)) {
+    let remedy = match promotion::forecast(view, group, now) {
         Ok(_) => "shorten x-standby's every to lose less".to_owned(),
         Err(obstacle) => format!("you would have to run \"swarm volume promote {name}\", because {obstacle}"),
     };
@@ -60,7 +60,7 @@ pub(super) fn effects(view: &View, end: &View, node: &Node, now: WallTime) -> Ve
             continue;
         }
         if let Some(effect) =
-            groups.iter().find(|it| it.names.contains(name)).and_then(|group| since_standby(view, group, name, now))
+            groups.iter().find(|it| it.unit.contains(name)).and_then(|group| since_standby(view, group, name, now))
         {
             effects.push(effect);
             continue;

@@ -95,7 +95,7 @@ fn of_service(
                 }
                 false => (
                     "it waits for its data",
-                    "add x-standby with auto_promote_within, or replicate the data in the application",
+                    "add x-standby with failover_after, or replicate the data in the application",
                 ),
             },
             Some(reason) if placement.replace_after != Some(crate::model::ReplaceAfter::Never) => {
@@ -116,7 +116,11 @@ fn of_service(
         .map(|after| after + promotion.unwrap_or_default())
         .filter(|delay| *delay >= Duration::from_secs(10));
     let delay = delay.map(|delay| format!(" after {}", rough_duration(delay))).unwrap_or_default();
+    let has_failover_after = service.spec.task.standby.is_some_and(|policy| policy.failover_after.is_some());
     let (meanwhile, remedy) = match stayed.len() {
+        0 if promotion.is_some() && has_failover_after => {
+            ("it is down".to_owned(), "shorten failover_after to shorten the gap")
+        }
         0 if promotion.is_some() => ("it is down".to_owned(), "shorten x-replace-after to shorten the gap"),
         0 => ("it is down".to_owned(), "run a second replica on another host to avoid the gap"),
         count => (format!("{count} of {before} replicas remain"), ""),

@@ -17,19 +17,19 @@ pub(super) fn promote(
     now: WallTime,
 ) -> BTreeMap<ServiceId, Duration> {
     let (view, mut waits) = (rehearsal.view(), BTreeMap::new());
-    for group in standby::groups(&view).iter().filter(|group| lost.contains(&group.node)) {
+    for group in standby::groups(&view).iter().filter(|group| lost.contains(&group.unit.node)) {
         let wait = promotion::wait(&view, group);
-        if promote_group(rehearsal, group, now, wait).is_some() {
-            waits.extend(group.tasks(&view).map(|task| (task.service, wait)));
+        if promote_group(rehearsal, group, now).is_some() {
+            waits.extend(group.unit.tasks(&view).map(|task| (task.service, wait)));
         }
     }
     waits
 }
 
-fn promote_group(rehearsal: &mut Rehearsal, group: &Group, now: WallTime, wait: Duration) -> Option<()> {
+fn promote_group(rehearsal: &mut Rehearsal, group: &Group, now: WallTime) -> Option<()> {
     let view = rehearsal.view();
-    let copy = promotion::check(&view, group, now + wait).ok()?;
-    let leased = group.tasks(&view).filter(|task| lease::task_over_after(task).is_some());
+    let copy = promotion::forecast(&view, group, now).ok()?;
+    let leased = group.unit.tasks(&view).filter(|task| lease::task_over_after(task).is_some());
     let ended = leased.map(|task| Change::TaskStatus {
         task: task.id,
         status: TaskStatus { state: TaskState::Orphaned, timestamp: now, ..task.status.clone() },
@@ -37,8 +37,8 @@ fn promote_group(rehearsal: &mut Rehearsal, group: &Group, now: WallTime, wait: 
     let mut txn = promotion::start(&view, group, copy, true, now);
     txn.changes.extend(ended);
     rehearsal.apply(&txn).ok()?;
-    let plan = Move { from: group.node, to: copy.node, started: now, names: group.names.clone() };
-    for name in &group.names {
+    let plan = Move { from: group.unit.node, to: copy.node, started: now, id: 0, names: group.unit.names.clone() };
+    for name in &group.unit.names {
         let view = rehearsal.view();
         let (stamp, mut disk) = (plan.restored(&view, name), Disk::clone(view.disk(copy.node)?));
         let mut txn: Txn = finish_move(&view, name, Some(&stamp), now).ok()?;

@@ -356,6 +356,7 @@ impl Lab {
             spec_version: 0,
             passes: Vec::new(),
             is_awaited: false,
+            fails_over: false,
         };
         self.state.endpoints.insert(TaskId(task), endpoint);
     }

@@ -3,6 +3,7 @@
 mod archives;
 mod installs;
 mod passes;
+mod rounds;
 mod shadows;
 mod standbys;
 mod trash;
@@ -55,6 +56,11 @@ impl Host {
     /// As when a container is created with the volume.
     fn mount(&self, name: &str) {
         self.runtime.block_on(self.volumes.hold(name, "container")).unwrap();
+    }
+
+    /// As in a freeze.
+    fn update_shadow(&self, name: &str) {
+        self.transfers.update_shadow(&ShadowId::shared(name), CopyStage::Frozen, 0).unwrap();
     }
 
     fn collect(&self, stream: Archive) -> Vec<u8> {

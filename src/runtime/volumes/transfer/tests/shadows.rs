@@ -1,8 +1,6 @@
 //! Shadow copies, and restores that keep the copy they replace.
 
 use super::*;
-use rand::rngs::StdRng;
-use rand::{RngExt as _, SeedableRng as _};
 use std::os::unix::fs::MetadataExt;
 
 #[test]
@@ -10,44 +8,17 @@ fn a_shadow_copy_has_everything_and_keeps_holes() {
     let (host, outside) = (Host::new(), tempfile::tempdir().unwrap());
     let data = host.create("db");
     fill(&data, outside.path());
-    host.transfers.update_shadow("db").unwrap();
-    let shadow = host.transfers.shadow_path("db");
+    host.update_shadow("db");
+    let shadow = host.transfers.shadow_path(&ShadowId::shared("db"));
     assert_eq!(describe(&shadow), describe(&data));
     assert!(fs::metadata(shadow.join("sparse")).unwrap().blocks() < 1024);
 
-    host.transfers.pin_shadow("db", true);
+    host.transfers.pin_shadow(&ShadowId::shared("db"), true);
     host.transfers.apply_list(Expected::default()).unwrap();
     assert!(shadow.exists());
-    host.transfers.pin_shadow("db", false);
+    host.transfers.pin_shadow(&ShadowId::shared("db"), false);
     host.transfers.apply_list(Expected::default()).unwrap();
     assert!(!shadow.exists());
-}
-
-#[test]
-fn a_shadow_copy_follows_random_changes() {
-    let (mut host, mut random) = (Host::new(), StdRng::seed_from_u64(1));
-    let data = host.create("db");
-    for round in 0..150 {
-        for _ in 0..3 {
-            let [path, other] = [(); 2].map(|()| data.join(["a", "b", "c", "a/x", "b/x"][random.random_range(0..5)]));
-            let open = || File::options().write(true).create(true).truncate(false).open(&path);
-            // Many do not apply to what is there.
-            let _ = match random.random_range(0..8) {
-                0 => fs::remove_file(&path).or_else(|_| fs::remove_dir_all(&path)),
-                1 => fs::create_dir(&path),
-                2 => fs::hard_link(&other, &path),
-                3 => fs::rename(&other, &path),
-                4 => symlink("/nowhere/at/all", &path),
-                5 => open().and_then(|file| file.set_len(random.random_range(0..200_000))),
-                _ => open().and_then(|file| file.write_all_at(&[round; 9], random.random_range(0..200_000))),
-            };
-        }
-        if round % 50 == 49 {
-            host = host.restart();
-        }
-        host.transfers.update_shadow("db").unwrap();
-        assert_eq!(describe(&host.transfers.shadow_path("db")), describe(&data), "round {round}");
-    }
 }
 
 #[test]

@@ -14,15 +14,15 @@ fn write(source: &Host, text: &str) {
 fn open(source: &Host, target: &Host) -> u64 {
     let round = target.transfers.open_round(&NAMES.map(str::to_owned), &[]).unwrap();
     for name in NAMES {
-        source.transfers.update_shadow(name).unwrap();
-        source.transfers.assign_shadow(name, round);
+        source.update_shadow(name);
+        source.transfers.assign_shadow(&ShadowId::shared(name), round, None).unwrap();
     }
     round
 }
 
 /// Returns the bytes sent. The stream lacks its last `cut` bytes.
 fn send(source: &Host, target: &Host, name: &str, round: u64, cut: usize) -> Result<usize> {
-    let index = target.collect(target.transfers.standby_index(name, round)?);
+    let index = target.collect(target.transfers.standby_index(name, round, &[])?);
     let stream = source.collect(source.transfers.send_shadow(name, round, &index[..])?);
     target.transfers.receive_standby(name, round, &stream[..stream.len() - cut]).map(|()| index.len() + stream.len())
 }
@@ -44,6 +44,7 @@ fn promote(target: &Host, name: &str, move_id: &str) -> Result<String> {
         lineage: LINEAGE,
         copied: WallTime(5),
         is_automatic: true,
+        loss: None,
     };
     let ticket = target.transfers.stage_standby(name, move_id, &promotion)?.unwrap();
     let stamp = Some(CopyStamp { is_restored: true, ..CopyStamp::new(8, CopyOrigin::Move) });
@@ -111,7 +112,7 @@ fn a_later_round_a_backup_and_a_promotion_each_end_a_round() {
     let (source, target) = with_standby();
     let (late, round) = (open(&source, &target), open(&source, &target));
     assert!(matches!(send(&source, &target, "data", late, 0), Err(TransferError::Superseded)));
-    source.transfers.update_shadow("data").unwrap();
+    source.update_shadow("data");
     assert!(matches!(send(&source, &target, "data", round, 0), Err(TransferError::Superseded)));
 
     let round = open(&source, &target);
@@ -127,6 +128,28 @@ fn a_cancelled_promotion_can_be_repeated_until_a_task_uses_the_copy() {
     assert_eq!(["m1", "m2"].map(|id| promote(&target, "data", id).unwrap()), ["first"; 2]);
     target.runtime.block_on(target.volumes.begin_use("data", None)).unwrap();
     assert!(matches!(promote(&target, "data", "m3"), Err(TransferError::NoStandby { .. })));
+}
+
+#[test]
+fn the_old_copy_of_a_switch_over_is_the_standby_and_needs_no_full_copy() {
+    let (source, target) = (Host::new(), Host::new());
+    write(&source, &"x".repeat(4 << 20));
+    whole_round(&source, &target);
+    for name in NAMES {
+        let handover = Some(Handover { move_id: "m1".to_owned(), to: NodeId(2) });
+        let sealed = CopyStamp { handover, ..CopyStamp::new(LINEAGE, CopyOrigin::Local) };
+        assert!(matches!(source.transfers.reverse(name, "m1", LINEAGE, WallTime(5)), Err(TransferError::Superseded)));
+        crate::volumes::stamps::write(source.data(name).parent().unwrap(), &sealed).unwrap();
+        promote(&target, name, "m1").unwrap();
+        source.transfers.reverse(name, "m1", LINEAGE, WallTime(5)).unwrap();
+    }
+    let source = source.restart();
+    assert!(source.transfers.list_standbys().unwrap().values().all(Option::is_some));
+
+    File::options().write(true).open(target.data("data").join("rows")).unwrap().write_all_at(b"y", 0).unwrap();
+    assert!(whole_round(&target, &source) < 100 << 10);
+    assert!(source.volumes.read("data").is_err());
+    assert_eq!(promote(&source, "data", "m2").unwrap().matches('y').count(), 1);
 }
 
 #[test]

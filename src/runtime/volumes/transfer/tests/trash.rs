@@ -28,7 +28,7 @@ impl Host {
 
     fn capture(&self, name: &str, reason: Reason, time: i64) -> Entry {
         let mut draft = self.transfers.draft(name).unwrap();
-        self.transfers.update_draft(&mut draft).unwrap();
+        self.transfers.update_draft(&mut draft, CopyStage::Frozen).unwrap();
         let size_bytes = fs::metadata(draft.data().join("row")).unwrap().len();
         self.transfers.keep_draft(&draft, reason, WallTime(time), size_bytes).unwrap()
     }
@@ -239,7 +239,7 @@ fn a_copy_that_reaches_the_headroom_fails_there() {
     let SmallHost(host) = &SmallHost::with_spare(12);
     host.used("db", &"x".repeat(8 * MIB));
     let mut draft = host.transfers.draft("db").unwrap();
-    host.transfers.update_draft(&mut draft).unwrap_err();
+    host.transfers.update_draft(&mut draft, CopyStage::Frozen).unwrap_err();
     assert!(host.volumes.space().unwrap().shortage(0) < MIB as u64);
 }
 

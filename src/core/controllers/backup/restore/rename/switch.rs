@@ -2,11 +2,11 @@
 
 use super::names::{Names, named_by, named_by_policy};
 use super::{cannot, has_completed};
-use crate::backup::unit_of;
 use crate::backup::writer::Ancestry;
 use crate::control::{self, Refusal};
 use crate::model::*;
 use crate::store::{Change, Object, ObjectRef, Precondition, Store, Txn, View};
+use crate::unit::owner_of;
 use crate::{VolumeId, spec};
 use std::sync::Arc;
 
@@ -42,7 +42,7 @@ fn check_unshared(view: &View, names: &Names, stack: &StackRestore) -> Result<()
     let volumes = stack.volumes.iter().map(|volume| volume.source.volume.clone());
     let volumes = volumes.map(|name| (ObjectRef::Volume(VolumeId::of(&name)), name));
     for (object, name) in parts.chain(volumes).filter(|(_, name)| names.rename.new_name(name) != *name) {
-        if let Some(user) = view.users(object).find(|user| !user.removing && unit_of(user) != from) {
+        if let Some(user) = view.users(object).find(|user| !user.removing && owner_of(user) != from) {
             return Err(format!("service {} uses its {name}; remove that from the service first", user.spec.name));
         }
     }
@@ -53,7 +53,7 @@ fn check_unshared(view: &View, names: &Names, stack: &StackRestore) -> Result<()
             if names.has_service(&one_off.service) && is_running {
                 return Err(format!("the one-off job {name} is running; try again when it has ended"));
             }
-        } else if unit_of(service) != from
+        } else if owner_of(service) != from
             && let Some(named) = named_by(&mut ServiceSpec::clone(&service.spec)).find(|named| names.has_service(named))
         {
             return Err(format!("service {name} names its service {named}; remove that from the service first"));

@@ -1,3 +1,6 @@
+mod failover;
+mod planned;
+
 use super::promotion::{self, Obstacle};
 use super::*;
 use crate::controller::testing::Harness;
@@ -16,13 +19,24 @@ struct Scene {
     harness: Harness<Replicator>,
     disks: BTreeMap<NodeId, Listing>,
     failing: Option<NodeId>,
+    /// What a node that is shutting down was last told.
+    may_stop: Option<bool>,
 }
 
 impl Scene {
     /// After its first rounds.
     fn new(auto_promote_within: Option<Duration>) -> Self {
+        Self::with(StandbyPolicy { auto_promote_within, ..StandbyPolicy::default() })
+    }
+
+    /// With a `failover_after` of 30 s.
+    fn automatic() -> Self {
+        Self::with(StandbyPolicy { failover_after: Some(30 * SECOND), ..StandbyPolicy::default() })
+    }
+
+    fn with(policy: StandbyPolicy) -> Self {
         let mut spec = ServiceSpec::new("db", ServiceMode::Replicated { replicas: 1 }, ContainerSpec::default());
-        spec.task.standby = Some(StandbyPolicy { every: 10 * SECOND, auto_promote_within, ..StandbyPolicy::default() });
+        spec.task.standby = Some(StandbyPolicy { every: 10 * SECOND, ..policy });
         spec.task.placement.replace_after = Some(ReplaceAfter::Delay(20 * SECOND));
         let mut objects: Vec<Object> = vec![Disk::new(NodeId(2)).into()];
         for name in ["data", "wal"] {
@@ -37,8 +51,12 @@ impl Scene {
         let mut task = Task::new(TaskId(1), ServiceId(1), 1, spec.task.clone().into());
         (task.node, task.status.state, task.desired) = (Some(NodeId(1)), TaskState::Running, TaskState::Running);
         objects.extend([Object::Service(Service::new(ServiceId(1), spec).into()), Object::Task(task.into())]);
-        let mut scene =
-            Self { harness: Harness::new(Replicator::default(), objects), disks: BTreeMap::new(), failing: None };
+        let mut scene = Self {
+            harness: Harness::new(Replicator::default(), objects),
+            disks: BTreeMap::new(),
+            failing: None,
+            may_stop: None,
+        };
         scene.run(12);
         scene
     }
@@ -66,7 +84,10 @@ impl Scene {
                         }))
                     }
                     Operation::Discard { name, .. } => drop(disk.remove(&name)),
-                    Operation::Stage { .. } => panic!("the mover stages"),
+                    Operation::Shutdown { may_stop } => self.may_stop = Some(may_stop),
+                    Operation::Stage { .. } | Operation::Reverse { .. } | Operation::Fetch { .. } => {
+                        panic!("the replicator does not ask for {operation:?}")
+                    }
                 }
                 Ok(Reply::Done)
             });
@@ -94,6 +115,33 @@ impl Scene {
 
     fn change(&mut self, change: Change) {
         self.harness.commit(&Txn { wall: self.now(), changes: vec![change], ..Txn::default() });
+    }
+
+    fn edit_node(&mut self, id: u128, edit: impl FnOnce(&mut Node)) {
+        let mut node = Node::clone(self.view().node(NodeId(id)).unwrap());
+        node.meta.updated.wall = self.now();
+        edit(&mut node);
+        let others =
+            self.harness.store.objects().into_iter().filter(|other| other.object_ref() != ObjectRef::Node(node.id));
+        self.harness.store = crate::store::Store::restore(self.view().index(), others.chain([node.clone().into()]));
+        self.harness.driver.store_changed();
+    }
+
+    fn announce(&mut self, id: u128, label: &str) {
+        self.edit_node(id, |node| {
+            node.description.get_or_insert_default().engine_labels.insert(label.to_owned(), String::new());
+        });
+    }
+
+    fn record(&self, name: &str) -> Volume {
+        Volume::clone(self.view().volume_by_name(name).unwrap())
+    }
+
+    fn switched(&self) -> usize {
+        self.view()
+            .volumes()
+            .filter(|record| record.moving.as_ref().is_some_and(|moving| moving.is_switch_over))
+            .count()
     }
 
     fn lose_source(&mut self) {
@@ -175,7 +223,8 @@ fn a_restore_waits_for_the_lease_of_a_lost_node() {
     let source =
         RestoreSource { target: "s3".into(), volume: "data".into(), snapshot: "1".into(), ..Default::default() };
     let to = old.standby_copy().unwrap().node;
-    let moving = Some(VolumeMove { to, phase: MovePhase::Cutover, started: scene.now(), restore: Some(source) });
+    let moving =
+        Some(VolumeMove { phase: MovePhase::Cutover, restore: Some(source), ..VolumeMove::new(to, scene.now()) });
     scene.change(Change::Replace(Volume { moving, ..(*old).clone() }.into()));
     assert!(!crate::volume::is_ready_for_cutover(&scene.view(), "data"));
     scene.end_lease();
@@ -232,7 +281,7 @@ fn a_full_target_is_replaced_and_then_emptied() {
 fn the_standby_of_a_lost_volume_is_found_after_the_store_forgot_it() {
     let mut scene = Scene::new(None);
     scene.lose_source();
-    scene.harness.commit(&update(scene.group().records(&scene.view()), scene.now(), |_, _| None));
+    scene.harness.commit(&update(scene.group().unit.records(&scene.view()), scene.now(), |_, _| None));
     assert_eq!(scene.target(), None);
     scene.run(40);
     assert_eq!((scene.target(), scene.disks[&NodeId(2)].len(), scene.promoted()), (Some(2), 2, 0));
@@ -297,7 +346,7 @@ fn the_standby_of_data_that_is_gone_outlives_a_release_or_a_restore() {
     let record = Volume { replaced: vec![trashed], ..record };
     assert_eq!(group::orphaned(&scene.view(), &record).count(), 0);
 
-    let moving = VolumeMove { to: NodeId(1), phase: MovePhase::Copy, started: scene.now(), restore: None };
+    let moving = VolumeMove::new(NodeId(1), scene.now());
     let mut restored_again = Volume { moving: Some(moving), standby: Some(Standby::default()), ..record.clone() };
     crate::volume_move::plan::note_replaced(&scene.view(), &mut restored_again);
     assert_eq!(group::orphaned(&scene.view(), &restored_again).count(), 0);
@@ -344,7 +393,7 @@ fn space_is_checked_for_the_deploy_that_adds_the_policy() {
     let deploy = [Txn { changes: vec![Change::Replace(Object::Service(with.into()))], ..Txn::default() }];
     assert_eq!(space::added(&scene.view(), &deploy), []);
     scene.change(Change::Replace(Object::Service(without.into())));
-    assert_eq!(space::added(&scene.view(), &deploy)[0].names, ["data", "wal"]);
+    assert_eq!(space::added(&scene.view(), &deploy)[0].unit.names, ["data", "wal"]);
 
     let shortage = |source: u64, target: u64| space::shortage(1 << 30, source << 30, Some(target << 30));
     assert_eq!(shortage(2, 3), None);
