@@ -134,7 +134,7 @@ test-all: ## run `make test`, then the kernel, cluster, dashboard and simulator 
 	scripts/test.sh all $(if $(filter check,$(MAKECMDGOALS)),$(LINTS))
 
 RELEASE_PARTS := test-all check-workflow test-upgrade test-lifecycle test-long test-log-drivers test-timers test-optimized \
-  test-ageing test-fleet test-docker test-buildx test-compose test-proxy-comparison test-webapps test-projects test-move-in test-failover \
+  test-ageing test-fleet test-docker test-buildx test-compose test-proxy-comparison test-webapps test-projects test-move-in test-failover test-outages \
   test-undo test-windows test-wan chaos fuzz test-vm-kernel test-vm-systemd test-vm-cluster test-vm-arm64
 # Has a file for each part that has passed, with the commit that it tested.
 PASSED := target/test-release/$(shell sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)
@@ -289,6 +289,13 @@ test-failover: ## destroy hosts and cut their power under databases with standby
 	$(if $(BINARY),,$(CARGO) build --locked --workspace --bin swarm)
 	$(if $(filter hosts,$(or $(ONLY),hosts)),$(AS_ROOT) scripts/isolate.sh python3 -B tests/projects/failover.py $(or $(BINARY),target/debug/swarm))
 	$(if $(filter-out hosts,$(or $(ONLY),power-cuts)),$(AS_ROOT) scripts/isolate.sh python3 -B tests/projects/power_cuts.py $(or $(BINARY),target/debug/swarm) $(filter-out hosts power-cuts,$(ONLY)))
+
+.PHONY: test-outages
+test-outages: ## take a project with three kinds of data through planned work and lost hosts; ONLY="drain move maintain shutdown lose" selects some
+	scripts/setup.sh test-projects
+	tests/projects/setup.sh
+	$(if $(BINARY),,$(CARGO) build --locked --workspace --bin swarm)
+	$(AS_ROOT) scripts/isolate.sh python3 -B tests/projects/outages.py $(or $(BINARY),target/debug/swarm) $(ONLY)
 
 .PHONY: test-windows
 test-windows: ## build the Windows client, and use it under Wine against a daemon

@@ -67,6 +67,10 @@ build_django() {
     from_debian app 1000 python3-django python3-psycopg2 gunicorn
 }
 
+build_redis() {
+    from_debian redis 999 redis-server
+}
+
 build_rabbitmq() {
     from_debian rabbitmq 999 rabbitmq-server
 }
@@ -85,4 +89,4 @@ build_traefik() {
     for library in $(ldd /bin/true usr/bin/traefik | grep -oP '\s\K/\S+'); do install -D "$library" ".$library"; done
 }
 
-for name in mariadb wordpress postgres django rabbitmq isso traefik; do image "$name"; done
+for name in mariadb wordpress postgres django redis rabbitmq isso traefik; do image "$name"; done

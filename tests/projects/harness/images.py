@@ -16,6 +16,7 @@ INSTRUCTIONS = {
         "STOPSIGNAL SIGINT",
     ],
     "django": ["USER app"],
+    "redis": ['CMD ["redis-server"]', "WORKDIR /data", "VOLUME /data"],
     "rabbitmq": [
         ENTRYPOINT,
         'CMD ["/usr/lib/rabbitmq/bin/rabbitmq-server"]',

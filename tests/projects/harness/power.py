@@ -40,10 +40,13 @@ class Machine:
         connection.connect(str(self.api))
         return connection
 
+    def daemon(self) -> int:
+        with self.connect() as connection:
+            return connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED)
+
     def stop_daemon(self) -> None:
         """Runs no command, so it is fast enough to hit a short phase of a round."""
-        with self.connect() as connection:
-            os.kill(connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED), signal.SIGSTOP)
+        os.kill(self.daemon(), signal.SIGSTOP)
 
     def stop_disk(self) -> None:
         descriptor = os.open(self.data, os.O_RDONLY)
@@ -98,13 +101,13 @@ class Machine:
 
 
 class PoweredCluster(Cluster):
-    def __init__(self, binary: Path, work: Path, cleanup: ExitStack, hosts: int) -> None:
+    def __init__(self, binary: Path, work: Path, cleanup: ExitStack, hosts: int, *options: str) -> None:
         self.machines = {f"{NAME}-{index}": Machine(work, index) for index in range(1, hosts + 1)}
         for machine in self.machines.values():
             machine.replace_disk()
             cleanup.callback(machine.image.unlink)
             machine.mount()
-        super().__init__(binary, work, cleanup, f"--nodes={hosts}", "--", f"--log-level={LOG_LEVEL}")
+        super().__init__(binary, work, cleanup, f"--nodes={hosts}", "--", f"--log-level={LOG_LEVEL}", *options)
 
     def dev(self, command: str, *arguments: object) -> None:
         run(self.binary, "dev", command, "--name", NAME, *map(str, arguments))
@@ -119,6 +122,18 @@ class PoweredCluster(Cluster):
         for node in nodes:
             self.cut_off(node)
             self.machines[node].clear()
+
+    def shut_down(self, node: str) -> None:
+        """As an init system does: the daemon is stopped first, and then the containers."""
+        machine = self.machines[node]
+        daemon = machine.daemon()
+        os.kill(daemon, signal.SIGTERM)
+        wait_for("the daemon to exit", lambda: not Path(f"/proc/{daemon}/fd/0").exists())
+        directories = ("--data-dir", machine.data, "--run-dir", machine.run_dir)
+        self.dev("exec", machine.index, "--", self.binary, "daemon", "--stop-containers", *directories)
+        run("sync", "--file-system", machine.data)
+        self.cut_off(node)
+        machine.clear()
 
     def power_on(self, node: str) -> None:
         self.machines[node].mount()

@@ -102,7 +102,7 @@ class Writer:
 
 
 @contextmanager
-def test_cluster(binary: str, hosts: int) -> Iterator[PoweredCluster]:
+def test_cluster(binary: str, hosts: int, *daemon_options: str) -> Iterator[PoweredCluster]:
     """A cluster of managers whose logs are kept if the block fails."""
     if len(socket.if_nameindex()) > 1 or not Path("/run/hosts").exists():
         sys.exit("run this as root under scripts/isolate.sh, which hides the machine's network and its Docker socket")
@@ -111,7 +111,7 @@ def test_cluster(binary: str, hosts: int) -> Iterator[PoweredCluster]:
     work = Path(tempfile.mkdtemp(prefix="failover-", dir="/var/tmp")).resolve()
     work.chmod(0o755)
     with ExitStack() as cleanup:
-        cluster = PoweredCluster(Path(binary).resolve(), work, cleanup, hosts)
+        cluster = PoweredCluster(Path(binary).resolve(), work, cleanup, hosts, *daemon_options)
         try:
             yield cluster
         except Exception:

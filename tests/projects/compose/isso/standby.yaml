@@ -1,5 +1,1 @@
-x-standby: {every: 10s, auto_promote_within: 5m}
-
-services:
-  comments:
-    deploy: {x-replace-after: 20s}
+x-standby: {every: 10s, failover_after: 30s}

@@ -1,0 +1,243 @@
+"""Takes a project with PostgreSQL, Redis and uploads through planned work and lost hosts, under numbered writes.
+
+usage: scripts/isolate.sh python3 -B tests/projects/outages.py SWARM_BINARY [move|drain|maintain|shutdown|lose]...
+Run it as root, after tests/projects/setup.sh.
+"""
+
+import itertools
+import re
+import sys
+import tempfile
+import time
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from datetime import datetime
+from http.client import HTTPException
+from http.server import BaseHTTPRequestHandler, HTTPServer
+from pathlib import Path
+from threading import Event, Thread
+
+from harness.deployment import Deployment, eventually
+from harness.power import PoweredCluster
+from harness.process import Failure, check, check_equal, run, wait_for
+from harness.project import Project
+from harness.standby import Write, standby_of, test_cluster, wait_for_round
+
+# As in the project's compose file.
+FAILOVER_SECONDS = 30
+READY_PATH = "/.swarm-ready"
+# A new problem is announced within this time.
+ALERT_SECONDS = 20
+
+
+class Shop(Project):
+    """A record counts if it is in PostgreSQL, in Redis and among the uploads."""
+
+    name = "shop"
+    port = 80
+    images = ("postgres", "redis", "django")
+    servers = ("worker", "web", "redis", "db")
+    volumes = ("db", "redis", "uploads")
+    ready_path = "/"
+
+    def write(self, host: str, record: str) -> None:
+        self.request(host, "POST", f"/{record}")
+
+    def read(self, host: str) -> list[str]:
+        return list(self.request_json(host, "GET", "/"))
+
+
+class Clients:
+    """Send numbered writes to the hosts whose readiness path passes, as through a load balancer that never retries."""
+
+    def __init__(self, hosts: list[str]) -> None:
+        self.hosts = hosts
+        self.numbers = itertools.count()
+        self.writes: list[Write] = []
+        self.errors: list[str] = []
+
+    def write(self, number: int) -> None:
+        probe = Shop()
+        probe.timeout = 0.5
+        first = number % len(self.hosts)
+        for host in self.hosts[first:] + self.hosts[:first]:
+            try:
+                probe.request(host, "GET", READY_PATH)
+            except (Failure, OSError, HTTPException):
+                continue
+            sent = time.time()
+            try:
+                Shop().write(host, f"record-{number}")
+                self.writes.append(Write(f"record-{number}", sent, time.time()))
+            except (Failure, OSError, HTTPException) as error:
+                self.errors.append(f"{datetime.fromtimestamp(sent).astimezone():%T.%f} at {host}: {error}")
+            return
+        self.errors.append("no host is ready")
+
+    @contextmanager
+    def running(self) -> Iterator[None]:
+        stop = Event()
+        self.errors.clear()
+        with ThreadPoolExecutor(max_workers=200) as pool:
+
+            def send() -> None:
+                while not stop.wait(0.5):
+                    pool.submit(self.write, next(self.numbers))
+
+            pool.submit(send)
+            try:
+                self.wait_for_write(time.time())
+                yield
+                self.wait_for_write(time.time())
+            finally:
+                stop.set()
+
+    def wait_for_write(self, after: float) -> float:
+        """When the first write that was sent after this time was acknowledged."""
+        acknowledged = wait_for("a write", lambda: [w.acknowledged for w in self.writes if w.sent > after], 120)
+        return min(acknowledged)
+
+
+class Alerts(HTTPServer):
+    """A webhook that keeps the bodies of its requests."""
+
+    def __init__(self) -> None:
+        bodies: list[str] = []
+
+        class Handler(BaseHTTPRequestHandler):
+            def do_POST(self) -> None:
+                bodies.append(self.rfile.read(int(self.headers["Content-Length"])).decode())
+                self.send_response_only(204)
+                self.end_headers()
+
+        super().__init__(("", 0), Handler)
+        self.bodies = bodies
+        Thread(target=self.serve_forever, daemon=True).start()
+
+
+class Site:
+    def __init__(self, cluster: PoweredCluster, reboots: Path) -> None:
+        self.cluster = cluster
+        self.reboots = reboots
+        self.volumes = [f"shop_{name}" for name in Shop.volumes]
+        cluster.swarm("update", "--proxy-ready-path", READY_PATH)
+        Deployment(cluster, Shop()).install()
+        self.clients = Clients(cluster.addresses)
+        self.alerts = Alerts()
+        own_address = run("ip", "-o", "route", "get", cluster.addresses[0]).stdout.split(" src ")[1].split()[0]
+        self.wait_for_standbys()
+        cluster.swarm("notify", "add", "ops", f"http://{own_address}:{self.alerts.server_port}/")
+
+    def wait_for_standbys(self) -> None:
+        now = time.time()
+        for volume in self.volumes:
+            wait_for_round(self.cluster, volume, now)
+
+    def homes(self) -> set[str]:
+        return {standby_of(self.cluster, volume).source for volume in self.volumes}
+
+    def take_missing(self) -> list[Write]:
+        present = set(Shop().read(self.cluster.addresses[0]))
+        missing = [write for write in self.clients.writes if write.record not in present]
+        self.clients.writes = [write for write in self.clients.writes if write.record in present]
+        return missing
+
+    @contextmanager
+    def planned(self, what: str) -> Iterator[None]:
+        """The block must lose no row, fail no request and send no alert."""
+        self.wait_for_standbys()
+        self.alerts.bodies.clear()
+        began = time.time()
+        with self.clients.running():
+            yield
+            took = time.time() - began
+        time.sleep(ALERT_SECONDS)
+        check_equal(f"rows lost by {what}", self.take_missing(), [])
+        check_equal(f"requests failed by {what}", self.clients.errors, [])
+        check_equal(f"alerts about {what}", self.alerts.bodies, [])
+        waits = [write.acknowledged - write.sent for write in self.clients.writes if write.sent > began]
+        print(f"ok   {what} took {took:.0f} s; the slowest of {len(waits)} requests took {max(waits):.1f} s", flush=True)
+
+    def move(self) -> None:
+        for what in ("a move of the stack to its database's standby", "a move of the stack back"):
+            target = standby_of(self.cluster, "shop_db").target
+            with self.planned(what):
+                self.cluster.swarm("stack", "move", "shop", target)
+            check_equal("the nodes with the data", self.homes(), {target})
+
+    def drain(self) -> None:
+        home = standby_of(self.cluster, "shop_db").source
+        with self.planned("a drain"):
+            self.cluster.swarm("node", "update", "--availability=drain", home)
+        check(home not in self.homes(), f"{home} still has data")
+        self.cluster.swarm("node", "update", "--availability=active", home)
+
+    def maintain(self) -> None:
+        cluster = self.cluster
+        with self.planned("maintenance of all hosts"):
+            cluster.swarm("node", "maintain", "--all", "--detach")
+            for _ in cluster.machines:
+                request = wait_for("a host to reboot", lambda: next(self.reboots.iterdir(), None), 300)
+                cluster.shut_down(request.name)
+                request.unlink()
+                cluster.power_on(request.name)
+            eventually(lambda: check("completed" in cluster.swarm("node", "maintain", "--status"), "it goes on"))
+
+    def shutdown(self) -> None:
+        self.wait_for_standbys()
+        home = standby_of(self.cluster, "shop_db").source
+        with self.clients.running():
+            time.sleep(3)
+            self.cluster.shut_down(home)
+        check_equal("rows lost by a shutdown", self.take_missing(), [])
+        print(f"ok   a shutdown lost no row; {len(self.clients.errors)} requests failed", flush=True)
+        self.cluster.power_on(home)
+        self.cluster.wait_until_state(home, "ready")
+
+    def lose(self) -> None:
+        for node in self.cluster.machines:
+            self.cluster.swarm("stack", "move", "shop", node)
+            self.wait_for_standbys()
+            with self.clients.running():
+                time.sleep(5)
+                began = time.time()
+                self.cluster.power_off(node)
+                back = self.clients.wait_for_write(time.time()) - began
+            limit = FAILOVER_SECONDS + 20
+            check(back <= limit, f"the site responds {back:.0f} s after the loss of {node}, and the limit is {limit} s")
+            start, end = self.reported_interval(node)
+            missing = self.take_missing()
+            outside = [write for write in missing if write.acknowledged < start or write.sent > end]
+            check_equal("lost writes outside the reported interval", outside, [])
+            print(f"ok   {node} lost: back after {back:.0f} s, {len(missing)} rows in {end - start:.0f} s given up")
+            self.cluster.replace(node)
+
+    def reported_interval(self, node: str) -> tuple[float, float]:
+        pattern = re.compile(rf"{node} was lost, so its standby was promoted; the writes from (\S+) to (\S+) were")
+        times = wait_for("an alert about the promotion", lambda: pattern.search("".join(self.alerts.bodies)))
+        return datetime.fromisoformat(times[1]).timestamp(), datetime.fromisoformat(times[2]).timestamp()
+
+
+STEPS: dict[str, Callable[[Site], None]] = {
+    "drain": Site.drain,
+    "move": Site.move,
+    "maintain": Site.maintain,
+    "shutdown": Site.shutdown,
+    "lose": Site.lose,
+}
+
+
+def main() -> None:
+    if len(sys.argv) < 2 or not set(sys.argv[2:]) <= STEPS.keys():
+        sys.exit(__doc__)
+    with tempfile.TemporaryDirectory() as reboots:
+        command = f"--maintenance-command=touch {reboots}/$(hostname); sleep 600"
+        with test_cluster(sys.argv[1], 3, command) as cluster:
+            site = Site(cluster, Path(reboots))
+            for step in sys.argv[2:] or STEPS:
+                STEPS[step](site)
+
+
+if __name__ == "__main__":
+    main()
