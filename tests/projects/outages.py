@@ -9,6 +9,7 @@ import re
 import sys
 import tempfile
 import time
+import uuid
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
@@ -178,9 +179,13 @@ class Site:
         with self.planned("maintenance of all hosts"):
             cluster.swarm("node", "maintain", "--all", "--detach")
             for _ in cluster.machines:
-                request = wait_for("a host to reboot", lambda: next(self.reboots.iterdir(), None), 300)
+                request = wait_for("a host to reboot", lambda: next(self.reboots.iterdir(), None), 120)
                 cluster.shut_down(request.name)
                 request.unlink()
+                # The hosts share a kernel, whose boot ID tells a daemon that its command has ended with a reboot.
+                boot_id = Path(f"/run/boot-{request.name}")
+                boot_id.write_text(str(uuid.uuid4()))
+                run("mount", "--bind", boot_id, "/proc/sys/kernel/random/boot_id")
                 cluster.power_on(request.name)
             eventually(lambda: check("completed" in cluster.swarm("node", "maintain", "--status"), "it goes on"))
 

@@ -43,6 +43,10 @@ struct Promise {
     since: u64,
     image: String,
     entry: String,
+    /// The image that ran on the data from before the undo.
+    earlier_image: Option<String>,
+    /// A standby has taken the volume's place since, and may have that data.
+    is_promoted: bool,
 }
 
 impl Trash {
@@ -75,6 +79,10 @@ impl Trash {
         self.installed.remove(&key);
         self.installed.extend(self.staged.remove_entry(&key));
         self.writes.extend(keep_as.map(|id| ((host, id.clone()), replaced)));
+    }
+
+    pub fn promoted(&mut self, volume: &str) {
+        self.promised.get_mut(volume).into_iter().for_each(|promise| promise.is_promoted = true);
     }
 
     /// A recovery may have taken an undo back.
@@ -161,7 +169,13 @@ impl Checks {
 
             let entry = &volume.source.snapshot;
             if let Some(image) = trash.images.get(entry).filter(|_| volume.source.is_in_trash) {
-                let promise = Promise { since: before.index(), image: image.clone(), entry: entry.clone() };
+                let promise = Promise {
+                    since: before.index(),
+                    image: image.clone(),
+                    entry: entry.clone(),
+                    earlier_image: image_of(before, &volume.name),
+                    is_promoted: false,
+                };
                 trash.promised.insert(volume.name.clone(), promise);
             }
         }
@@ -187,10 +201,14 @@ impl Checks {
         if !self.trash.promised.get(volume).is_some_and(is_later) {
             return;
         }
-        let Some(Promise { image, entry, .. }) = self.trash.promised.remove(volume) else { return };
+        let Some(Promise { image, entry, earlier_image, is_promoted, .. }) = self.trash.promised.remove(volume) else {
+            return;
+        };
         let running = &task.spec.container.image;
         let found = self.trash.installed.get(&(host, volume.to_owned()));
-        if *running != image || found != Some(&entry) {
+        let is_undone = *running == image && found == Some(&entry);
+        let is_taken_back = is_promoted && earlier_image.as_ref() == Some(running) && found != Some(&entry);
+        if !is_undone && !is_taken_back {
             let detail = format!("task {} runs {running} on {found:?} of {volume}, not {image} on {entry}", task.id);
             self.fail(UNDONE_WHOLE, detail);
         }

@@ -308,6 +308,7 @@ impl Checks {
         for event in events {
             let Event::Updated { old: Object::Volume(old), new: Object::Volume(new) } = event else { continue };
             let Some(promotion) = old.promotion().filter(|_| old.node != new.node) else { continue };
+            self.trash.promoted(&old.name);
             self.exemptions.excuse([
                 ("an unattended promotion gave up writes", promotion.is_automatic),
                 ("a user's promotion gave up writes", true),

@@ -445,6 +445,7 @@ impl World {
                 Err(TicketError::Superseded) => return Err(CallErrorKind::Unavailable),
             };
         let stamp = arrival.stamp.unwrap_or_else(|| CopyStamp::new(self.number(), CopyOrigin::Local));
+        let is_restore = stamp.is_restored;
         self.set_stamp(host, name, stamp);
         self.check.disks.directory(host, name).installed_by = Some(arrival.move_id);
         self.check.disks.directory(host, name).is_unwritten = is_unwritten;
@@ -454,7 +455,7 @@ impl World {
         // On another host than the recorded one, the restore counts only once it has finished.
         let record = self.check.newest().volume_by_name(name);
         let is_in_place = record.is_none_or(|record| self.check.hosts[&record.node] == host);
-        if arrival.keep_as.is_some() && is_in_place && replaced > 0 && replaced == self.check.volumes.newest(name) {
+        if is_restore && is_in_place && replaced > 0 && replaced == self.check.volumes.newest(name) {
             // The user has asked for older data, and the newest is kept under another name.
             self.check.volumes.adopt(name, host);
             self.check.recovery.checkpoints.clear();

@@ -15,6 +15,10 @@ use swarm_core::store::View;
 
 pub const ALL: [Scenario; 5] = [SWITCH_OVER, SWITCH_OVER_TARGET, MOVE, RESTORE, UNDO];
 
+const MANAGERS: usize = 3;
+/// Each lost host keeps the data that was given up, which no move may replace.
+const WORKERS: usize = 7;
+
 /// When the host is lost.
 #[derive(Clone, Copy)]
 enum Phase {
@@ -64,7 +68,8 @@ fn project() -> Vec<Step> {
         spec
     };
     let set_others = |availability| {
-        [4, 5].map(|number| set_node("another worker", host(number), move |spec| spec.availability = availability))
+        let others = MANAGERS + 1..MANAGERS + WORKERS;
+        others.map(move |number| set_node("another worker", host(number), move |spec| spec.availability = availability))
     };
     let mut steps = vec![wish("create the backup target", |asked| {
         control::backup::create_target(asked.view, backups::target(), asked.now)
@@ -72,6 +77,8 @@ fn project() -> Vec<Step> {
     steps.extend(set_others(Availability::Pause));
     steps.extend([create(service("db")), create(service("queue")), all_run(&[("runs:1", 2)])]);
     steps.extend(set_others(Availability::Active));
+    // Until the first backup.
+    steps.push(pass(60));
     steps
 }
 
@@ -115,7 +122,9 @@ fn start_move(is_to_standby: bool) -> Vec<Step> {
         let view = asked.view;
         let group = group(view).ok_or_else(|| Refusal::NotFound("the project's volumes".to_owned()))?;
         let standby = counterpart(view);
-        let to = group.targets(view).into_iter().find(|node| (Some(*node) == standby) == is_to_standby);
+        let is_empty = |node: &NodeId| view.disk(*node).is_none_or(|disk| disk.copies.is_empty());
+        let other = group.targets(view).into_iter().find(|node| Some(*node) != standby && is_empty(node));
+        let to = if is_to_standby { standby } else { other };
         control::volume::start_moves(view, &group.unit.names, to.unwrap_or(group.unit.node), asked.now)
     })]
 }
@@ -123,24 +132,24 @@ fn start_move(is_to_standby: bool) -> Vec<Step> {
 pub const SWITCH_OVER: Scenario = Scenario {
     name: "the-source-is-lost-during-a-switch-over",
     story: "The standby is promoted instead. After the last round, that gives up no write.",
-    managers: 3,
-    workers: 3,
+    managers: MANAGERS,
+    workers: WORKERS,
     script: || losses(|| start_move(true), &SWITCH_OVER_PHASES, source),
 };
 
 pub const SWITCH_OVER_TARGET: Scenario = Scenario {
     name: "the-target-is-lost-during-a-switch-over",
     story: "The switch-over is cancelled, and the tasks start again where they were.",
-    managers: 3,
-    workers: 3,
+    managers: MANAGERS,
+    workers: WORKERS,
     script: || losses(|| start_move(true), &SWITCH_OVER_PHASES, counterpart),
 };
 
 pub const MOVE: Scenario = Scenario {
     name: "the-source-is-lost-during-a-move",
     story: "A volume that was being moved was never failed over. A promotion now cancels the move.",
-    managers: 3,
-    workers: 3,
+    managers: MANAGERS,
+    workers: WORKERS,
     script: || {
         let phases = [
             Phase::Before("volume data"),
@@ -156,8 +165,8 @@ pub const MOVE: Scenario = Scenario {
 pub const RESTORE: Scenario = Scenario {
     name: "the-host-is-lost-during-a-restore",
     story: "The standby has the data from before the restore. Its promotion ends the restore, and starts the stack again.",
-    managers: 3,
-    workers: 3,
+    managers: MANAGERS,
+    workers: WORKERS,
     script: || {
         let start = || {
             vec![request("restore the stack", |world, leader, view| {
@@ -176,8 +185,8 @@ pub const RESTORE: Scenario = Scenario {
 pub const UNDO: Scenario = Scenario {
     name: "the-host-is-lost-during-an-undo",
     story: "The standby has the data from before the undo. Its promotion also returns the stack to the code from before.",
-    managers: 3,
-    workers: 3,
+    managers: MANAGERS,
+    workers: WORKERS,
     script: || {
         let start = || {
             vec![

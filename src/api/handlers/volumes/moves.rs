@@ -97,7 +97,8 @@ async fn source_sizes(call: &Call, view: &View, units: &[Unit]) -> Result<Vec<(S
     Ok(sizes)
 }
 
-/// Fails if the target has an unrelated volume of the same name, or too little space. The `switched` volumes need none.
+/// Fails if the target has an unrelated volume of the same name, or too little space. Neither matters to the `switched`
+/// volumes.
 async fn check_room(
     call: &Call,
     view: &View,
@@ -106,8 +107,9 @@ async fn check_room(
     switched: &[String],
 ) -> Result<(), String> {
     let node = view.node_name(to);
-    let needed: u64 = sizes.iter().filter(|(name, _)| !switched.contains(name)).map(|(_, size)| size).sum();
-    for (name, _) in sizes {
+    let copied = || sizes.iter().filter(|(name, _)| !switched.contains(name));
+    let needed: u64 = copied().map(|(_, size)| size).sum();
+    for (name, _) in copied() {
         let found = inventory(call, to, Some(name), false).await.map_err(|why| format!("{node}: {why}"))?;
         let is_stale = view.volume_by_name(name).is_some_and(|volume| volume.stale.contains(&to));
         let has_data = |copy: &VolumeCopy| copy.held.as_ref().is_none_or(|held| held.content == CopyContent::Data);

@@ -15,8 +15,9 @@ use crate::model::*;
 use crate::store::{Change, ObjectRef, Precondition, Txn, View};
 use crate::units::{format_duration, rough_duration};
 use crate::volume_move::plan::{self, check_target, note_replaced};
-use crate::{WallTime, feature, lease, maintenance, volume};
+use crate::{WallTime, feature, lease, maintenance, unit, volume};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// With `failover_after`, a copy may have missed this many rounds when its volume is lost, and the loss may have gone
@@ -65,11 +66,16 @@ fn check(view: &View, group: &Group, lost: WallTime, at: WallTime) -> Result<Sta
     }
     let copy = group.promotable(view).ok_or(Obstacle::NoCopy)?;
     let wanted = || group.unit.tasks(view).filter(|task| task.is_wanted());
-    let first = wanted().next().ok_or(Obstacle::Unused)?;
+    // A restore that has stopped the services is about to start them again.
+    let mut services = group.unit.records(view).flat_map(|record| unit::services(view, record));
+    if wanted().next().is_none() && !services.any(|service| view.holder(service.id).is_some()) {
+        return Err(Obstacle::Unused);
+    }
     // The next run of a job needs the volume, whatever becomes of this one.
-    if wanted().all(|it| {
-        it.spec.restart.condition == RestartCondition::None && it.job_iteration.is_none() && volume::is_live(it)
-    }) {
+    let is_last = |task: &Arc<Task>| {
+        task.spec.restart.condition == RestartCondition::None && task.job_iteration.is_none() && volume::is_live(task)
+    };
+    if let Some(first) = wanted().next().filter(|_| wanted().all(is_last)) {
         return Err(Obstacle::NoRestart(first.service_name.clone()));
     }
     if let Some(task) = writers(view, group).find(|task| task.spec.lease().is_none()) {

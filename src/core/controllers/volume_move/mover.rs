@@ -598,9 +598,8 @@ fn check_nodes(plan: &Move, view: &View) -> Result<(), Interruption> {
         if node.status.state != NodeState::Ready {
             let obstacle = volume::obstacle(view, id).unwrap_or_default();
             let reason = format!("{} {obstacle}", view.node_name(id));
-            // Requests are being held, and the source can serve them.
-            let is_stopped = plan.phase(view) == Some(MovePhase::Cutover) && !plan.switched(view).is_empty();
-            let is_hopeless = is_stopped && id == plan.to && view.is_node_down(id);
+            // Requests may be held that the source can serve, and the volumes need a new standby.
+            let is_hopeless = !plan.switched(view).is_empty() && id == plan.to && view.is_node_down(id);
             return Err(if is_hopeless { give_up(reason) } else { Interruption::Retry(reason) });
         }
     }

@@ -116,8 +116,10 @@ impl Move {
     }
 
     pub fn arrival(&self, view: &View, name: &str) -> Arrival {
+        // The standby's node may still have the data that a promotion has given up, which must not block planned work.
+        let is_switched = self.switched(view).iter().any(|other| other == name);
         Arrival {
-            keep_as: self.is_restore(view).then(|| kept_name(name, self.started)),
+            keep_as: (self.is_restore(view) || is_switched).then(|| kept_name(name, self.started)),
             move_id: self.tag(),
             stamp: None,
             replace: view.volume_by_name(name).is_some_and(|volume| volume.stale.contains(&self.to)),

@@ -258,13 +258,11 @@ impl Transfers {
         let exists = || TransferError::Exists { name: name.clone() };
         let changing = self.volumes.changing.of(name).blocking_lock_owned();
         let has_generation = generation.try_exists().map_err(failed("read", &generation))?;
-        // A switch-over replaces what any other move would, and keeps nothing.
-        let is_move = has_generation && arrival.keep_as.is_none();
-        if !is_move && self.swappable(name)?.is_some() {
+        if self.swappable(name)?.is_some() {
             let is_aside = if has_generation {
                 let id = arrival.keep_as.clone().ok_or_else(exists)?;
                 // A move has carried such a copy's writes on to the volume that the standby was made of.
-                let is_old_copy = |stamp: &CopyStamp| stamp.handover.is_some() && stamp.lineage == published.lineage;
+                let is_old_copy = |stamp: &CopyStamp| is_unused(stamp) && stamp.lineage == published.lineage;
                 let reason = match self.volumes.held(name)? {
                     Some(copy) if is_old_copy(&copy.stamp) => Reason::Replaced,
                     _ => Reason::GivenUp,
@@ -293,10 +291,7 @@ impl Transfers {
         drop(changing);
         staging::write_synced(&generation.join(ROUND), round.to_string().as_bytes())
             .map_err(failed("write", &generation))?;
-        let stamp = || match is_move {
-            true => self.check_replaceable(name, arrival).map(|()| arrival.stamp.clone()),
-            false => self.swappable(name)?.map_or(Ok(arrival.stamp.clone()), |_| Err(exists())),
-        };
+        let stamp = || self.swappable(name)?.map_or(Ok(arrival.stamp.clone()), |_| Err(exists()));
         self.volumes.swap_in(&generation, &ready.volume, &arrival.move_id, None, &ready.watch, stamp)
     }
 

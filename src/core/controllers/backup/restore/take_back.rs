@@ -8,6 +8,8 @@ use crate::backup::checkpoint;
 use crate::control::Refusal;
 use crate::model::{Promotion, RestoreRun, RestoreStep, StackRestore, Volume};
 use crate::store::{Txn, View};
+use crate::unit;
+use std::sync::Arc;
 
 /// Whether the volumes `names` may return to the data that they had before `record` was last restored. They may not if that
 /// would leave a stack with both restored and earlier data.
@@ -28,11 +30,10 @@ pub fn add(view: &View, names: &[String], mut txn: Txn) -> Result<Txn, Refusal> 
             .filter_map(|record| Some((record, record.promotion()?)))
     };
     for (run, stack) in stacks(view) {
-        let is_covered =
-            stack.kept.as_ref().is_some_and(|kept| kept.volumes.iter().all(|volume| names.contains(&volume.name)));
-        let Some((_, promotion)) =
-            promoted().find(|(record, promotion)| is_covered && predates(promotion, record, run, stack))
-        else {
+        let is_undone = |(record, promotion): &(&Arc<Volume>, &Promotion)| {
+            is_covered(view, stack, record, names) && predates(promotion, record, run, stack)
+        };
+        let Some((_, promotion)) = promoted().find(is_undone).filter(|_| !run.order.is_rename) else {
             continue;
         };
         if let Some(kept) = stack.kept.as_ref().filter(|_| stack.checkpoint.is_some()) {
@@ -58,6 +59,18 @@ pub fn add(view: &View, names: &[String], mut txn: Txn) -> Result<Txn, Refusal> 
 
 fn stacks(view: &View) -> impl Iterator<Item = (&RestoreRun, &StackRestore)> {
     view.restores().iter().flat_map(|run| run.stacks.iter().map(move |stack| (&**run, stack)))
+}
+
+/// Whether the stack's restore is about `record`, and has changed no volume but `names`.
+fn is_covered(view: &View, stack: &StackRestore, record: &Volume, names: &[String]) -> bool {
+    match &stack.kept {
+        Some(kept) => kept.volumes.iter().all(|volume| names.contains(&volume.name)),
+        None => {
+            // The volumes whose restore has failed are no longer listed.
+            let is_held = unit::services(view, record).iter().any(|service| stack.held.contains(&service.id));
+            stack.checkpoint.is_none() && is_held && stack.volumes.iter().all(|volume| names.contains(&volume.name))
+        }
+    }
 }
 
 fn has_installed(stack: &StackRestore, record: &Volume) -> bool {
