@@ -465,9 +465,9 @@ bench-backup: $(if $(BINARY),,build) ## measure how long a backup freezes a busy
 	$(AS_ROOT) scripts/isolate.sh python3 -B tests/bench/backup.py $(or $(BINARY),$(SWARM))
 
 .PHONY: bench-standby
-bench-standby: $(if $(BINARY),,build) ## measure the traffic, freeze and slowdown of a standby of a 1 GB database, on XFS and ext4; SCALE=5 for a small one
+bench-standby: $(if $(BINARY),,build) ## measure what the rounds of a standby cost, on XFS and ext4; ONLY="sqlite files pgbench" selects some
 	scripts/setup.sh test
-	$(AS_ROOT) scripts/isolate.sh python3 -B tests/bench/standby.py $(or $(BINARY),$(SWARM)) $(SCALE:%=--scale=%)
+	$(AS_ROOT) scripts/isolate.sh python3 -B tests/bench/standby.py $(or $(BINARY),$(SWARM)) $(SCALE:%=--scale=%) $(if $(ONLY),--only $(ONLY))
 
 .PHONY: bench-undo
 bench-undo: $(if $(BINARY),,build) ## measure a checkpoint of a 1 GB database and its undo beside pg_restore, on XFS and ext4; SCALE=680 for 10 GB

@@ -283,7 +283,7 @@ impl Settings {
                 certificates: true,
                 standbys: fails_over,
                 failover: fails_over,
-                backups: fails_over,
+                backups: fails_over || *scenario == crate::scenarios::disks::UNREADABLE_DISK,
                 ..Asks::draw(1)
             },
             ..Self::draw(1)
@@ -309,7 +309,7 @@ impl Settings {
             Some(
                 Mutation::TakeNewestPieces | Mutation::ExpirePieces | Mutation::InstallEarly | Mutation::KeepNewCode,
             ) => data(false, true),
-            Some(Mutation::UnreadableIsAbsent) => data(true, true),
+            Some(Mutation::UnreadableIsAbsent) => scripted(&crate::scenarios::disks::UNREADABLE_DISK),
             Some(
                 Mutation::SkipSeal | Mutation::SkipCopyCheck | Mutation::HideCopies | Mutation::ReserveRecordedOnly,
             ) => data(true, false),

@@ -1,4 +1,4 @@
-"""Measures what a standby of a 1 GB database sends, how long it freezes the database, and what it costs pgbench.
+"""Measures what a standby's round reads and sends, how long it freezes a container, and what it costs pgbench.
 
 Run it with `make bench-standby`; docs/internals/benchmarks.md has the method.
 """
@@ -6,14 +6,17 @@ Run it with `make bench-standby`; docs/internals/benchmarks.md has the method.
 import argparse
 import json
 import os
+import random
 import re
+import socket
+import sqlite3
 import statistics
 import sys
 import tempfile
 import time
-from collections.abc import Sequence
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
+from collections.abc import Callable, Sequence
+from contextlib import ExitStack, closing
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
@@ -22,12 +25,13 @@ from metrics import Node
 from proxy import print_row, run, wait_until
 
 ROUNDS = 5
-CHANGES = 3
 # pgbench's tables then have 1 GB.
 SCALE = 62
-# A run of pgbench with a standby has one round, as with `every: 10s`.
-RUN_SECONDS = 10
-SENT_PERCENT_LIMIT = 20
+EVERY_SECONDS = 10
+RUN_SECONDS = 2 * EVERY_SECONDS
+SQLITE_ROWS = 2_000_000
+CHANGED_ROWS = 10
+FILES = 200_000
 PAUSED = "24h"
 
 STACK = """
@@ -37,24 +41,33 @@ services:
     environment:
       {POSTGRES_USER: shop, POSTGRES_PASSWORD_FILE: /etc/hostname, PGHOST: /tmp, PGUSER: shop, PGPASSWORD: db}
     hostname: db
-    volumes: ["data:/var/lib/postgresql/data"]
+    volumes: ["data:/var/lib/postgresql/data", "extra:/extra"]
     healthcheck: {test: [CMD, pg_isready], interval: 1s, timeout: 2m, start_period: 1m}
 volumes:
   data: %s
+  extra:
 """
 
-# Updates one row in each of so many random pages. The fill factor keeps the new version in the same page.
-CHANGE_PAGES = """
-UPDATE pgbench_accounts SET abalance = abalance + 1 WHERE ctid = ANY (ARRAY(
-    SELECT format('(%s,{row})', page)::tid
-    FROM generate_series(0, pg_relation_size('pgbench_accounts') / 8192 - 2) page ORDER BY random() LIMIT {pages}))
-"""
+
+@dataclass
+class Cost:
+    """Of one round."""
+
+    read_bytes: int
+    sent_bytes: int
+    frozen_ms: int
+
+
+def daemon_of(api: Path) -> int:
+    with socket.socket(socket.AF_UNIX) as connection:
+        connection.connect(str(api))
+        return connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED)
 
 
 class Database:
     """PostgreSQL on one of two hosts, each with its own disk. Rounds run only on request."""
 
-    def __init__(self, file_system: str, binary: Path, scale: int, work: Path, cleanup: ExitStack) -> None:
+    def __init__(self, file_system: str, binary: Path, work: Path, cleanup: ExitStack) -> None:
         name, self.stack = f"standby{file_system}", work / "stack.yml"
         for index in "12":
             disk, image = work / name / "data" / name / index, work / f"{index}.img"
@@ -70,9 +83,8 @@ class Database:
         self.node.swarm("image", "load", "--cluster", "-i", work / "postgres.tar")
         self.deploy({}, "--detach=false")
         self.container = self.node.swarm("ps", "--quiet", "--filter=name=s_db").strip()
-        self.exec("pgbench", "--initialize", "--init-steps=dtGvp", "--fillfactor=90", f"--scale={scale}")
-        self.exec("psql", "-c", "CHECKPOINT")
-        self.size = int(self.exec("psql", "-Atc", "SELECT pg_database_size('shop')"))
+        (self.extra,) = (work / name / "data" / name).glob("*/volumes/s_extra/_data")
+        self.daemons = [daemon_of(Path(self.node.socket).parents[1] / index / "swarm.sock") for index in "12"]
 
     def exec(self, *command: str) -> str:
         return self.node.swarm("exec", self.container, *command)
@@ -104,59 +116,102 @@ class Database:
             sys.exit("a second round began before the rounds were paused")
         return self.copy()
 
-    def sent_percent(self, row: int) -> float:
-        pages = self.size // 8192 // 100
-        result = self.exec("psql", "-c", CHANGE_PAGES.format(row=row, pages=pages), "-c", "CHECKPOINT")
-        if f"UPDATE {pages}\n" not in result:
-            sys.exit(f"expected to change {pages} pages, got: {result}")
-        return 100 * int(self.round()["SentBytes"]) / self.size
+    def finish_rounds(self) -> None:
+        self.schedule(PAUSED)
+        log = Path(self.node.socket).with_name("daemon.log")
+        wait_until("the last round ends", lambda: re.findall(r"phase=(\w+)", log.read_text())[-1] == "record")
+
+    def read_counters(self) -> list[int]:
+        """The bytes that both daemons have got from system calls, and from their disks, which includes mappings."""
+        text = "".join(Path(f"/proc/{pid}/io").read_text() for pid in self.daemons)
+        return [sum(map(int, re.findall(rf"^{name}: (\d+)", text, re.MULTILINE))) for name in ("rchar", "read_bytes")]
+
+    def costs(self, change: Callable[[], object]) -> list[Cost]:
+        """Of rounds that each follow a change. The two before them bring both generations up to date."""
+        for _generation in range(2):
+            self.round(max_rate="1GB")
+        costs = []
+        for _ in range(ROUNDS):
+            change()
+            before = self.read_counters()
+            copy = self.round()
+            read_bytes = max(new - old for new, old in zip(self.read_counters(), before, strict=True))
+            costs.append(Cost(read_bytes, copy["SentBytes"], copy["FrozenMs"]))
+        return costs
 
     def tps(self) -> float:
         report = self.exec("pgbench", "--no-vacuum", "--client=2", f"--time={RUN_SECONDS}")
         return float(re.findall(r"tps = ([\d.]+)", report)[0])
-
-    def compare(self) -> tuple[float, float, float, float]:
-        """TPS without a round, the ratio of that with one, and the seconds of its freeze and of the whole round."""
-        without = self.tps()
-        with ThreadPoolExecutor() as pool:
-            load = pool.submit(self.tps)
-            time.sleep(1)
-            copy = self.round()
-        return without, load.result() / without, copy["FrozenMs"] / 1000, copy["AgeMs"] / 1000
 
 
 def spread(values: Sequence[float], digits: int, unit: str = "") -> str:
     return f"{statistics.median(values):.{digits}f}{unit} ({min(values):.{digits}f} to {max(values):.{digits}f})"
 
 
-def measure(file_system: str, binary: Path, scale: int, work: Path) -> float:
-    """Prints a row, and returns the largest percentage sent."""
-    with ExitStack() as cleanup:
-        database = Database(file_system, binary, scale, work, cleanup)
+def print_costs(labels: list[str], costs: list[Cost]) -> None:
+    read = spread([cost.read_bytes / 1e6 for cost in costs], 1, " MB")
+    sent = spread([cost.sent_bytes / 1e3 for cost in costs], 1, " kB")
+    print_row([*labels, read, sent, spread([cost.frozen_ms for cost in costs], 0, " ms")])
+
+
+def measure_sqlite(database: Database, file_system: str, _scale: int) -> None:
+    path = database.extra / "rows.db"
+    with closing(sqlite3.connect(path, isolation_level=None)) as connection:
+        connection.execute(f"""
+            CREATE TABLE rows AS WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT {SQLITE_ROWS})
+            SELECT randomblob(1000) AS body FROM n""")
+
+        def change() -> None:
+            for row in random.sample(range(SQLITE_ROWS), CHANGED_ROWS):
+                connection.execute("UPDATE rows SET body = randomblob(1000) WHERE rowid = ?", [row + 1])
+
+        print_costs([f"{path.stat().st_size / 1e6:.0f} MB of SQLite", file_system], database.costs(change))
+
+
+def measure_files(database: Database, file_system: str, _scale: int) -> None:
+    for number in range(FILES):
+        directory = database.extra / str(number // 1000)
+        directory.mkdir(exist_ok=True)
+        (directory / str(number)).write_text(str(number))
+    print_costs([f"{FILES:,} unchanged files", file_system], database.costs(lambda: None))
+
+
+def measure_pgbench(database: Database, file_system: str, scale: int) -> None:
+    database.exec("pgbench", "--initialize", "--init-steps=dtGvp", "--fillfactor=90", f"--scale={scale}")
+    database.exec("psql", "-c", "CHECKPOINT")
+    alone, ratios, frozen = [], [], []
+    for _ in range(ROUNDS):
+        alone.append(database.tps())
+        # The measured rounds are to have the changes of their own interval only.
         for _generation in range(2):
             database.round(max_rate="1GB")
-        # A round also sends the change before its own, so the first is too cheap to count.
-        sent = [database.sent_percent(row + 1) for row in range(CHANGES + 1)][1:]
-        tps, ratios, frozen, whole = zip(*(database.compare() for _ in range(ROUNDS)), strict=True)
-        cells = [spread(sent, 1, "%"), spread(frozen, 2, " s"), spread(whole, 1, " s"), spread(tps, 0)]
-        print_row([file_system, f"{database.size / 1e6:.0f} MB", *cells, spread(ratios, 2)])
-        return max(sent)
+        database.schedule(f"{EVERY_SECONDS}s")
+        ratios.append(database.tps() / alone[-1])
+        frozen.append(database.copy()["FrozenMs"])
+        database.finish_rounds()
+    print_row(["pgbench", file_system, spread(alone, 0), spread(ratios, 2), spread(frozen, 0, " ms")])
+
+
+WORKLOADS = {"sqlite": measure_sqlite, "files": measure_files, "pgbench": measure_pgbench}
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("binary", type=Path)
     parser.add_argument("--scale", type=int, default=SCALE, help="pgbench's scale factor, about 17 MB each")
+    parser.add_argument("--only", nargs="+", choices=WORKLOADS, default=list(WORKLOADS))
     options = parser.parse_args()
     os.environ["PATH"] += ":/usr/sbin:/sbin"
     with tempfile.TemporaryDirectory(prefix="standbybench", dir="/var/tmp") as directory:
         work = Path(directory)
         run(IMAGES, "shop", work)
-        print_row(["File system", "Database", "Sent for 1% of pages", "Frozen", "Round", "TPS without", "TPS ratio"])
-        print_row(["---"] * 7)
-        sent = max(measure(kind, options.binary.resolve(), options.scale, work) for kind in ("xfs", "ext4"))
-    if sent >= SENT_PERCENT_LIMIT:
-        sys.exit(f"a round sent {sent:.1f}% of the database, but the target is under {SENT_PERCENT_LIMIT}%")
+        for name in options.only:
+            columns = ["TPS without", "TPS ratio"] if name == "pgbench" else ["Read", "Sent"]
+            print_row(["Work", "File system", *columns, "Frozen"])
+            for file_system in ("xfs", "ext4"):
+                with ExitStack() as cleanup:
+                    database = Database(file_system, options.binary.resolve(), work, cleanup)
+                    WORKLOADS[name](database, file_system, options.scale)
 
 
 if __name__ == "__main__":

@@ -54,6 +54,43 @@ fn a_standby_takes_over_only_after_the_cut_off_writer_has_stopped() {
 }
 
 #[test]
+fn a_move_and_a_drain_switch_over_without_losing_a_row() {
+    let stack = "
+x-standby: {every: 1h, failover_after: 1m}
+services:
+  db:
+    image: app:1
+    entrypoint: [sh, -c, 'while :; do echo $$(($$(wc -l < /data/rows || echo 0) + 1)) | tee -a /data/rows; sleep 0.1; done']
+    volumes: ['data:/data']
+    stop_grace_period: 1s
+volumes: {data: {}}
+";
+    let cluster = Cluster::up("standby-switch", 3);
+    cluster.load_app(1);
+    cluster.deploy(1, "shop", stack);
+    let roles = || {
+        let group = cluster.api(1, "/standbys")[0].clone();
+        let host = |id: &serde_json::Value| (1..=3).find(|host| *id == cluster.node_id(*host));
+        host(&group["NodeID"]).zip(host(&group["Copy"]["NodeID"]))
+    };
+    let (first, second) = wait_for("a round ends", LIMIT, roles);
+    let drain = ["node", "update", "--availability=drain", &cluster.node_id(second)];
+    for (command, from, to) in [(&["stack", "move", "shop"][..], first, second), (&drain, second, first)] {
+        let count = || rows(&cluster, from, "data").lines().count();
+        let copied = count();
+        wait_until("the task writes more than the standby has", LIMIT, || count() > copied + 5);
+        let before = rows(&cluster, from, "data");
+        cluster.swarm(1, command);
+        assert_eq!(roles(), Some((to, from)));
+        assert!(rows(&cluster, to, "data").starts_with(&before));
+    }
+    // Each row is the number of its line, so a row that was lost would be logged twice.
+    let logged = cluster.swarm(1, &["service", "logs", "--raw", "shop_db"]);
+    let numbers: Vec<u64> = logged.lines().filter_map(|line| line.parse().ok()).collect();
+    assert_eq!(std::collections::BTreeSet::from_iter(&numbers).len(), numbers.len(), "{logged}");
+}
+
+#[test]
 fn a_migration_that_the_standby_lacks_runs_again_and_another_job_gets_a_warning() {
     let stack = |version: &str| {
         format!(

@@ -2,9 +2,11 @@
 
 use super::Scenario;
 use super::controllers::{VOLUME, at_rest, create_database, prune, scale, start_move};
+use crate::controllers::backups;
 use crate::recovery::Method;
 use crate::script::*;
 use crate::world::World;
+use swarm_core::model::{RestoreOrder, RestoreScope};
 
 fn checkpoint() -> Step {
     act("a checkpoint", |world| {
@@ -102,6 +104,38 @@ pub const LOST_DIRECTORY: Scenario = Scenario {
             on_holders("the holder loses its volumes", World::lose_directories),
             pass(30),
             on_holders("the disk is back", World::return_directories),
+            runs(),
+        ];
+        started().into_iter().chain(rest).collect()
+    },
+};
+
+pub const UNREADABLE_DISK: Scenario = Scenario {
+    name: "a-user-restores-what-a-host-cannot-read",
+    story: "A volume that could not be read counted as absent, and a restore of lost data replaced it with an older backup.",
+    managers: 3,
+    workers: 2,
+    script: || {
+        let set_unreadable = |is_unreadable| {
+            move |world: &mut World, host| {
+                world.check.disks.set_unreadable(host, is_unreadable);
+                world.volumes_changed(host);
+            }
+        };
+        let rest = [
+            wish("create the backup target", |asked| {
+                swarm_core::control::backup::create_target(asked.view, backups::target(), asked.now)
+            }),
+            update("it gets backups", |spec| spec.backups.push(backups::policy(VOLUME, 1))),
+            pass(80),
+            on_holders("the holder cannot read its volumes", set_unreadable(true)),
+            pass(5),
+            request("restore what is lost", |world, leader, view| {
+                let order = RestoreOrder { scope: RestoreScope::Lost, ..RestoreOrder::default() };
+                world.start_restore(view, order, world.wall(leader))
+            }),
+            pass(30),
+            on_holders("the holder can read them again", set_unreadable(false)),
             runs(),
         ];
         started().into_iter().chain(rest).collect()

@@ -80,6 +80,7 @@ pub const ALL: &[Scenario] = &[
     failover::MOVE,
     failover::RESTORE,
     failover::UNDO,
+    disks::UNREADABLE_DISK,
 ];
 
 #[cfg(test)]

@@ -90,6 +90,21 @@ fn the_floating_address_leaves_a_node_that_is_cut_off_and_stays_on_the_last_one(
     let first = holder_among(&[1, 2, 3], 0);
     assert_eq!([1, 2, 3].map(ready), [200; 3]);
 
+    let status = || String::from_utf8_lossy(&cluster.try_swarm(1, &["status"]).stdout).into_owned();
+    let other = first % 3 + 1;
+    for (dropped, problem) in
+        [("meta l4proto 112", "several nodes hold"), ("iif != lo tcp dport 80", "can no longer connect")]
+    {
+        let chain = format!("chain in {{ type filter hook input priority -9; {dropped} drop; }};");
+        (1..=3).filter(|host| *host == other || dropped.contains("112")).for_each(|host| {
+            on(host, &format!("echo 'table inet wall {{ {chain} }}' | nft -f -"));
+        });
+        wait_until(problem, 2 * SOON, || status().contains(problem));
+        (1..=3).for_each(|host| drop(on(host, "nft delete table inet wall 2>&1 || true")));
+        wait_until("the problem ends", 2 * SOON, || !status().contains(problem));
+    }
+    let first = holder_among(&[1, 2, 3], 0);
+
     let rules = "chain in { type filter hook input priority -9; meta l4proto udp drop; }; \
                  chain out { type filter hook output priority -9; meta l4proto udp drop; };";
     on(first, &format!("echo 'table inet cut {{ {rules} }}' | nft -f -"));

@@ -69,6 +69,7 @@ pub const EVENTS: &[(&str, Act)] = &[
     ("stop-start", Act::Project(stop_and_start)),
     ("redeploy", Act::Project(remove_and_deploy)),
     ("move-volume", Act::Project(|site, project, _| move_data(site, project, project.data_host % 3 + 1))),
+    ("move-stack", Act::Project(move_stack)),
     ("prune", Act::Cluster(prune)),
     ("daemon-kill", Act::Host(kill_daemon)),
     ("hung-shim", Act::Host(hang_a_shim)),
@@ -208,6 +209,20 @@ pub fn move_data(site: &Site, project: &mut Project, to: u8) {
         serves_after(site, project, &line);
     } else {
         waits(site, project, &project.administrator(), &line);
+    }
+}
+
+/// A project with a standby switches over to that.
+fn move_stack(site: &Site, project: &mut Project, _: u64) {
+    let has_volume = project.checkout.stores.iter().any(|store| project.volume(store).is_some());
+    if !has_volume || project.has("host-directory") || !site.is_upgraded() {
+        return;
+    }
+    super::forecast::rows_in_standby(site, project);
+    let before = project.data_host;
+    waits(site, project, &project.administrator(), &format!("stack move {}", project.name));
+    if project.data_host == before {
+        site.journal.fail(&project.name, Check::Truth, "the database has not left its host".into());
     }
 }
 
