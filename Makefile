@@ -291,7 +291,7 @@ test-failover: ## destroy hosts and cut their power under databases with standby
 	$(if $(filter-out hosts,$(or $(ONLY),power-cuts)),$(AS_ROOT) scripts/isolate.sh python3 -B tests/projects/power_cuts.py $(or $(BINARY),target/debug/swarm) $(filter-out hosts power-cuts,$(ONLY)))
 
 .PHONY: test-outages
-test-outages: ## take a project with three kinds of data through planned work and lost hosts; ONLY="drain move maintain shutdown lose" selects some
+test-outages: ## take a project with three kinds of data through planned work and lost hosts; ONLY="drain move maintain shutdown link lose disk backup" selects some
 	scripts/setup.sh test-projects
 	tests/projects/setup.sh
 	$(if $(BINARY),,$(CARGO) build --locked --workspace --bin swarm)

@@ -1,19 +1,22 @@
 """Takes a project with PostgreSQL, Redis and uploads through planned work and lost hosts, under numbered writes.
 
-usage: scripts/isolate.sh python3 -B tests/projects/outages.py SWARM_BINARY [move|drain|maintain|shutdown|lose]...
+usage: scripts/isolate.sh python3 -B tests/projects/outages.py SWARM_BINARY [STEP]...
 Run it as root, after tests/projects/setup.sh.
 """
 
 import itertools
+import os
 import re
+import signal
 import sys
 import tempfile
 import time
 import uuid
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from datetime import datetime
+from functools import partial
 from http.client import HTTPException
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
@@ -117,13 +120,23 @@ class Alerts(HTTPServer):
         Thread(target=self.serve_forever, daemon=True).start()
 
 
+def find_upload(cluster: PoweredCluster) -> int | None:
+    for pid in (pid for machine in cluster.machines.values() for pid in machine.processes()):
+        with suppress(OSError):
+            program, *arguments = Path(f"/proc/{pid}/cmdline").read_text().split("\0")
+            if program.endswith("restic") and "backup" in arguments:
+                return pid
+    return None
+
+
 class Site:
     def __init__(self, cluster: PoweredCluster, reboots: Path) -> None:
         self.cluster = cluster
         self.reboots = reboots
         self.volumes = [f"shop_{name}" for name in Shop.volumes]
         cluster.swarm("update", "--proxy-ready-path", READY_PATH)
-        Deployment(cluster, Shop()).install()
+        self.deployment = Deployment(cluster, Shop())
+        self.deployment.install()
         self.clients = Clients(cluster.addresses)
         self.alerts = Alerts()
         own_address = run("ip", "-o", "route", "get", cluster.addresses[0]).stdout.split(" src ")[1].split()[0]
@@ -158,7 +171,7 @@ class Site:
         check_equal(f"requests failed by {what}", self.clients.errors, [])
         check_equal(f"alerts about {what}", self.alerts.bodies, [])
         waits = [write.acknowledged - write.sent for write in self.clients.writes if write.sent > began]
-        print(f"ok   {what} took {took:.0f} s; the slowest of {len(waits)} requests took {max(waits):.1f} s", flush=True)
+        print(f"ok   {what} took {took:.0f} s; the slowest of {len(waits)} requests took {max(waits):.1f} s")
 
     def move(self) -> None:
         for what in ("a move of the stack to its database's standby", "a move of the stack back"):
@@ -200,22 +213,69 @@ class Site:
         self.cluster.power_on(home)
         self.cluster.wait_until_state(home, "ready")
 
+    def link(self) -> None:
+        """The data's host loses its link to the leader, and no other."""
+        cluster = self.cluster
+        (leader,) = (node["Hostname"] for node in cluster.rows("node", "ls") if node["ManagerStatus"] == "Leader")
+        home = next(node for node in cluster.machines if node != leader)
+        cluster.swarm("stack", "move", "shop", home)
+        self.wait_for_standbys()
+        with self.clients.running():
+            before = self.deployment.containers()
+            network = f"--net={cluster.machines[home].network}"
+            run("nsenter", network, "ip", "route", "add", "blackhole", cluster.host(leader)["Address"])
+            time.sleep(FAILOVER_SECONDS + 10)
+            run("nsenter", network, "ip", "route", "del", "blackhole", cluster.host(leader)["Address"])
+        check_equal("the containers after the loss of a link", self.deployment.containers(), before)
+        print(f"ok   a lost link restarted nothing; {len(self.clients.errors)} requests failed")
+
+    def backup(self) -> None:
+        """Rounds go on while a backup's upload stands still."""
+        cluster = self.cluster
+        target = cluster.work / "target"
+        target.mkdir()
+        cluster.load_restic()
+        cluster.swarm("backup", "target", "create", "--default", "--restic-image=restic:test", "offsite", target)
+        with ThreadPoolExecutor() as pool:
+            backup = pool.submit(cluster.swarm, "backup", "run", "offsite")
+            upload = wait_for("restic to upload", lambda: find_upload(cluster))
+            os.kill(upload, signal.SIGSTOP)
+            try:
+                for _round in range(2):
+                    self.wait_for_standbys()
+            finally:
+                os.kill(upload, signal.SIGCONT)
+            backup.result()
+        print("ok   rounds went on during an upload")
+
+    def fail_over(self, node: str, what: str, fault: Callable[[], object], limit: int) -> None:
+        self.cluster.swarm("stack", "move", "shop", node)
+        self.wait_for_standbys()
+        self.alerts.bodies.clear()
+        with self.clients.running():
+            time.sleep(5)
+            began = time.time()
+            fault()
+            back = self.clients.wait_for_write(time.time()) - began
+        check(back <= limit, f"the site responds {back:.0f} s after {what} of {node}, and the limit is {limit} s")
+        start, end = self.reported_interval(node)
+        missing = self.take_missing()
+        outside = [write for write in missing if write.acknowledged < start or write.sent > end]
+        check_equal("lost writes outside the reported interval", outside, [])
+        print(f"ok   {what} of {node}: back after {back:.0f} s, {len(missing)} rows in {end - start:.0f} s given up")
+
+    def disk(self) -> None:
+        node = list(self.cluster.machines)[-1]
+        # A node tests its disk every 20 s.
+        self.fail_over(node, "a failed disk", self.cluster.machines[node].stop_disk, FAILOVER_SECONDS + 40)
+        self.cluster.cut_off(node)
+        self.cluster.machines[node].clear()
+        self.cluster.wait_until_state(node, "down")
+        self.cluster.replace(node)
+
     def lose(self) -> None:
         for node in self.cluster.machines:
-            self.cluster.swarm("stack", "move", "shop", node)
-            self.wait_for_standbys()
-            with self.clients.running():
-                time.sleep(5)
-                began = time.time()
-                self.cluster.power_off(node)
-                back = self.clients.wait_for_write(time.time()) - began
-            limit = FAILOVER_SECONDS + 20
-            check(back <= limit, f"the site responds {back:.0f} s after the loss of {node}, and the limit is {limit} s")
-            start, end = self.reported_interval(node)
-            missing = self.take_missing()
-            outside = [write for write in missing if write.acknowledged < start or write.sent > end]
-            check_equal("lost writes outside the reported interval", outside, [])
-            print(f"ok   {node} lost: back after {back:.0f} s, {len(missing)} rows in {end - start:.0f} s given up")
+            self.fail_over(node, "the loss", partial(self.cluster.power_off, node), FAILOVER_SECONDS + 20)
             self.cluster.replace(node)
 
     def reported_interval(self, node: str) -> tuple[float, float]:
@@ -229,7 +289,10 @@ STEPS: dict[str, Callable[[Site], None]] = {
     "move": Site.move,
     "maintain": Site.maintain,
     "shutdown": Site.shutdown,
+    "link": Site.link,
     "lose": Site.lose,
+    "disk": Site.disk,
+    "backup": Site.backup,
 }
 
 
