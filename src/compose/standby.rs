@@ -43,19 +43,25 @@ pub(crate) fn read(context: &mut Context<'_>) -> Standbys {
 }
 
 /// Removes a top-level `x-standby` that has no key of a policy. Files keep fragments for anchors under such keys, as for the
-/// standby server of a database.
+/// standby server of a database. Without an anchor it is probably a misspelt policy, and is refused.
 pub(crate) fn remove_fragment(root: &mut Node, report: &mut super::report::Report) {
     let Some(node) = root.get(KEY).filter(|node| !node.is_reset()) else { return };
     let keys = ["every", "failover_after", "auto_promote_within", "max_freeze", "max_rate", "except"];
-    if keys.iter().all(|key| node.get(key).is_none()) {
-        report.warn(
-            WarningCode::Unprotected,
+    if keys.iter().any(|key| node.get(key).is_some()) {
+        return;
+    }
+    let is_off = node.scalar_text().is_some_and(|text| text == "false");
+    if report.anchored.contains(&node.pos) || is_off {
+        let message = "it gives the project's volumes no standby, because it has no key such as failover_after";
+        report.warn(WarningCode::Unprotected, node.pos, KEY, message);
+    } else {
+        report.error(
             node.pos,
             KEY,
-            "it gives the project's volumes no standby, because it has no key such as every",
+            "expected settings such as {failover_after: 1m}; if it is for another tool, rename it",
         );
-        root.as_map_mut().and_then(|map| map.remove(KEY));
     }
+    root.as_map_mut().and_then(|map| map.remove(KEY));
 }
 
 fn policy(context: &mut Context<'_>, node: &Node, path: &str) -> Option<StandbyPolicy> {
@@ -102,6 +108,12 @@ impl Standbys {
                 ),
             }
         }
+        let is_known = |name: &&String| {
+            specs.iter().any(|spec| spec::is_opted_out(&spec.task.container, name).is_some() || owns(spec, name))
+        };
+        warnings.extend(self.except.iter().filter(|name| !is_known(name)).map(|name| {
+            WarningCode::LikelyMistake.with(format!("except names the volume {name}, which no service mounts"))
+        }));
         // A volume's own policy goes first, and holds for its whole group.
         spread(&mut specs);
         for spec in specs.iter_mut().filter(|spec| spec.task.standby.is_none() && self.is_covered(spec)) {

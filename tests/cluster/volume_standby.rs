@@ -70,8 +70,8 @@ volumes: {data: {}}
     cluster.deploy(1, "shop", stack);
     let roles = || {
         let group = cluster.api(1, "/standbys")[0].clone();
-        let host = |id: &serde_json::Value| (1..=3).find(|host| *id == cluster.node_id(*host));
-        host(&group["NodeID"]).zip(host(&group["Copy"]["NodeID"]))
+        let host = |name: &serde_json::Value| (1..=3).find(|host| *name == format!("{}-{host}", cluster.name));
+        host(&group["Node"]).zip(host(&group["Copy"]["Node"]))
     };
     let (first, second) = wait_for("a round ends", LIMIT, roles);
     let drain = ["node", "update", "--availability=drain", &cluster.node_id(second)];

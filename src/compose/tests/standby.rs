@@ -62,10 +62,19 @@ fn a_policy_that_cannot_work_is_an_error() {
 #[test]
 fn a_fragment_for_anchors_is_no_policy() {
     for fragment in ["{image: postgres}", "[a, b]", "db2"] {
-        let text = file(&format!("x-standby: {fragment}"), "");
+        let text = file(&format!("x-standby: &shared {fragment}"), "");
         assert_eq!(intervals(&text), [None; 4]);
         assert!(warnings(&text).join("\n").contains("no standby"));
     }
+}
+
+#[test]
+fn a_misspelt_policy_is_an_error_and_an_unknown_exception_gets_a_warning() {
+    for policy in ["{failover-after: 1m}", "{failover_after:1m}", "true", "1m", "{}"] {
+        let found = errors(&file(&format!("x-standby: {policy}"), "")).join("\n");
+        assert!(found.contains("such as {failover_after: 1m}"), "{policy}: {found}");
+    }
+    assert!(warnings(&file("x-standby: {except: [dta]}", "")).join("\n").contains("which no service mounts"));
 }
 
 #[test]

@@ -33,6 +33,8 @@ pub struct Disks {
     hosts: BTreeMap<HostId, Disk>,
     /// Volumes that were released, or had no service, at some time. Pruning may rightly remove them.
     abandoned: BTreeSet<String>,
+    /// By volume, the index at which a user last adopted a copy.
+    adopted_at: BTreeMap<String, u64>,
 }
 
 #[derive(Debug, Default)]
@@ -128,6 +130,7 @@ impl Disks {
         for volume in
             after.volumes().filter(|it| adopted(after, it.id).is_some_and(|new| adopted(before, it.id) != Some(new)))
         {
+            self.adopted_at.insert(volume.name.clone(), after.index());
             for disk in self.hosts.values_mut().filter(|disk| !disk.reservations.names.contains(&volume.name)) {
                 if let Some(directory) = disk.directories.get_mut(&volume.name) {
                     (directory.was_reserved, directory.installed_by) = (false, None);
@@ -422,8 +425,16 @@ impl World {
     }
 
     fn apply_list(&mut self, host: HostId, list: Expected) {
-        let disk = self.check.disks.hosts.entry(host).or_default();
+        let disks = &mut self.check.disks;
+        let disk = disks.hosts.entry(host).or_default();
         for (name, directory) in &mut disk.directories {
+            // The list that released the copy may arrive only after its adoption.
+            let adoption = list.version.zip(disks.adopted_at.get(name));
+            if adoption.is_some_and(|(version, adopted)| version.index < *adopted)
+                && !disk.reservations.is_outdated(&list)
+            {
+                directory.was_reserved = false;
+            }
             directory.was_reserved |= list.reserved.contains(name);
             if !disk.reservations.is_outdated(&list) && !list.incoming.contains(name) {
                 (directory.pass, directory.ready) = Default::default();

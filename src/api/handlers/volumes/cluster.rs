@@ -89,7 +89,7 @@ pub async fn list(call: Call) -> Outcome {
     }
     let now = call.ports.cluster.now();
     let leaving =
-        standby::groups(&view).into_iter().filter(|group| standby::switch_over::due(&view, group, now).is_some());
+        standby::groups(&view).into_iter().filter(|group| standby::switch_over::is_awaited(&view, group, now));
     for name in leaving.flat_map(|group| group.unit.names) {
         volumes.entry(name).and_modify(|volume| volume.awaits_switch_over = true);
     }

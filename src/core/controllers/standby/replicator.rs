@@ -6,7 +6,7 @@ use super::round::{End, Purpose, Round};
 use super::shutdown::Notices;
 use super::status::FAILURES;
 use super::survey::Survey;
-use super::target::{NoTarget, Targets};
+use super::target::{self, NoTarget, Targets};
 use super::{Group, Operation, Reply, Transfer, groups, promotion, switch_over, update};
 use crate::controller::{CallError, CallErrorKind, Controller, Effects, Input, Now, OpId, WriteOutcome};
 use crate::image::copies::is_ready;
@@ -22,7 +22,7 @@ use std::time::Duration;
 /// After the first failed round. It doubles up to the policy's interval, because each attempt may freeze the tasks.
 const RETRY_DELAY: Duration = Duration::from_secs(2);
 /// No change of the store marks the end of the wait for a lost node.
-const PROMOTION_POLL_INTERVAL: Duration = Duration::from_secs(1);
+const ABSENCE_POLL_INTERVAL: Duration = Duration::from_secs(1);
 const PROMOTION_RETRY_DELAY: Duration = Duration::from_secs(15);
 /// Garbage collection may remove an image that no container uses.
 const IMAGE_INTERVAL: Duration = Duration::from_secs(300);
@@ -172,6 +172,9 @@ impl Job {
         if self.write.is_some() {
             return;
         }
+        if target::is_absent_briefly(view, &self.group, now.leader) {
+            effects.wake_at(now.mono + ABSENCE_POLL_INTERVAL);
+        }
         if let Some(txn) = self.note_state(now, view) {
             self.commit(txn, None, effects);
         } else if is_lost {
@@ -220,6 +223,9 @@ impl Job {
     fn due(&self, now: Now, view: &View) -> Mono {
         let copy = self.group.copy(view).filter(|copy| self.failures == 0 && !view.is_node_lost(copy.node));
         let Some(copy) = copy else { return self.not_before };
+        if target::is_outdated(view, &self.group, now.leader) {
+            return self.not_before;
+        }
         // After a switch-over the old copy is still a volume, which a user could remove.
         let is_old_copy = self.group.unit.records(view).any(|record| record.stale.contains(&copy.node));
         let first = if is_old_copy { Duration::MAX } else { now.leader.since(copy.time) };
@@ -260,7 +266,7 @@ impl Job {
                 self.promoted = Some(now.mono);
                 self.commit(txn, None, effects);
             }
-            Ok(_) => effects.wake_at(now.mono + PROMOTION_POLL_INTERVAL),
+            Ok(_) => effects.wake_at(now.mono + ABSENCE_POLL_INTERVAL),
             // The status reports it, and only a change of the store removes it.
             Err(_) => {}
         }

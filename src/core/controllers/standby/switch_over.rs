@@ -5,11 +5,11 @@
 
 use super::{Group, groups, status};
 use crate::control::{Refusal, volume as control};
-use crate::model::{Availability, Node, Promotion, StandbyCopy, StandbyPolicy, VolumeMove};
+use crate::model::{Availability, Promotion, StandbyCopy, StandbyPolicy, VolumeMove};
 use crate::store::{Change, Object, Txn, View};
 use crate::unit::Unit;
 use crate::volume_move::plan::{self, check_target};
-use crate::{NodeId, WallTime, feature};
+use crate::{NodeId, WallTime, feature, volume};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -42,15 +42,35 @@ pub fn start(view: &View, group: &Group, now: WallTime) -> Result<(NodeId, Txn),
     Ok((to, plan::for_each(&group.unit.names, |name| control::begin_move(view, name, moving.clone()))?))
 }
 
-/// The switch-over that the cluster starts by itself, because the group's node is drained or is shutting down.
-pub fn due(view: &View, group: &Group, now: WallTime) -> Option<Txn> {
-    let is_leaving = |node: &Arc<Node>| node.spec.availability == Availability::Drain || node.is_shutting_down();
-    view.node(group.unit.node).filter(|node| is_leaving(node))?;
+/// Whether the group's node is drained or is shutting down.
+pub(super) fn is_leaving(view: &View, group: &Group) -> bool {
+    let node = view.node(group.unit.node);
+    node.is_some_and(|node| node.spec.availability == Availability::Drain || node.is_shutting_down())
+}
+
+fn has_just_failed(view: &View, group: &Group, now: WallTime) -> bool {
     let mut failures = group.unit.records(view).filter_map(|record| record.standby.as_ref()?.switch_failed);
-    if failures.any(|failed| now.since(failed) < RETRY_DELAY) {
+    failures.any(|failed| now.since(failed) < RETRY_DELAY)
+}
+
+/// The switch-over that the cluster starts by itself, because the group has to leave its node.
+pub fn due(view: &View, group: &Group, now: WallTime) -> Option<Txn> {
+    if !is_leaving(view, group) || has_just_failed(view, group, now) {
         return None;
     }
     start(view, group, now).ok().map(|(_, txn)| txn)
+}
+
+/// Whether a switch-over is [`due`], or will be once a node that can run the tasks has the standby.
+pub fn is_awaited(view: &View, group: &Group, now: WallTime) -> bool {
+    let is_being_copied = || {
+        let has_usable_copy = group.copy(view).is_some_and(|copy| volume::obstacle(view, copy.node).is_none());
+        let can_get_one =
+            group.is_healthy(view) && status::failure(view, group).is_none() && !group.targets(view).is_empty();
+        !has_usable_copy && can_get_one && feature::level(view) >= 5 && !view.is_drill()
+    };
+    due(view, group, now).is_some()
+        || is_leaving(view, group) && !has_just_failed(view, group, now) && is_being_copied()
 }
 
 /// The volumes that a move switches over, for their rounds.

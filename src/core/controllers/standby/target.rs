@@ -1,11 +1,11 @@
 //! Chooses the node for a group's standby. A new one needs a full copy, so the node that has the data is kept through a
 //! reboot or a short drain, and is replaced when it fails.
 
-use super::{Group, promotion};
+use super::{Group, promotion, switch_over};
 use crate::image::copies::is_ready;
 use crate::model::{Availability, Node, NodeState};
 use crate::store::View;
-use crate::{NodeId, WallTime, maintenance};
+use crate::{NodeId, WallTime, maintenance, volume};
 use std::collections::BTreeSet;
 
 /// Why no round can start.
@@ -66,8 +66,16 @@ pub(super) fn is_absent_briefly(view: &View, group: &Group, now: WallTime) -> bo
         NodeState::Disconnected | NodeState::Unknown => true,
         NodeState::Down => is_recent(node.status.since),
         NodeState::Ready if node.is_shutting_down() => true,
+        // Volumes that have to leave their own node cannot wait for it.
+        NodeState::Ready if switch_over::is_leaving(view, group) => false,
         NodeState::Ready => node.spec.availability != Availability::Active && is_recent(node.meta.updated.wall),
     }
+}
+
+/// Whether the standby's node takes no tasks and is no longer waited for, and another node could have the standby.
+pub(super) fn is_outdated(view: &View, group: &Group, now: WallTime) -> bool {
+    let is_unusable = group.copy(view).is_some_and(|copy| volume::obstacle(view, copy.node).is_some());
+    is_unusable && !is_absent_briefly(view, group, now) && !group.targets(view).is_empty()
 }
 
 /// Whether maintenance keeps rounds from running, on either side.

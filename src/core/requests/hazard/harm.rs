@@ -242,7 +242,9 @@ impl Harm {
             }
             Self::CheckpointFailed { .. } => "remove that cause, or take a backup first".to_owned(),
             Self::MovedSinceCheckpoint { volume, from, .. } => {
-                format!("first run \"swarm volume move {volume} {from}\"")
+                format!(
+                    "first run \"swarm volume move {volume} {from}\", or \"swarm stack move STACK {from}\" for all volumes"
+                )
             }
             Self::SecretOfCheckpoint { .. } => {
                 "take what you need from a copy, with \"swarm stack restore --as\"".to_owned()

@@ -155,6 +155,22 @@ pub(super) fn is_routed(service: &Service) -> bool {
     has_routes(&service.spec) || service.previous_spec.as_deref().is_some_and(has_routes)
 }
 
+/// The node on which the task can be reached, or is about to be.
+pub(super) fn endpoint_node(view: &View, task: &Task) -> Option<NodeId> {
+    if task.status.state.is_terminal() {
+        return None;
+    }
+    if task.status.state >= TaskState::Assigned {
+        return task.node;
+    }
+    // A task has no node during the cutover of its volume, and the clients of its published ports are to wait for it.
+    if task.origin != TaskOrigin::Resume || !task.is_wanted() || !is_published(view, task.service) {
+        return None;
+    }
+    let record = crate::spec::local_volumes(task).iter().find_map(|volume| view.volume(volume.id))?;
+    Some(record.cutover().map_or(record.node, |moving| moving.to))
+}
+
 /// Whoever lets this read more of other objects adds it to `fanout::affected_tasks`.
 pub(super) fn visible_endpoint(
     view: &View,
@@ -162,11 +178,7 @@ pub(super) fn visible_endpoint(
     me: NodeId,
     on: &impl Fn(NetworkId) -> bool,
 ) -> Option<FabricEndpoint> {
-    let node = task.node?;
-    // Before the node knows of it there is nothing to reach; a stopped one is gone.
-    if task.status.state < TaskState::Assigned || task.status.state.is_terminal() {
-        return None;
-    }
+    let node = endpoint_node(view, task)?;
     // On a node that is down it is nowhere: connections to it, begun or open, are forgotten and find another task.
     if node != me && view.is_node_down(node) {
         return None;

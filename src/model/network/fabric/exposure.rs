@@ -3,7 +3,7 @@
 //! The result equals that of `derive::visible_endpoint`, which `follow_tests` checks.
 
 use super::FabricEndpoint;
-use super::derive::{ingress_of, is_published, visible_endpoint};
+use super::derive::{endpoint_node, ingress_of, is_published, visible_endpoint};
 use crate::model::{Task, TaskAttachment};
 use crate::store::View;
 use crate::{NetworkId, NodeId};
@@ -21,7 +21,7 @@ pub(super) struct Exposure {
 
 impl Exposure {
     pub fn of(view: &View, task: &Task) -> Option<Self> {
-        let node = task.node?;
+        let node = endpoint_node(view, task)?;
         Some(Self {
             whole: visible_endpoint(view, task, node, &|_| true)?,
             is_node_down: view.is_node_down(node),

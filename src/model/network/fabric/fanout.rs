@@ -12,7 +12,7 @@ use super::derive::{
 use super::digest::{self, Digests, Omitted};
 use super::exposure::Exposure;
 use super::{FabricDelta, FabricEndpoint, FabricPeer, NodeProxy};
-use crate::model::{Attachment, Service, Task};
+use crate::model::{Attachment, Service, Task, TaskState};
 use crate::store::{Changed, Delta, View};
 use crate::{NetworkId, NodeId, ServiceId, TaskId, readiness};
 use imbl::{OrdMap, OrdSet};
@@ -404,7 +404,19 @@ fn affected_tasks(view: &View, delta: &Delta) -> BTreeSet<TaskId> {
         !delta.nodes.is_empty() || delta.tasks.iter().flat_map(Changed::both).any(|task| task.service == main.id)
     });
     let pods = mains.flat_map(|main| view.tasks_of_service(main.id)).filter(|task| !task.sidecars.is_up());
-    of_services.chain(of_nodes).chain(siblings).chain(pods).map(|task| task.id).chain(changed.iter().copied()).collect()
+    // One that has no node yet is expected where its volume is.
+    let of_any_volume = view.volumes().take_while(|_| !delta.nodes.is_empty()).map(|record| record.id);
+    let volumes = ids(&delta.volumes, |record| record.id).chain(of_any_volume);
+    let unplaced =
+        volumes.flat_map(|id| view.tasks_of_volume(id)).filter(|task| task.status.state < TaskState::Assigned);
+    of_services
+        .chain(of_nodes)
+        .chain(siblings)
+        .chain(pods)
+        .chain(unplaced)
+        .map(|task| task.id)
+        .chain(changed.iter().copied())
+        .collect()
 }
 
 fn task_audience(view: &View, task: &Task) -> impl Iterator<Item = Audience> {

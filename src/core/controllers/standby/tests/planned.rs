@@ -19,6 +19,15 @@ fn a_drain_switches_all_volumes_over_in_one_move_without_a_problem() {
 }
 
 #[test]
+fn a_drain_does_not_wait_for_a_standby_on_another_drained_node() {
+    let mut scene = Scene::new(None);
+    [2, 1].into_iter().for_each(|id| scene.edit_node(id, |node| node.spec.availability = Availability::Drain));
+    assert!(switch_over::is_awaited(&scene.view(), &scene.group(), scene.now()));
+    scene.run(3);
+    assert_eq!(scene.record("data").moving.map(|moving| moving.to), Some(NodeId(3)));
+}
+
+#[test]
 fn a_switch_over_that_was_cancelled_is_not_started_again_at_once() {
     let mut scene = drained();
     for name in ["data", "wal"] {

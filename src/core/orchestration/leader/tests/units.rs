@@ -99,6 +99,18 @@ fn no_service_runs_without_its_database_during_a_cutover_and_none_is_a_problem()
 }
 
 #[test]
+fn a_published_port_waits_for_a_task_whose_volume_is_being_cut_over() {
+    let port = PortConfig { target_port: 80, published_port: 8080, ..PortConfig::default() };
+    let mut world = shop(|specs| specs[1].endpoint.ports.push(port));
+    world.apply(&control::start_move(&world.view(), "keys", NodeId(2), world.now).unwrap());
+    world.apply(&control::begin_cutover(&world.view(), "keys", world.now).unwrap());
+    world.pass(5 * SECOND);
+    let fabric = crate::fabric::derive(&world.view(), NodeId(3));
+    let awaited = fabric.endpoints.values().filter(|endpoint| endpoint.name.starts_with("cache."));
+    assert_eq!(Vec::from_iter(awaited.map(|endpoint| (endpoint.is_awaited, endpoint.receives))), [(true, false)]);
+}
+
+#[test]
 fn a_task_that_ends_with_its_host_again_and_again_is_restarted_at_once() {
     let mut world = shop(|specs| specs[1].task.restart.delay = 10 * SECOND);
     let cache = world.view().service_by_name("cache").unwrap().id;
