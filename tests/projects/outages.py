@@ -235,7 +235,7 @@ class Site:
         target = cluster.work / "target"
         target.mkdir()
         cluster.load_restic()
-        cluster.swarm("backup", "target", "create", "--default", "--restic-image=restic:test", "offsite", target)
+        cluster.swarm("backup", "target", "create", "--restic-image=restic:test", "offsite", target)
         with ThreadPoolExecutor() as pool:
             backup = pool.submit(cluster.swarm, "backup", "run", "offsite")
             upload = wait_for("restic to upload", lambda: find_upload(cluster))
@@ -258,7 +258,7 @@ class Site:
             fault()
             back = self.clients.wait_for_write(time.time()) - began
         check(back <= limit, f"the site responds {back:.0f} s after {what} of {node}, and the limit is {limit} s")
-        start, end = self.reported_interval(node)
+        start, end = self.reported_interval(node, began)
         missing = self.take_missing()
         outside = [write for write in missing if write.acknowledged < start or write.sent > end]
         check_equal("lost writes outside the reported interval", outside, [])
@@ -278,10 +278,18 @@ class Site:
             self.fail_over(node, "the loss", partial(self.cluster.power_off, node), FAILOVER_SECONDS + 20)
             self.cluster.replace(node)
 
-    def reported_interval(self, node: str) -> tuple[float, float]:
+    def reported_interval(self, node: str, lost: float) -> tuple[float, float]:
         pattern = re.compile(rf"{node} was lost, so its standby was promoted; the writes from (\S+) to (\S+) were")
-        times = wait_for("an alert about the promotion", lambda: pattern.search("".join(self.alerts.bodies)))
-        return datetime.fromisoformat(times[1]).timestamp(), datetime.fromisoformat(times[2]).timestamp()
+
+        def find() -> tuple[float, float] | None:
+            for texts in pattern.findall("".join(self.alerts.bodies)):
+                start, end = (datetime.fromisoformat(text).timestamp() for text in texts)
+                # The end of an earlier promotion's problem is announced with its text.
+                if start > lost - FAILOVER_SECONDS:
+                    return start, end
+            return None
+
+        return wait_for("an alert about the promotion", find)
 
 
 STEPS: dict[str, Callable[[Site], None]] = {

@@ -38,11 +38,17 @@ async fn behind_balancer(routes: Vec<Route>) -> Proxy {
 async fn a_fenced_node_forwards_no_request_to_an_application_that_fails_over() {
     let backend = Backend::new().await;
     let mut proxy = Proxy::start(limits(), Vec::new()).await;
-    for (sequence, (fails_over, is_fenced)) in (7..).zip([(true, false), (false, true), (true, true)]) {
+    for (fails_over, is_fenced) in [(true, false), (false, true), (true, true)] {
         let routes = vec![Route { fails_over, ..route(&[backend.address]) }];
         let settings = Settings { is_fenced, ..Settings::default() };
-        proxy.apply(Command::Routes { sequence, routes, settings, reachable: None }).await;
-        assert_eq!(get(&proxy, "/", "").await.body.contains("lost contact"), fails_over && is_fenced);
+        proxy.apply(Command::Routes { sequence: 7, routes, settings, reachable: None }).await;
+        let mut client = proxy.connect().await;
+        if fails_over && is_fenced {
+            assert!(client.request(GET).await.body.contains("lost contact"));
+        } else {
+            client.send(GET).await;
+            backend.accept().await.answer("HTTP/1.0 200 OK\r\n\r\n").await;
+        }
     }
 }
 

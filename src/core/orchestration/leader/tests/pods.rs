@@ -348,3 +348,24 @@ fn pods_that_return_with_their_node_do_not_all_get_a_broken_sidecar() {
     assert_eq!(mains(&world), before);
     assert_eq!(receivers(&world.view()).len(), 2);
 }
+
+#[test]
+fn a_sidecar_with_its_own_data_joins_only_one_of_two_pods_that_overlap() {
+    let mut world = World::upgraded(1);
+    let [web, mut proxy] = pod(StartFirst, 1, [1, 1]);
+    let web = world.create(web);
+    world.pass(LONG);
+    world.fate("web:2", Fate::ReadyAfter(Duration::from_secs(20)));
+    world.update(web, |spec| spec.task.container.image = "web:2".to_owned());
+    world.pass(Duration::from_secs(5));
+    assert_eq!(world.running(web).len(), 2);
+
+    proxy.depends_on.clear();
+    proxy.task.container.mounts.push(mount("certificates"));
+    let proxy = world.create(proxy);
+    world.watch = Some(Box::new(move |view| {
+        assert!(view.tasks_of_service(proxy).filter(|task| task.status.state == TaskState::Running).count() <= 1);
+    }));
+    world.pass(LONG);
+    assert_eq!((world.running(web).len(), world.running(proxy).len()), (1, 1));
+}
