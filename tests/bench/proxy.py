@@ -195,8 +195,8 @@ def run(*command: str | Path) -> str:
     return result.stdout
 
 
-def wait_until(what: str, condition: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + 120
+def wait_until(what: str, condition: Callable[[], bool], timeout: float = 120) -> None:
+    deadline = time.monotonic() + timeout
     while not condition():
         if time.monotonic() > deadline:
             sys.exit(f"timed out waiting until {what}")

@@ -32,6 +32,8 @@ RUN_SECONDS = 2 * EVERY_SECONDS
 SQLITE_ROWS = 2_000_000
 CHANGED_ROWS = 10
 FILES = 200_000
+# The first round copies everything twice.
+ROUND_SECONDS_MAX = 900
 PAUSED = "24h"
 
 STACK = """
@@ -111,7 +113,7 @@ class Database:
         self.schedule("3s", **settings)
         wait_until("a round begins", lambda: self.rounds_begun() > count)
         self.schedule(PAUSED, **settings)
-        wait_until("the round ends", lambda: bool(copy := self.copy()) and copy["Time"] >= began)
+        wait_until("the round ends", lambda: bool(copy := self.copy()) and copy["Time"] >= began, ROUND_SECONDS_MAX)
         if self.rounds_begun() != count + 1:
             sys.exit("a second round began before the rounds were paused")
         return self.copy()

@@ -235,6 +235,7 @@ class Site:
         target = cluster.work / "target"
         target.mkdir()
         cluster.load_restic()
+        os.environ["SWARM_BACKUP_PASSPHRASE"] = uuid.uuid4().hex
         cluster.swarm("backup", "target", "create", "--restic-image=restic:test", "offsite", target)
         with ThreadPoolExecutor() as pool:
             backup = pool.submit(cluster.swarm, "backup", "run", "offsite")
