@@ -137,7 +137,8 @@ fn a_drain_moves_volumes_only_when_asked_and_nothing_else_deletes_them() {
     }
     let archive = cluster.dir.path().join("data.tar").display().to_string();
     cluster.swarm(source, &["volume", "export", "--output", &archive, "shop_data"]);
-    assert!(fails(&["volume", "import", "--input", &archive, "shop_data"]).contains("is not empty"));
+    let refusal = fails(&["volume", "import", "--input", &archive, "shop_data"]);
+    assert!(refusal.contains("is not empty"), "{refusal}");
     cluster.swarm(target, &["volume", "import", "--input", &archive, "--node", &node, "restored"]);
     let restored = fs::read_to_string(data(&cluster, source, "restored").join("rows")).expect("it was imported");
     assert_eq!(restored, rows(&cluster, target));

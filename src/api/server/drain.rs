@@ -6,6 +6,7 @@ use hyper::body::{Frame, SizeHint};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
+use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
 /// How long a client may go on with it.
@@ -17,13 +18,15 @@ struct HeardOut {
     body: Body,
     ended: bool,
     enough: CancellationToken,
+    /// A handler may drop the body on a thread that has no runtime.
+    runtime: Handle,
 }
 
 /// The same body, which is heard out until it is `enough`.
 pub fn hear_out(body: Body, enough: CancellationToken) -> Body {
     match body.is_end_stream() {
         true => body,
-        false => Body::new(HeardOut { body, ended: false, enough }),
+        false => Body::new(HeardOut { body, ended: false, enough, runtime: Handle::current() }),
     }
 }
 
@@ -48,13 +51,28 @@ impl HttpBody for HeardOut {
 
 impl Drop for HeardOut {
     fn drop(&mut self) {
-        let Ok(runtime) = tokio::runtime::Handle::try_current() else { return };
         if self.ended || self.body.is_end_stream() {
             return;
         }
         let mut body = std::mem::take(&mut self.body);
         let rest = async move { while let Some(Ok(_)) = body.frame().await {} };
         let enough = std::mem::take(&mut self.enough);
-        drop(runtime.spawn(enough.run_until_cancelled_owned(tokio::time::timeout(REST_TIME, rest))));
+        let limited = async move { tokio::time::timeout(REST_TIME, rest).await };
+        drop(self.runtime.spawn(enough.run_until_cancelled_owned(limited)));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_body_that_is_dropped_on_another_thread_is_read_to_its_end() {
+        let (finished, is_finished) = tokio::sync::oneshot::channel();
+        let last =
+            futures_util::stream::once(async { finished.send(()).map(|()| Bytes::new()).map_err(|()| "unread") });
+        let body = hear_out(Body::from_stream(last), CancellationToken::new());
+        std::thread::spawn(move || drop(body)).join().unwrap();
+        is_finished.await.unwrap();
     }
 }
