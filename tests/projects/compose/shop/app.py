@@ -56,12 +56,15 @@ class Handler(BaseHTTPRequestHandler):
         self.wfile.write(json.dumps(records).encode())
 
 
+class Server(ThreadingHTTPServer):
+    # The requests that have begun are finished at a stop, and those that were held arrive all at once.
+    daemon_threads = False
+    request_queue_size = 128
+
+
 def serve() -> None:
-    server = ThreadingHTTPServer(("", 8000), Handler)
-    server.daemon_threads = False
-    # The requests that have begun are finished.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit())
-    with server:
+    with Server(("", 8000), Handler) as server:
         server.serve_forever()
 
 
