@@ -97,7 +97,7 @@ fn describe(view: &View, group: &Group, now: WallTime) -> StandbyGroup {
         node: view.node_name(group.unit.node),
         copy,
         is_automatic: group.policy.is_automatic(),
-        is_moving: group.unit.records(view).any(|record| !record.allows_rounds()),
+        is_moving: group.is_switching(view),
         may_have_writers: group
             .unit
             .names

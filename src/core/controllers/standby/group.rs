@@ -204,6 +204,11 @@ impl Group {
         self.unit.records(view).all(|record| is_healthy(view, record))
     }
 
+    /// Whether a switch-over, a promotion or a cutover keeps its own rounds from running.
+    pub fn is_switching(&self, view: &View) -> bool {
+        self.unit.records(view).any(|record| !record.allows_rounds())
+    }
+
     /// Whether a round can run. One also runs while a move or a restore copies, which may take hours.
     pub(super) fn can_be_copied(&self, view: &View) -> bool {
         self.unit.records(view).all(|record| record.allows_rounds() && is_readable(view, record))

@@ -213,7 +213,7 @@ impl Job {
 
     /// Whether a node that is shutting down has nothing left to wait for.
     fn is_safe(&self, now: Now, view: &View) -> bool {
-        let is_moving = self.group.unit.records(view).any(|record| record.moving.is_some() && !record.allows_rounds());
+        let is_moving = self.group.is_switching(view);
         let is_hopeless =
             self.failures >= FAILURES || self.group.loss(view).is_some() || !self.group.can_be_copied(view);
         let is_done = self.has_last_round && switch_over::due(view, &self.group, now.leader).is_none();

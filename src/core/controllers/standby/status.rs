@@ -38,18 +38,16 @@ pub fn problem(view: &View, group: &Group, now: WallTime) -> Option<Problem> {
     if view.is_drill() || group.unit.records(view).any(|record| record.promotion().is_some()) {
         return None;
     }
-    // The run pauses if its node does not return, and that is reported.
-    let is_planned = target::is_in_maintenance(view, group);
     if group.loss(view).is_some() && !crate::maintenance::may_be_rebooting(view, group.unit.node) {
         let (message, remedy) = lost(view, group, now);
         let node = view.is_node_down(group.unit.node).then(|| view.node_name(group.unit.node));
         return Some(new(message, remedy).critical_if(true).caused_by(node.as_deref()));
     }
-    if is_planned {
+    // The run pauses if its node does not return, and that is reported.
+    if target::is_in_maintenance(view, group) {
         return None;
     }
-    let is_switching = group.unit.records(view).any(|record| !record.allows_rounds());
-    let is_passing = is_switching || target::is_absent_briefly(view, group, now);
+    let is_passing = group.is_switching(view) || target::is_absent_briefly(view, group, now);
     let message = behind(view, group, now).or_else(|| unfit(view, group, now).filter(|_| !is_passing))?;
     Some(new(message, advise!("see {}", Advice::volume_standbys())))
 }

@@ -61,11 +61,12 @@ pub(super) fn scale<R: Rng>(view: &View, service: &Service, rng: &mut R, plan: &
         }
     }
     // Two pods of a slot may overlap already when a sidecar with its own data is added. Only the later one gets that.
+    let has_own_data = !view.can_overlap(main);
     let is_superseded = |task: &Task| {
         let is_later =
             |other: &Arc<Task>| other.replica() == task.replica() && other.meta.created.index > task.meta.created.index;
         let mut pods = view.tasks_of_service(main.id).filter(|other| is_there(other));
-        !view.can_overlap(main) && task.job_iteration.is_none() && pods.any(is_later)
+        has_own_data && task.job_iteration.is_none() && pods.any(is_later)
     };
     let lacks_sidecar = |task: &&Arc<Task>| is_there(task) && !served.contains(&task.id) && !is_superseded(task);
     for task in view.tasks_of_service(main.id).filter(lacks_sidecar) {

@@ -6,6 +6,7 @@
 use super::owner_of;
 use crate::database::is_database;
 use crate::dependency::{has_started, is_healthy, needs_time_to_listen};
+use crate::image::copies::is_ready;
 use crate::model::*;
 use crate::store::View;
 use crate::{ServiceId, WallTime, volume};
@@ -50,17 +51,13 @@ impl Pause {
                 // One that waits prepared has never run, and one on a lost node would be waited for in vain.
                 volume::is_live(task)
                     && task.desired != TaskState::Ready
-                    && task.node.is_some_and(|node| is_up(view, node))
+                    && task.node.is_some_and(|node| is_ready(view, node))
             };
             view.tasks_of_service(other.id).filter(may_serve).any(|task| is_entry || has_paused_volume(view, task))
         };
         let mut dependents = project.services.iter().filter(|other| project.comes_after(other, service));
         Self { is_entry: project.is_paused_entry(service), is_needed: dependents.any(|other| has_to_stop(other)) }
     }
-}
-
-fn is_up(view: &View, node: crate::NodeId) -> bool {
-    crate::image::copies::is_ready(view, node)
 }
 
 /// The service that the task waits for, and until when at the latest. Only a [resuming](TaskOrigin::Resume) task waits, and
