@@ -2031,6 +2031,9 @@ pub struct VolumeMove {
     /// Feature level 5.
     #[prost(bool, tag = "6")]
     pub is_switch_over: bool,
+    /// Feature level 5.
+    #[prost(bool, tag = "7")]
+    pub replaces_intact: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Volume {

@@ -592,6 +592,7 @@ fn changes(text: &str, number: u64) -> Vec<Change> {
                 phase: MovePhase::Cutover,
                 id: number,
                 is_switch_over: true,
+                replaces_intact: true,
                 ..VolumeMove::new(NodeId(4), WallTime(5))
             }),
             error: text.into(),

@@ -37,6 +37,12 @@ pub fn with_data<'a>(view: &'a View, name: &'a str) -> impl Iterator<Item = Loca
     usable(view, name).filter(|(_, copy)| copy.content == CopyContent::Data && copy.stamp.origin != CopyOrigin::Image)
 }
 
+/// Whether the recorded node is up, and has reported the recorded data.
+pub fn is_intact(view: &View, record: &Volume) -> bool {
+    let is_reported = matches!(verdict::own(view, record), Some(Ok(_)));
+    is_reported && !is_removed(view, record) && judge(view, record) == Verdict::Use
+}
+
 /// The changes that bring the record up to date with the disks.
 pub fn follow(view: &View, record: &Volume) -> Vec<Change> {
     let own = report(view, record.node).and_then(|disk| disk.copies.get(&record.name));

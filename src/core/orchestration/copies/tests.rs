@@ -285,3 +285,28 @@ fn a_volume_stays_reserved_on_a_host_that_has_joined_again_without_its_disk() {
     let view = store_at([(Some(NodeState::Down), Nothing), (up, Nothing), (up, Nothing)], host).view();
     assert_eq!(worth_keeping(&view, view.volume_by_name(NAME).unwrap()), [NodeId(2)]);
 }
+
+#[test]
+fn a_restore_gives_an_old_copy_up_only_if_the_current_one_was_not_intact() {
+    let up = Some(NodeState::Ready);
+    let given_up = Standing::GivenUp(Some(GiveUpReason::Restore));
+    for (before, expected) in [(Newer, Standing::Old), (Nothing, given_up), (Older, given_up), (Outdated, given_up)] {
+        let mut store = store([(up, before), (up, Sealed), (up, Unrelated)]);
+        let source = [(NAME.to_owned(), RestoreSource::default())];
+        let start = crate::control::backup::start_restore(&store.view(), &source, HOLDER, WallTime(1)).unwrap();
+        apply(&mut store, start.changes);
+        let cutover = control::begin_cutover(&store.view(), NAME, WallTime(2)).unwrap();
+        apply(&mut store, cutover.changes);
+        let restored = disk(HOLDER, Snapshot);
+        let stamp = restored.copies[NAME].stamp.clone();
+        apply(&mut store, vec![Change::Replace(restored.into())]);
+        let finish = control::finish_move(&store.view(), NAME, Some(&stamp), WallTime(3)).unwrap();
+        apply(&mut store, finish.changes);
+
+        let view = store.view();
+        let record = view.volume_by_name(NAME).unwrap();
+        let found = Vec::from_iter(standings(&view, record).map(|(.., standing)| standing));
+        assert_eq!(found, [Standing::Current, expected, given_up], "{before:?}");
+        assert_eq!(record.stale.contains(&NodeId(2)), expected == Standing::Old);
+    }
+}

@@ -185,7 +185,10 @@ pub(crate) fn start_held_restore(
         {
             return Err(cannot(format!("its tasks also need volume {other}; restore both, or stay on their node")));
         }
-        new.moving = Some(VolumeMove { id, restore: Some(source.clone()), ..VolumeMove::new(to, now) });
+        let is_intact = old.is_some_and(|old| crate::copies::is_intact(view, old));
+        let replaces_intact = is_intact && crate::feature::level(view) >= 5;
+        let restore = Some(source.clone());
+        new.moving = Some(VolumeMove { id, restore, replaces_intact, ..VolumeMove::new(to, now) });
         new.error.clear();
         crate::volume_move::plan::note_replaced(view, &mut new);
         match old.or(view.released_volume(VolumeId::of(name))) {

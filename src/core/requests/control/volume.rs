@@ -178,12 +178,20 @@ pub fn finish_move(view: &View, name: &str, stamp: Option<&CopyStamp>, now: Wall
     if !volume::is_ready_for_cutover(view, name) {
         return not_now(format!("volume {name} is still in use on {}", view.node_name(old.node)));
     }
-    // What a restore replaces is no old copy of the same data, so no move may overwrite it.
-    let stale = old.stale.iter().copied().filter(|node| *node != moving.to).chain([old.node]);
-    let stale = stale.filter(|_| moving.restore.is_none()).collect();
+    let mut stale: Vec<NodeId> = match moving.restore {
+        None => old.stale.iter().copied().chain([old.node]).collect(),
+        // What a restore replaces is no old copy of the same data, so no move may overwrite it.
+        Some(_) if moving.replaces_intact => {
+            let left_behind = copies::standings(view, old).filter(|(.., standing)| *standing == copies::Standing::Old);
+            left_behind.map(|(node, ..)| node).collect()
+        }
+        // An old copy may be all that is left of the lost data.
+        Some(_) => Vec::new(),
+    };
+    stale.retain(|node| *node != moving.to);
     let current = stamp.map(CurrentCopy::of);
     let disk = view.disk(moving.to).and_then(|disk| disk.id);
-    let mut new = Volume { node: moving.to, stale, moving: None, current, disk, ..old.clone() };
+    let mut new = Volume { node: moving.to, stale: stale.clone(), moving: None, current, disk, ..old.clone() };
     let mut disowned = Vec::new();
     // Its standby may need a first copy again, which is not late yet.
     if let Some(standby) = new.standby.as_mut() {
@@ -194,7 +202,8 @@ pub fn finish_move(view: &View, name: &str, stamp: Option<&CopyStamp>, now: Wall
     }
     if moving.restore.is_some() {
         new.promoted = old.promotion().cloned();
-        disowned = copies::give_up(view, old, &mut new, GiveUpReason::Restore, |node, _| node != moving.to);
+        let is_given_up = |node: NodeId, _: &CopyStamp| node != moving.to && !stale.contains(&node);
+        disowned = copies::give_up(view, old, &mut new, GiveUpReason::Restore, is_given_up);
     }
     let mut finish = replace(new, now);
     finish.preconditions.push(Precondition::Present(ObjectRef::Node(moving.to)));

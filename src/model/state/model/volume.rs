@@ -38,12 +38,16 @@ pub struct VolumeMove {
     /// `to` has the volume's standby, so the data travels in that standby's rounds. Feature level 5.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_switch_over: bool,
+    /// A restore replaces data that was intact when it started. That data is kept, so its old copies have nothing of their own.
+    /// Feature level 5.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub replaces_intact: bool,
 }
 
 impl VolumeMove {
     /// A move that has yet to copy, and has no ID.
     pub fn new(to: NodeId, started: WallTime) -> Self {
-        Self { to, phase: MovePhase::Copy, started, restore: None, id: 0, is_switch_over: false }
+        Self { to, phase: MovePhase::Copy, started, restore: None, id: 0, is_switch_over: false, replaces_intact: false }
     }
 
     /// The name of the move in stamps and on nodes. It differs between any two moves of a volume. `from` is the source.

@@ -262,7 +262,8 @@ impl Transfers {
             let is_aside = if has_generation {
                 let id = arrival.keep_as.clone().ok_or_else(exists)?;
                 // A move has carried such a copy's writes on to the volume that the standby was made of.
-                let is_old_copy = |stamp: &CopyStamp| is_unused(stamp) && stamp.lineage == published.lineage;
+                let is_old_copy =
+                    |stamp: &CopyStamp| is_unused(stamp) && (arrival.replace || stamp.lineage == published.lineage);
                 let reason = match self.volumes.held(name)? {
                     Some(copy) if is_old_copy(&copy.stamp) => Reason::Replaced,
                     _ => Reason::GivenUp,
