@@ -133,7 +133,7 @@ fn serves_volumes(view: &View, task: &Task, node: &Node) -> bool {
 enum Loss {
     Ended,
     Node(Ground),
-    /// Planned work needs it stopped for a moment.
+    /// Planned work or a promotion needs it stopped for a moment.
     Pause,
 }
 
@@ -245,8 +245,15 @@ fn loss(view: &View, service: &Service, key: SlotKey, task: &Task, pause: Pause)
     if volume::is_live(task) && (pause.is_entry && task.desired == TaskState::Running || is_at_volume()) {
         return (!pause.is_needed).then_some(Loss::Pause);
     }
-    if volume::is_live(task) && volume::in_cutover(view, task).is_some_and(|moved| Some(moved.node) == task.node) {
-        return Some(Loss::Node(Ground::Leaving));
+    if let Some(moved) = volume::in_cutover(view, task) {
+        let is_promoted = moved.promotion().is_some() && feature::level(view) >= 5;
+        if volume::is_live(task) && Some(moved.node) == task.node {
+            return Some(if is_promoted { Loss::Pause } else { Loss::Node(Ground::Leaving) });
+        }
+        // Its predecessor has crashed on a failed disk. On the standby it resumes, so that its dependents wait for it.
+        if is_promoted && !volume::is_live(task) && task.origin == TaskOrigin::Restart {
+            return Some(Loss::Pause);
+        }
     }
     if crate::maintenance::stops(view, task) {
         return Some(Loss::Node(Ground::Leaving));

@@ -99,6 +99,39 @@ fn no_service_runs_without_its_database_during_a_cutover_and_none_is_a_problem()
 }
 
 #[test]
+fn after_the_promotion_for_a_failed_disk_the_database_starts_first() {
+    for has_crashed in [false, true] {
+        let mut world = shop(|_| {});
+        let names = unit_of(&world, "data");
+        let view = world.view();
+        let promotion = Promotion {
+            started: world.now,
+            from: "host1".into(),
+            lineage: 0,
+            copied: world.now,
+            is_automatic: true,
+            loss: None,
+        };
+        let source = RestoreSource { standby: Some(promotion), ..RestoreSource::default() };
+        let moving = VolumeMove { phase: MovePhase::Cutover, restore: Some(source), ..VolumeMove::new(NodeId(2), world.now) };
+        let promoted = |record: &Volume| Volume { moving: Some(moving.clone()), ..record.clone() };
+        let mut changes = Vec::from_iter(view.volumes().map(|record| Change::Replace(promoted(record).into())));
+        let db = view.tasks().find(|task| task.service_name == "db").unwrap();
+        let failed = TaskStatus { state: TaskState::Failed, ..db.status.clone() };
+        changes.extend(has_crashed.then_some(Change::TaskStatus { task: db.id, status: failed }));
+        world.change(changes);
+        world.pass(20 * SECOND);
+
+        world.watch = Some(Box::new(|view| {
+            assert!(view.tasks().any(|task| task.service_name == "db" && task.is_up()) || !runs(view, "worker"));
+        }));
+        let view = world.view();
+        world.apply(&plan::for_each(&names, |name| control::finish_move(&view, name, None, world.now)).unwrap());
+        assert!(world.wait(10 * SECOND, |view| runs(view, "worker")));
+    }
+}
+
+#[test]
 fn a_published_port_waits_for_a_task_whose_volume_is_being_cut_over() {
     let port = PortConfig { target_port: 80, published_port: 8080, ..PortConfig::default() };
     let mut world = shop(|specs| specs[1].endpoint.ports.push(port));
