@@ -50,6 +50,8 @@ pub(super) fn fresh<R: Rng>(
 pub(super) fn added<R: Rng>(view: &View, service: &Service, slot: SlotKey, rng: &mut R) -> Task {
     let mut new = fresh(service, slot, TaskOrigin::Scale, TaskState::Running, rng);
     let before = service.previous_spec.as_ref().filter(|_| service.canaries().is_some());
+    // A version that runs at most once cannot fill a second slot.
+    let before = before.filter(|before| before.task.at_most_one.is_none());
     if let Some(before) = before.filter(|before| view.missing(&before.task).is_none()) {
         let mut spec = before.task.clone();
         spec.container.keep_image_volumes(&before.name, &service.image_volumes);

@@ -131,6 +131,20 @@ fn a_task_without_a_lease_on_a_lost_node_is_not_waited_for() {
 }
 
 #[test]
+fn slots_that_an_update_with_canaries_adds_do_not_get_the_version_that_runs_once() {
+    let mut world = World::new(3);
+    let id = world.create(single());
+    world.settle();
+    world.update(id, |spec| {
+        spec.task.at_most_one = None;
+        spec.mode = ServiceMode::Replicated { replicas: 3 };
+        spec.update = Some(UpdateConfig { canary: 1, ..UpdateConfig::default() });
+    });
+    world.pass(60 * SECOND);
+    assert_eq!(world.running(id).len(), 3);
+}
+
+#[test]
 fn what_would_have_two_tasks_is_refused() {
     let world = World::new(1);
     let refused = |edit: fn(&mut ServiceSpec)| {
