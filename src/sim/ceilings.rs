@@ -11,6 +11,7 @@ const EXPECTED: &[(&str, u32)] = &[
     ("a pod's data is on several nodes", 1),
     ("a record has left a copy that is not sealed", 1),
     ("a recovery has forgotten a volume", 110),
+    ("a recovery has forgotten that a move was cancelled", 0),
     ("a recovery has left no quorum", 1),
     ("a recovery has rewound the task", 35),
     ("a release has fallen back on a copy that was pruned", 0),

@@ -272,7 +272,12 @@ impl World {
             };
             // With its source gone or unreachable, a delivered copy looks like that of a cancelled move.
             let is_offered = problem.as_ref().is_some_and(|it| it.contains("a copy from a move"));
+            let is_sealed = |host: &HostId| {
+                self.check.disks.copies(*host).get(&record.name).is_some_and(|it| it.stamp.handover.is_some())
+            };
             let cases = [
+                // Only the lost writes to the store said that the move was cancelled, and its target's copy is gone.
+                ("a recovery has forgotten that a move was cancelled", is_right && holders.iter().all(is_sealed)),
                 ("a user has to adopt a delivered copy", is_offered && holders.iter().all(is_delivered)),
                 ("the newest data is on a host that is down or no member", !holders.iter().all(is_member)),
             ];
