@@ -127,9 +127,9 @@ pub async fn reminders(call: &Call, view: &View, txns: &[Txn]) -> Result<Vec<War
         Some(_) => &call.unscoped.cluster.read().await?,
         None => view,
     };
-    let idle = control::idle_volumes(view, txns);
-    let asked = idle.values().flatten().copied().collect();
+    let asked = control::nodes_to_ask(view, txns);
     let listings = listings_within(REMINDER_TIMEOUT, call, view, asked, false).await;
+    let idle = control::idle_volumes(view, txns, &listings);
     let mut reminders = Vec::new();
     for (volume, nodes) in &idle {
         let Some(reminder) = control::reminder(&listings, volume) else { continue };

@@ -4,12 +4,12 @@ use super::Refusal;
 use crate::backup::checkpoint::Listings;
 use crate::backup::coverage;
 use crate::hazard::written_services;
-use crate::model::CopyContent;
+use crate::model::{CopyContent, kept_volume_path};
 use crate::store::{Txn, View};
 use crate::trash::{Entry, RETENTION_DAYS, Reason};
 use crate::warning::{Warning, WarningCode};
 use crate::{NodeId, VolumeId, copies, volume};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 const BY_ID: &str = "choose an ID from \"swarm volume ls --trash\"";
 
@@ -61,11 +61,31 @@ pub fn choose_to_delete<'a>(view: &View, listings: &'a Listings, wanted: &str) -
     choose(view, listings, wanted)
 }
 
+/// The nodes whose trash may have one of the [`idle_volumes`].
+pub fn nodes_to_ask(view: &View, txns: &[Txn]) -> BTreeSet<NodeId> {
+    match new_keepers(view, txns).next() {
+        Some(_) => live_nodes(view).collect(),
+        None => idle_volumes(view, txns, &Listings::new()).into_values().flatten().collect(),
+    }
+}
+
+fn live_nodes(view: &View) -> impl Iterator<Item = NodeId> {
+    view.nodes().map(|node| node.id).filter(|node| !view.is_node_lost(*node))
+}
+
+/// The new services that keep the volumes which their images declare. Only a node that prepares a task learns the paths.
+fn new_keepers<'a>(view: &'a View, txns: &'a [Txn]) -> impl Iterator<Item = &'a str> {
+    let keepers = written_services(txns).filter(|service| service.spec.task.container.keep_data);
+    keepers.filter(|service| view.service(service.id).is_none()).map(|service| service.spec.name.as_str())
+}
+
 /// The volumes that the services which `txns` write may create empty, each with the nodes to ask. Only the nodes know: their
 /// reports lag behind a removal, and the store forgets a removed volume.
-pub fn idle_volumes(view: &View, txns: &[Txn]) -> BTreeMap<String, Vec<NodeId>> {
+pub fn idle_volumes(view: &View, txns: &[Txn], listings: &Listings) -> BTreeMap<String, Vec<NodeId>> {
     let services = written_services(txns).filter(|service| !service.removing);
     let mounted = services.flat_map(|service| coverage::volumes_of(view, service).into_keys());
+    let is_of_image = |name: &String| new_keepers(view, txns).any(|service| kept_volume_path(service, name).is_some());
+    let of_images = entries(listings).map(|(_, entry)| entry.volume.clone()).filter(is_of_image);
     let holders = |name: String| {
         let is_in_use = view.tasks_of_volume(VolumeId::of(&name)).any(|task| task.is_wanted() && volume::is_live(task));
         if is_in_use {
@@ -73,11 +93,11 @@ pub fn idle_volumes(view: &View, txns: &[Txn]) -> BTreeMap<String, Vec<NodeId>> 
         }
         let mut nodes: Vec<NodeId> = copies::with_data(view, &name).map(|(node, _)| node).collect();
         if nodes.is_empty() {
-            nodes = view.nodes().map(|node| node.id).filter(|node| !view.is_node_lost(*node)).collect();
+            nodes = live_nodes(view).collect();
         }
         Some((name, nodes))
     };
-    mounted.filter_map(holders).collect()
+    mounted.chain(of_images).filter_map(holders).collect()
 }
 
 /// For a volume that starts empty.
@@ -103,7 +123,7 @@ pub fn reminder(listings: &Listings, volume: &str) -> Option<Warning> {
 pub fn notice(Entry { id, volume, reason, .. }: &Entry) -> Warning {
     let (subject, key) = match reason {
         Reason::Removed => (volume.clone(), volume),
-        Reason::Replaced | Reason::Fill | Reason::GivenUp => (format!("the old copy of {volume}"), id),
+        Reason::Replaced | Reason::Fill | Reason::GivenUp => (format!("that copy of {volume}"), id),
         Reason::Checkpoint => (format!("a copy of {volume} from before this deploy"), id),
     };
     WarningCode::Trash.with(format!(
@@ -115,6 +135,28 @@ pub fn notice(Entry { id, volume, reason, .. }: &Entry) -> Warning {
 mod tests {
     use super::*;
     use crate::WallTime;
+    use crate::model::{ContainerSpec, Service, ServiceMode, ServiceSpec};
+    use crate::store::{Change, Object};
+
+    #[test]
+    fn a_new_service_may_start_empty_on_a_volume_that_its_image_declares() {
+        let view = crate::store::testing::cluster([]).view();
+        let container = ContainerSpec { keep_data: true, ..ContainerSpec::default() };
+        let spec = ServiceSpec::new("shop_db", ServiceMode::Replicated { replicas: 1 }, container);
+        let create = Change::Create(Object::Service(Service::new(crate::ServiceId(1), spec).into()));
+        let txns = [Txn { changes: vec![create], ..Txn::default() }];
+        assert_eq!(nodes_to_ask(&view, &txns).len(), 3);
+
+        let removed = |volume: &str| Entry {
+            id: volume.to_owned(),
+            volume: volume.to_owned(),
+            reason: Reason::Removed,
+            time: WallTime(1),
+            size_bytes: None,
+        };
+        let listings = Listings::from([(NodeId(1), Ok(["shop_db.1-data", "shop_web.1-data"].map(removed).into()))]);
+        assert_eq!(Vec::from_iter(idle_volumes(&view, &txns, &listings).into_keys()), ["shop_db.1-data"]);
+    }
 
     #[test]
     fn a_name_means_the_only_removal_and_is_never_a_guess() {
