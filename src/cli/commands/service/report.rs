@@ -98,7 +98,7 @@ impl Printed {
             let what = if *is_rollback { "rolling back update" } else { "overall progress" };
             lines.push(format!("{what}: {done} out of {wanted} tasks"));
         }
-        if last.is_some_and(|(_, state)| state == State::Watching) && state.verdict() == Verdict::Pending {
+        if last.is_some_and(|(_, state)| state == State::Watching) && *state == State::Failing {
             lines.push("verify: Detected task failure".to_owned());
         }
         let errors =
@@ -159,6 +159,13 @@ mod tests {
             "verify: Service x converged",
         ];
         assert_eq!(lines, expected);
+    }
+
+    #[test]
+    fn a_task_that_stops_for_planned_work_is_no_failure() {
+        let mut printed = Printed::default();
+        printed.new_lines(&web(State::Watching, 2, ""));
+        assert_eq!(printed.new_lines(&web(State::Blocked, 1, "")), [""; 0]);
     }
 
     #[test]
