@@ -5,7 +5,7 @@
 
 use super::error::{Result, at};
 use super::extents::{self, Extent};
-use super::index::read_data;
+use super::index::DataReader;
 use nix::fcntl::{FallocateFlags, fallocate};
 use nix::sys::mman::{MapFlags, ProtFlags, mmap, munmap};
 use ring::aead::{AES_128_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
@@ -104,7 +104,7 @@ impl FileCopy<'_> {
         let mut buffer = vec![0; BLOCK_BYTES.min(self.size.next_power_of_two() as usize)];
         let mut position = 0;
         let mut flushed = 0;
-        read_data(self.from, 0..self.size, self.path, &mut buffer, |offset, bytes| {
+        DataReader::new(self.from, self.path).read(0..self.size, &mut buffer, |offset, bytes| {
             let block =
                 Block { offset, length: bytes.len() as u32, fingerprint: fingerprint(bytes).map_err(at(self.path))? };
             self.punch(old, position..offset, changed)?;

@@ -3,7 +3,7 @@
 use super::content::BLOCK_BYTES;
 use super::error::{Result, at};
 use super::format::{Chunk, Entry, Record, STREAM_MAGIC, digest, write_bytes, write_frame};
-use super::index::read_data;
+use super::index::DataReader;
 use super::inode::Inode;
 use super::journal::Changes;
 use super::send::{Pass, write_end, write_entry};
@@ -46,9 +46,10 @@ fn send_patch(
     let file = inode.reader().map_err(at(path))?;
     let size = inode.size();
     write_entry(out, path, Entry::Patch { attributes: inode.attributes().map_err(at(path))?, size })?;
+    let mut reader = DataReader::new(&file, path);
     for range in ranges.iter().map(|range| range.start..range.end.min(size)) {
         let mut position = range.start;
-        read_data(&file, range.clone(), path, buffer, |offset, bytes| {
+        reader.read(range.clone(), buffer, |offset, bytes| {
             send_hole(out, position..offset)?;
             position = offset + bytes.len() as u64;
             write_frame(out, &Record::Data(Chunk { offset, length: bytes.len() as u32, digest: digest(bytes) }))?;

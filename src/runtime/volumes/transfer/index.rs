@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
 use std::fs::File;
 use std::io::{Read, Write};
+use std::ops::Range;
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::FileExt;
 
@@ -142,46 +143,95 @@ pub(super) fn read_chunks(
     buffer: &mut [u8],
     mut visit: impl FnMut(Chunk, &[u8]) -> Result<()>,
 ) -> Result<()> {
-    read_data(file, 0..size, path, buffer, |offset, bytes| {
+    DataReader::new(file, path).read(0..size, buffer, |offset, bytes| {
         visit(Chunk { offset, length: bytes.len() as u32, digest: digest(bytes) }, bytes)
     })
 }
 
-/// As [`read_chunks`], for a range, and with each chunk's offset in place of its digest.
-pub(super) fn read_data(
-    file: &File,
-    range: std::ops::Range<u64>,
-    path: &[u8],
-    buffer: &mut [u8],
-    mut visit: impl FnMut(u64, &[u8]) -> Result<()>,
-) -> Result<()> {
-    let size = range.end;
-    let seek = |from: u64, whence| match lseek(file, from.cast_signed(), whence) {
-        Ok(found) => Ok(found.cast_unsigned().min(size)),
-        Err(Errno::ENXIO) => Ok(size),
-        Err(error) => Err(at(path)(error)),
-    };
-    let mut offset = range.start;
-    while offset < size {
-        offset = seek(offset, Whence::SeekData)?;
-        let hole = seek(offset, Whence::SeekHole)?;
-        while offset < hole {
-            let end = hole.min((offset + 1).next_multiple_of(buffer.len() as u64));
-            let length = file.read_at(&mut buffer[..(end - offset) as usize], offset).map_err(at(path))?;
-            if length == 0 {
-                return Ok(());
+/// Reads ranges of one file in ascending order, skipping holes.
+pub(super) struct DataReader<'a> {
+    file: &'a File,
+    path: &'a [u8],
+    /// The last run of data that was found. The search for its end visits each of its extents, and a busy database has
+    /// about as many extents as changed ranges, so it must not be repeated for each range.
+    run: Range<u64>,
+}
+
+impl<'a> DataReader<'a> {
+    pub fn new(file: &'a File, path: &'a [u8]) -> Self {
+        Self { file, path, run: 0..0 }
+    }
+
+    /// As [`read_chunks`], for a range, and with each chunk's offset in place of its digest.
+    pub fn read(
+        &mut self,
+        range: Range<u64>,
+        buffer: &mut [u8],
+        mut visit: impl FnMut(u64, &[u8]) -> Result<()>,
+    ) -> Result<()> {
+        let mut offset = range.start;
+        while offset < range.end {
+            if offset >= self.run.end {
+                let Some(start) = self.seek(offset, Whence::SeekData)? else { return Ok(()) };
+                let Some(end) = self.seek(start, Whence::SeekHole)? else { return Ok(()) };
+                self.run = start..end;
             }
-            visit(offset, &buffer[..length])?;
-            offset += length as u64;
+            offset = offset.max(self.run.start);
+            let hole = self.run.end.min(range.end);
+            while offset < hole {
+                let end = hole.min((offset + 1).next_multiple_of(buffer.len() as u64));
+                let length =
+                    self.file.read_at(&mut buffer[..(end - offset) as usize], offset).map_err(at(self.path))?;
+                if length == 0 {
+                    return Ok(());
+                }
+                visit(offset, &buffer[..length])?;
+                offset += length as u64;
+            }
+        }
+        Ok(())
+    }
+
+    /// `None` at the end of the file.
+    fn seek(&self, from: u64, whence: Whence) -> Result<Option<u64>> {
+        match lseek(self.file, from.cast_signed(), whence) {
+            Ok(found) => Ok(Some(found.cast_unsigned())),
+            Err(Errno::ENXIO) => Ok(None),
+            Err(error) => Err(at(self.path)(error)),
         }
     }
-    Ok(())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use futures_util::TryStreamExt as _;
+
+    #[test]
+    fn ranges_within_one_run_of_data_share_the_search_for_its_end() {
+        const MIB: u64 = 1 << 20;
+        let file = tempfile::tempfile().unwrap();
+        file.write_all_at(&[1; MIB as usize], MIB).unwrap();
+        file.write_all_at(&[2; MIB as usize], 3 * MIB).unwrap();
+        let mut reader = DataReader::new(&file, b"file");
+        let mut read = |range: Range<u64>| {
+            let mut found = Vec::new();
+            let note = |offset, bytes: &[u8]| {
+                found.push((offset, bytes.len(), bytes[0]));
+                Ok(())
+            };
+            reader.read(range, &mut [0; 64], note).unwrap();
+            found
+        };
+        assert_eq!(read(0..10), []);
+        // A seek would move the file's position.
+        lseek(&file, 7, Whence::SeekSet).unwrap();
+        assert_eq!(read(MIB - 5..MIB + 5), [(MIB, 5, 1)]);
+        assert_eq!(read(MIB + 64..MIB + 72), [(MIB + 64, 8, 1)]);
+        assert_eq!(lseek(&file, 0, Whence::SeekCur).unwrap(), 7);
+        assert_eq!(read(2 * MIB - 2..3 * MIB + 3), [(2 * MIB - 2, 2, 1), (3 * MIB, 3, 2)]);
+        assert_eq!(read(4 * MIB..5 * MIB), []);
+    }
 
     #[tokio::test]
     async fn an_index_is_read_to_the_end_of_its_stream() {
