@@ -171,6 +171,10 @@ def measure_sqlite(database: Database, file_system: str, _scale: int) -> None:
 
 
 def measure_files(database: Database, file_system: str, _scale: int) -> None:
+    # A round also sends what PostgreSQL writes, and a new database would analyse its catalog during the first ones.
+    database.exec(
+        "psql", "-c", "ALTER SYSTEM SET autovacuum = off", "-c", "SELECT pg_reload_conf()", "-c", "CHECKPOINT"
+    )
     for number in range(FILES):
         directory = database.extra / str(number // 1000)
         directory.mkdir(exist_ok=True)
