@@ -4,8 +4,8 @@
 //! task where all of them fit: it reserves the sum, and needs what they need.
 
 use crate::model::{Resources, Service, Task, stack_of};
+use crate::spec;
 use crate::store::View;
-use crate::template::task::is_template;
 use std::sync::Arc;
 
 /// The sidecars that will join the task. None below feature level 3, whose managers could not store the sum.
@@ -21,19 +21,23 @@ fn sidecars<'a>(view: &'a View, task: &'a Task) -> impl Iterator<Item = &'a Arc<
 /// The task of each sidecar as it would be beside `task`: in its slot, on its node and in its state.
 pub fn members(view: &View, task: &Task) -> Vec<Task> {
     let member = |sidecar: &Arc<Service>| {
-        let mut spec = sidecar.task_spec();
-        // One that keeps its own count has no task in the slots above it, so nothing would record their volumes.
-        if view.main_of(sidecar).is_none() && sidecar.wanted_replicas().is_some_and(|count| task.slot > count) {
-            spec.container.mounts.retain(|mount| !mount.source.volume_name().is_some_and(is_template));
-        }
-        Task {
+        let mut member = Task {
             node: task.node,
             status: task.status.clone(),
             desired: task.desired,
             service_name: sidecar.spec.name.clone(),
             service_labels: sidecar.spec.labels.clone(),
-            ..Task::new(task.id, sidecar.id, task.slot, Arc::new(spec))
+            ..Task::new(task.id, sidecar.id, task.slot, Arc::new(sidecar.task_spec()))
+        };
+        // One that keeps its own count has no task in the slots above it, so nothing would record their volumes.
+        if view.main_of(sidecar).is_none() && sidecar.wanted_replicas().is_some_and(|count| task.slot > count) {
+            let volumes = spec::local_volumes(&member).into_iter();
+            let unrecorded = volumes.filter(|volume| volume.per_slot && view.volume(volume.id).is_none());
+            let sources: Vec<String> = unrecorded.map(|volume| volume.source.to_owned()).collect();
+            let mounts = &mut Arc::make_mut(&mut member.spec).container.mounts;
+            mounts.retain(|mount| sources.iter().all(|source| mount.source.volume_name() != Some(source)));
         }
+        member
     };
     sidecars(view, task).map(member).collect()
 }

@@ -7,7 +7,7 @@ use crate::output::escape;
 use crate::output::progress::{Board, bar};
 use std::collections::{BTreeMap, BTreeSet};
 use swarm_model::Cause;
-use swarm_model::progress::{Progress, ServiceProgress, State, Verdict};
+use swarm_model::progress::{Progress, ServiceProgress, State};
 
 const BAR_WIDTH: usize = 20;
 /// In a pipe, the most distinct task errors printed for a service, and the most reasons for waiting.

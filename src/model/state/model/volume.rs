@@ -47,7 +47,15 @@ pub struct VolumeMove {
 impl VolumeMove {
     /// A move that has yet to copy, and has no ID.
     pub fn new(to: NodeId, started: WallTime) -> Self {
-        Self { to, phase: MovePhase::Copy, started, restore: None, id: 0, is_switch_over: false, replaces_intact: false }
+        Self {
+            to,
+            phase: MovePhase::Copy,
+            started,
+            restore: None,
+            id: 0,
+            is_switch_over: false,
+            replaces_intact: false,
+        }
     }
 
     /// The name of the move in stamps and on nodes. It differs between any two moves of a volume. `from` is the source.

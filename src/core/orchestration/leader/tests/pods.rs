@@ -373,8 +373,7 @@ fn a_sidecar_with_its_own_data_joins_only_one_of_two_pods_that_overlap() {
 #[test]
 fn a_main_task_does_not_wait_for_the_volume_of_a_slot_that_its_single_companion_lacks() {
     let mut world = World::upgraded(2);
-    let copy =
-        HeldCopy { stamp: CopyStamp::new(7, CopyOrigin::Local), content: CopyContent::Data, disowned: false };
+    let copy = HeldCopy { stamp: CopyStamp::new(7, CopyOrigin::Local), content: CopyContent::Data, disowned: false };
     let disk = Disk { copies: [("logs-2".to_owned(), copy)].into(), ..Disk::new(crate::NodeId(2)) };
     world.change(vec![crate::store::Change::Create(disk.into())]);
     let web = world.create(replicated("web", "web:1", 2));

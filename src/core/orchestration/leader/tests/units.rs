@@ -113,7 +113,8 @@ fn after_the_promotion_for_a_failed_disk_the_database_starts_first() {
             loss: None,
         };
         let source = RestoreSource { standby: Some(promotion), ..RestoreSource::default() };
-        let moving = VolumeMove { phase: MovePhase::Cutover, restore: Some(source), ..VolumeMove::new(NodeId(2), world.now) };
+        let moving =
+            VolumeMove { phase: MovePhase::Cutover, restore: Some(source), ..VolumeMove::new(NodeId(2), world.now) };
         let promoted = |record: &Volume| Volume { moving: Some(moving.clone()), ..record.clone() };
         let mut changes = Vec::from_iter(view.volumes().map(|record| Change::Replace(promoted(record).into())));
         let db = view.tasks().find(|task| task.service_name == "db").unwrap();
