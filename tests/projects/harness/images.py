@@ -5,16 +5,22 @@ from pathlib import Path
 ARCHIVES = Path(__file__).resolve().parents[3] / "target/tools/projects"
 ENTRYPOINT = 'ENTRYPOINT ["/usr/local/bin/entrypoint.sh"]'
 
+
+def database_instructions(engine: str, version: str) -> list[str]:
+    """Those of the engine's official image."""
+    if engine != "postgres":
+        server = "mariadbd" if engine == "mariadb" else "mysqld"
+        return [ENTRYPOINT, f'CMD ["{server}"]', f"ENV {engine.upper()}_VERSION={version}", "VOLUME /var/lib/mysql"]
+    volume = "/var/lib/postgresql" if int(version) >= 18 else "/var/lib/postgresql/data"
+    directory = f"{volume}/{version}/docker" if int(version) >= 18 else volume
+    variables = [f"ENV PG_MAJOR={version}", f"ENV PGDATA={directory}"]
+    return [ENTRYPOINT, 'CMD ["postgres"]', *variables, f"VOLUME {volume}", "STOPSIGNAL SIGINT"]
+
+
 INSTRUCTIONS = {
-    "mariadb": [ENTRYPOINT, 'CMD ["mariadbd"]', "VOLUME /var/lib/mysql"],
+    "mariadb": database_instructions("mariadb", "10.11.0"),
     "wordpress": ['CMD ["apache2", "-DFOREGROUND"]', "STOPSIGNAL SIGWINCH"],
-    "postgres": [
-        ENTRYPOINT,
-        'CMD ["postgres"]',
-        "ENV PGDATA=/var/lib/postgresql/data",
-        "VOLUME /var/lib/postgresql/data",
-        "STOPSIGNAL SIGINT",
-    ],
+    "postgres": database_instructions("postgres", "15"),
     "django": ["USER app"],
     "redis": ['CMD ["redis-server"]', "WORKDIR /data", "VOLUME /data"],
     "rabbitmq": [
