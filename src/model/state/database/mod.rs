@@ -3,6 +3,12 @@
 //! This is the only place that knows the images, paths and programs of database engines. An image that is built on top
 //! of an official one has another name, so the usual data directory alone is enough.
 
+mod recipe;
+mod version;
+
+pub use recipe::{Action, DumpMarks, EXPORTED, Recipe, STOP_GRACE, UNVERIFIABLE, is_ready};
+pub use version::{Fit, Product, Version, Versions, misses_data_directory, upgrades_itself};
+
 use crate::model::{ContainerSpec, Mount, MountSource, ServiceSpec, clean_path};
 use crate::spec;
 use crate::store::images::Parts;
@@ -11,7 +17,8 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 
 /// Of the official images up to version 17. Later ones choose a directory below the same parent.
-const POSTGRESQL_DEFAULT: &str = "/var/lib/postgresql/data";
+pub const POSTGRESQL_DEFAULT: &str = "/var/lib/postgresql/data";
+pub const POSTGRESQL_PARENT: &str = "/var/lib/postgresql";
 
 /// A server that corrupts its data, or fails, if a second one uses its directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -202,8 +209,11 @@ pub fn engine_in(container: &ContainerSpec, path: &str) -> Option<Engine> {
 
 /// Whether the container runs a database server. A script may well use a database's image, for its tools.
 pub fn is_database(container: &ContainerSpec) -> bool {
-    let by_directory = || directories(container).map(|(_, engine)| engine).next();
-    Engine::of_image(&container.image).or_else(by_directory).is_some_and(|engine| engine.is_started_by(container))
+    engine_of(container).is_some_and(|engine| engine.is_started_by(container))
+}
+
+fn engine_of(container: &ContainerSpec) -> Option<Engine> {
+    Engine::of_image(&container.image).or_else(|| directories(container).map(|(_, engine)| engine).next())
 }
 
 /// Where in the mount the engine looks for its data. `None` if it looks elsewhere.
