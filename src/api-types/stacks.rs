@@ -29,6 +29,9 @@ pub struct Deployed {
     /// The volumes that get a copy of another stack's data.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub filled: Vec<String>,
+    /// The service whose data is converted before anything starts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub upgraded: Option<String>,
     #[serde(flatten)]
     pub warnings: Warnings,
 }

@@ -3,7 +3,7 @@
 use crate::{Stack, StackService, VolumeBackup};
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use swarm_model::database::is_database;
+use swarm_model::database::{Recipe, is_database};
 use swarm_model::model::*;
 use swarm_model::spec::writes_host_directory;
 use swarm_model::warning::{Warning, WarningCode};
@@ -68,6 +68,7 @@ pub fn apply(stack: &mut Stack) {
         if let Some(compose) = spec.compose.as_mut().map(Arc::make_mut) {
             compose.rolls_back = !service.has_failure_action;
             compose.awaits_port = awaits_port;
+            compose.follows_recipe = Recipe::of(&spec.task.container).is_some();
         }
         let is_public = awaits_port || !spec.endpoint.routes.is_empty();
         if is_public && !service.has_update_order && can_run_twice(service) {

@@ -168,6 +168,7 @@ fn compose_service(context: &mut Context<'_>, entry: &Entry, deploy_path: &str) 
         may_be_script: false,
         rolls_back: false,
         awaits_port: false,
+        follows_recipe: false,
         name: entry.key.clone(),
         mounts: Vec::new(),
         container_name: text(&entry.node, "container_name"),

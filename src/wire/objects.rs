@@ -127,7 +127,7 @@ message!(OneOff => pb::OneOff { service, beside });
 enumeration!(ServiceRole => pb::ServiceRole { Undeclared, Server, OneShot });
 message!(OneShotRecord => pb::OneShotRecord { skipped, unfinished });
 message!(ComposeService => pb::ComposeService { name, container_name, role, mounts, exposed, volumes_from, own_aliases,
-    may_be_script, rolls_back, awaits_port });
+    may_be_script, rolls_back, awaits_port, follows_recipe });
 enumeration!(MountChoice => pb::MountChoice { Files, Volume, Host });
 message!(ProjectMount => pb::ProjectMount { source, target, choice, uid, gid, mode });
 
@@ -387,15 +387,16 @@ message!(Repository => pb::Repository {
 });
 message!(RepositoryContent => pb::RepositoryContent { id, recreated, lineage, size_bytes, shrink });
 message!(Shrink => pb::Shrink { noticed, snapshot, size_bytes });
-message!(RestoreSource => pb::RestoreSource { target, volume, snapshot, standby, is_in_trash });
+message!(RestoreSource => pb::RestoreSource { target, volume, snapshot, standby, is_in_trash, is_upgrade });
 enumeration!(RestoreScope => pb::RestoreScope { Stack, Lost, Cluster, Volumes });
 enumeration!(RestoreStep => pb::RestoreStep { Queued, Downloading, Stopping, Installing, Starting, Done, Failed });
-message!(RestoreOrder => pb::RestoreOrder { scope, stack, copy, target, at, from, checkpoint, is_fill, is_rename });
+message!(RestoreOrder => pb::RestoreOrder { scope, stack, copy, target, at, from, checkpoint, is_fill, is_rename, is_upgrade });
 message!(RestoreRun => pb::RestoreRun { id, started, ended, is_planned, images, stacks, warnings, errors; order });
 message!(ImageRestore => pb::ImageRestore { name, id, target, snapshot, has_ended });
 message!(StackRestore => pb::StackRestore {
-    name, step, volumes, images, held, reruns, is_holding, is_incomplete, errors, checkpoint, kept, caller
+    name, step, volumes, images, held, reruns, is_holding, is_incomplete, errors, checkpoint, kept, caller, upgrade
 });
+message!(DataUpgrade => pb::DataUpgrade { service, revision });
 message!(VolumeRestore => pb::VolumeRestore { name, node, time, size_bytes, lineage, kept_as, kept_on, is_downloaded; source });
 
 /// A mode must be there; as `required`, for callers that hold the generated message.

@@ -884,6 +884,9 @@ pub struct ComposeService {
     /// Feature level 5.
     #[prost(bool, tag = "10")]
     pub awaits_port: bool,
+    /// Feature level 5.
+    #[prost(bool, tag = "11")]
+    pub follows_recipe: bool,
 }
 /// --- service ---
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2794,6 +2797,9 @@ pub struct RestoreSource {
     /// Feature level 5.
     #[prost(bool, tag = "5")]
     pub is_in_trash: bool,
+    /// Feature level 5.
+    #[prost(bool, tag = "6")]
+    pub is_upgrade: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RestoreOrder {
@@ -2818,6 +2824,9 @@ pub struct RestoreOrder {
     /// Feature level 5.
     #[prost(bool, tag = "9")]
     pub is_rename: bool,
+    /// Feature level 5.
+    #[prost(bool, tag = "10")]
+    pub is_upgrade: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RestoreRun {
@@ -2882,6 +2891,16 @@ pub struct StackRestore {
     /// Feature level 5.
     #[prost(string, tag = "12")]
     pub caller: ::prost::alloc::string::String,
+    /// Feature level 5.
+    #[prost(message, optional, tag = "13")]
+    pub upgrade: ::core::option::Option<DataUpgrade>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DataUpgrade {
+    #[prost(string, tag = "1")]
+    pub service: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub revision: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct VolumeRestore {

@@ -266,6 +266,7 @@ fn service(text: &str, number: u64) -> Service {
             may_be_script: true,
             rolls_back: true,
             awaits_port: true,
+            follows_recipe: true,
             volumes_from: vec![text.into()],
             role: ServiceRole::OneShot,
             mounts: vec![ProjectMount {
@@ -930,7 +931,14 @@ fn maintenance_run(action: MaintenanceAction, text: &str) -> MaintenanceRun {
 
 fn restore_run(text: &str, number: u64) -> RestoreRun {
     let (word, words) = (|| text.to_owned(), || vec![text.to_owned()]);
-    let source = RestoreSource { target: word(), volume: word(), snapshot: word(), standby: None, is_in_trash: true };
+    let source = RestoreSource {
+        target: word(),
+        volume: word(),
+        snapshot: word(),
+        standby: None,
+        is_in_trash: true,
+        is_upgrade: true,
+    };
     let (node, time, kept_on) = (NodeId(1), WallTime(2), Some(NodeId(3)));
     let volume = VolumeRestore {
         name: word(),
@@ -945,6 +953,7 @@ fn restore_run(text: &str, number: u64) -> RestoreRun {
     };
     let (step, held) = (RestoreStep::Installing, vec![ServiceId(3)]);
     let stack = StackRestore {
+        upgrade: Some(DataUpgrade { service: word(), revision: 3 }),
         name: word(),
         step,
         volumes: vec![volume],
@@ -959,6 +968,7 @@ fn restore_run(text: &str, number: u64) -> RestoreRun {
         errors: words(),
     };
     let order = RestoreOrder {
+        is_upgrade: true,
         scope: RestoreScope::Lost,
         stack: word(),
         copy: word(),

@@ -77,6 +77,7 @@ fn read_compose(mut object: Object) -> Read<ComposeService> {
         may_be_script: object.bool("MayBeScript")?,
         rolls_back: object.bool("RollsBack")?,
         awaits_port: object.bool("AwaitsPort")?,
+        follows_recipe: object.bool("FollowsRecipe")?,
         role: object.word("Role", &ServiceRole::NAMES)?,
         mounts: object.objects("Mounts")?.into_iter().map(read_project_mount).collect::<Read<_>>()?,
     };
@@ -114,6 +115,7 @@ fn write_compose(compose: &ComposeService) -> Value {
         may_be_script,
         rolls_back,
         awaits_port,
+        follows_recipe,
     } = compose;
     let fields = Fields::new().set("Service", name).filled("ContainerName", container_name);
     let fields =
@@ -121,7 +123,7 @@ fn write_compose(compose: &ComposeService) -> Value {
     let mounts: Vec<Value> = mounts.iter().map(write_project_mount).collect();
     let fields = fields.set("Role", word_of(&ServiceRole::NAMES, role)).filled("MayBeScript", *may_be_script);
     let fields = fields.filled("RollsBack", *rolls_back).filled("AwaitsPort", *awaits_port);
-    fields.filled("Mounts", mounts).into()
+    fields.filled("FollowsRecipe", *follows_recipe).filled("Mounts", mounts).into()
 }
 
 fn read_files(mut object: Object) -> Read<FilesMount> {

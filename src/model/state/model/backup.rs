@@ -177,6 +177,9 @@ pub struct RestoreSource {
     /// The data is in the trash of the move's target, and `snapshot` is its ID there. Feature level 5.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_in_trash: bool,
+    /// The data is the volume's own, converted for a [new version](super::DataUpgrade) of its database. Feature level 5.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_upgrade: bool,
 }
 
 impl TargetId {

@@ -1,6 +1,7 @@
 //! A service's identity in its Compose project. A task that has one runs with Compose's meaning. Feature level 4.
 
 use super::{Health, Labels, Task, TaskOrigin, TaskState, TaskStatus, stack_of};
+use crate::database::{self, Recipe};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -79,6 +80,9 @@ pub struct ComposeService {
     /// A new task is ready once one of its published ports is open. See [`Task::awaited_ports`]. Feature level 5.
     #[serde(default)]
     pub awaits_port: bool,
+    /// It is a database whose tasks are probed and stopped by their [`Task::recipe`]. Feature level 5.
+    #[serde(default)]
+    pub follows_recipe: bool,
 }
 
 /// The host paths of one version of a service, and the nodes that had them when it was deployed.
@@ -94,7 +98,7 @@ impl ComposeService {
     pub const LIST_MAX: usize = 100;
 
     pub fn needs_level_5(&self) -> bool {
-        self.may_be_script || self.rolls_back || self.awaits_port
+        self.may_be_script || self.rolls_back || self.awaits_port || self.follows_recipe
     }
 }
 
@@ -122,6 +126,7 @@ impl super::ServiceSpec {
             compose.may_be_script = false;
             compose.rolls_back = false;
             compose.awaits_port = false;
+            compose.follows_recipe = false;
         }
     }
 
@@ -207,7 +212,7 @@ impl Task {
         let Some(container) = self.status.container.as_ref().filter(|_| self.compose.is_some()) else { return false };
         let is_starting = self.status.state == TaskState::Starting && container.pid != 0 && self.wake_port.is_none();
         // Others may need one of its unpublished ports before it can open a published one.
-        let is_unready = container.ready == Some(false) && !self.is_probed_by_ports();
+        let is_unready = container.ready == Some(false) && !self.is_probed_by_ports() && !self.is_probed_by_recipe();
         let is_unchecked = container.health == Health::Starting && is_starting;
         !is_unready
             && (is_unchecked || self.status.state == TaskState::Running && container.health != Health::Unhealthy)
@@ -252,6 +257,34 @@ impl Task {
     /// Whether its readiness probe is the one of [`Task::awaited_ports`].
     pub fn is_probed_by_ports(&self) -> bool {
         !self.awaited_ports.is_empty() && self.spec.container.readiness.is_none() && self.wake_port.is_none()
+    }
+
+    /// The recipe that probes and stops it.
+    pub fn recipe(&self) -> Option<Recipe> {
+        self.compose.as_ref().filter(|compose| compose.follows_recipe).and_then(|_| Recipe::of(&self.spec.container))
+    }
+
+    /// Whether its readiness probe is its recipe's, which it has to pass only once.
+    pub fn is_probed_by_recipe(&self) -> bool {
+        let has_other =
+            self.spec.container.readiness.is_some() || self.wake_port.is_some() || self.is_probed_by_ports();
+        !has_other && self.recipe().is_some_and(|recipe| recipe.probe(&self.spec.container).is_some())
+    }
+
+    /// How long it may take to stop when it is asked to. At the end of a lease it gets only its spec's grace period, because a
+    /// failover waits for that.
+    pub fn stop_grace(&self) -> Duration {
+        let container = &self.spec.container;
+        container
+            .stop_grace_period
+            .or_else(|| self.recipe().map(|_| database::STOP_GRACE))
+            .unwrap_or(container.stop_grace())
+    }
+
+    /// How long others wait for it to stop.
+    pub fn stop_patience(&self) -> Duration {
+        let container = &self.spec.container;
+        container.stop_patience() + self.stop_grace().saturating_sub(container.stop_grace())
     }
 
     pub fn is_one_shot(&self) -> bool {

@@ -53,6 +53,24 @@ pub struct RestoreOrder {
     /// `stack` itself gets the name `copy`, with its present data. Feature level 5.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_rename: bool,
+    /// It is part of a deploy of `stack`, and makes its [`StackRestore::upgrade`]. Feature level 5.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_upgrade: bool,
+}
+
+impl RestoreOrder {
+    /// Whether the run is a step of its stack's own release.
+    pub fn is_part_of_deploy(&self) -> bool {
+        self.is_fill || self.is_upgrade
+    }
+}
+
+/// The conversion of a database's data for the image that a deploy gives it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DataUpgrade {
+    pub service: String,
+    /// The stack's revision from before that deploy, which has the old image.
+    pub revision: u64,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -120,6 +138,9 @@ pub struct StackRestore {
     /// Who has asked for the return to `checkpoint`, for the revision that it writes. Feature level 5.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub caller: String,
+    /// Feature level 5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub upgrade: Option<DataUpgrade>,
     pub errors: Vec<String>,
 }
 

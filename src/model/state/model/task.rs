@@ -500,11 +500,11 @@ impl Task {
     }
 
     /// The readiness probe in force: the spec's, or else a connection to the [`Self::wake_port`] or the first of the
-    /// [`Self::awaited_ports`].
+    /// [`Self::awaited_ports`], or else that of its [`Self::recipe`].
     pub fn readiness(&self) -> Option<super::Probe> {
         let port = self.wake_port.or(self.awaited_ports.first().copied());
         let implied = || Some(super::Probe::of(super::ProbeAction::Tcp { port: port? }));
-        self.spec.container.readiness.clone().or_else(implied)
+        self.spec.container.readiness.clone().or_else(implied).or_else(|| self.recipe()?.probe(&self.spec.container))
     }
 
     /// Why a task that should still run has ended.
