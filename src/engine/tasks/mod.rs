@@ -350,6 +350,9 @@ impl Engine for LocalEngine {
         Box::pin(async move {
             let id = container_id(task);
             let signal = stop_signal(&containers, &id);
+            // Only the image tells whether a database gets its recipe's grace period.
+            let has_default = containers.spec(&id).is_ok_and(|spec| Notes::of(&spec).stop_grace_s.is_none());
+            let grace = if has_default { grace.min(swarm_core::model::STOP_GRACE_DEFAULT) } else { grace };
             engine.thaw_for_stop(&id).await;
             drain::connections(&containers, task).await;
             let grace = drain::requests(&engine.net, task, grace).await;
@@ -394,7 +397,7 @@ impl Engine for LocalEngine {
                 "" => format!("exited with {}", check.exit_code),
                 output => output.to_owned(),
             };
-            let probed = Probed { good: check.exit_code == 0, words };
+            let probed = Probed::new(check.exit_code == 0, words);
             events.checked(task, check);
             probed
         })

@@ -27,9 +27,9 @@ pub(super) struct Place {
 /// A port is open when something accepts a connection.
 pub(super) async fn tcp(place: &Place, port: u16, limit: Duration) -> Probed {
     match timeout(limit, connect(place, port)).await {
-        Ok(Ok(_)) => Probed { good: true, words: format!("connected to :{port}") },
-        Ok(Err(error)) => Probed { good: false, words: format!("connect :{port}: {}", words_of(&error)) },
-        Err(_) => Probed { good: false, words: format!("connect :{port}: no response within {limit:?}") },
+        Ok(Ok(_)) => Probed::new(true, format!("connected to :{port}")),
+        Ok(Err(error)) => Probed::new(false, format!("connect :{port}: {}", words_of(&error))),
+        Err(_) => Probed::new(false, format!("connect :{port}: no response within {limit:?}")),
     }
 }
 
@@ -39,10 +39,10 @@ pub(super) async fn http(place: &Place, port: u16, path: &str, host: &str, limit
     match timeout(limit, get(place, port, path, host)).await {
         Ok(Ok(status)) => {
             let good = status.is_success() || status.is_redirection();
-            Probed { good, words: format!("{what} returned {}", status.as_u16()) }
+            Probed::new(good, format!("{what} returned {}", status.as_u16()))
         }
-        Ok(Err(words)) => Probed { good: false, words: format!("{what}: {words}") },
-        Err(_) => Probed { good: false, words: format!("{what}: no response within {limit:?}") },
+        Ok(Err(words)) => Probed::new(false, format!("{what}: {words}")),
+        Err(_) => Probed::new(false, format!("{what}: no response within {limit:?}")),
     }
 }
 

@@ -53,13 +53,13 @@ pub(super) async fn probe(containers: &Containers, id: &str, action: &ProbeActio
                 (code, "") => format!("{name} exited with {code}"),
                 (code, output) => format!("{name} exited with {code}: {output}"),
             };
-            return Probed { good: code == 0, words };
+            return Probed { good: code == 0, words, exit_code: (code != NOT_RUN).then_some(code) };
         }
         ProbeAction::Http { port, .. } | ProbeAction::Tcp { port } => *port,
     };
     let place = match place(containers, id) {
         Ok(place) => place,
-        Err(error) => return Probed { good: false, words: error.0 },
+        Err(error) => return Probed::new(false, error.0),
     };
     match action {
         ProbeAction::Http { path, host, .. } => net_probe::http(&place, port, path, host, limit).await,

@@ -67,10 +67,19 @@ pub(super) fn entrypoint<'a>(task: &'a Task, image: &'a Image) -> &'a [String] {
     }
 }
 
+/// The task's recipe, if its image is built on an official one. Any other may run the server under a script that ignores the
+/// recipe's signal, and would then take the whole of the long grace period.
+pub fn recipe_for_stop(task: &Task, image: &Image) -> Option<swarm_core::database::Recipe> {
+    task.recipe().filter(|_| swarm_core::database::Version::of_image(&image.config.env).is_some())
+}
+
 /// The signal that stops the program: the task's, else the image's; empty is SIGTERM.
 pub fn stop_signal(task: &Task, image: &Image) -> Result<String, EngineError> {
     match task.spec.container.stop_signal.as_str() {
-        "" => Ok(image.config.stop_signal.clone().unwrap_or_default()),
+        "" => {
+            let of_recipe = || recipe_for_stop(task, image).map(|recipe| recipe.stop_signal().to_owned());
+            Ok(image.config.stop_signal.clone().or_else(of_recipe).unwrap_or_default())
+        }
         given if runtime::signals::signal_number(given).is_none() => {
             let use_one = "use a name such as SIGTERM, or a number from 1 to 64";
             Err(EngineError(format!("unknown stop signal \"{given}\": {use_one}")))

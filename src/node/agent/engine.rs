@@ -105,6 +105,15 @@ pub struct Probed {
     pub good: bool,
     /// What was seen: a status, an error, the output of a program.
     pub words: String,
+    /// Of a probe's program that has run to its end.
+    pub exit_code: Option<i32>,
+}
+
+impl Probed {
+    /// Without an exit code.
+    pub fn new(good: bool, words: String) -> Self {
+        Self { good, words, exit_code: None }
+    }
 }
 
 /// Counters of a running container.

@@ -466,7 +466,7 @@ impl Shell {
     }
 
     fn grace(&self, id: TaskId) -> Duration {
-        self.tasks.get(&id).map(|local| local.task.spec.container.stop_grace()).unwrap_or_default()
+        self.tasks.get(&id).map(|local| local.task.stop_grace()).unwrap_or_default()
     }
 
     fn command(&mut self, command: Command) {
@@ -638,6 +638,7 @@ impl Shell {
         let health = local.health.clone().filter(|config| probing::is_on(Some(config))).map(Subject::Health);
         let readiness = local.task.readiness().map(|probe| match local.task.is_probed_by_ports() {
             true => Subject::Ports(probe, local.task.awaited_ports.clone()),
+            false if local.task.is_probed_by_recipe() => Subject::Database(probe),
             false => Subject::Readiness(probe),
         });
         let liveness = spec.liveness.clone().map(Subject::Liveness);

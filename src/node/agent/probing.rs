@@ -87,6 +87,8 @@ pub(super) enum Subject {
     Readiness(Probe),
     /// See [`swarm_core::model::Task::awaited_ports`].
     Ports(Probe, Vec<u16>),
+    /// See [`swarm_core::model::Task::is_probed_by_recipe`].
+    Database(Probe),
     Liveness(Probe),
     Endpoint(String, Probe),
 }
@@ -95,9 +97,10 @@ impl Subject {
     fn schedule(&self) -> Schedule {
         match self {
             Subject::Health(config) => Schedule::of_health(config),
-            Subject::Readiness(probe) | Subject::Ports(probe, _) | Subject::Endpoint(_, probe) => {
-                Schedule::of_readiness(probe)
-            }
+            Subject::Readiness(probe)
+            | Subject::Ports(probe, _)
+            | Subject::Database(probe)
+            | Subject::Endpoint(_, probe) => Schedule::of_readiness(probe),
             Subject::Liveness(probe) => Schedule::of_liveness(probe),
         }
     }
@@ -107,7 +110,7 @@ impl Subject {
         let container = status.container.as_ref();
         let good = match self {
             Subject::Health(_) => container.is_some_and(|container| container.health == Health::Healthy),
-            Subject::Readiness(_) | Subject::Ports(..) => {
+            Subject::Readiness(_) | Subject::Ports(..) | Subject::Database(_) => {
                 container.is_some_and(|container| container.ready == Some(true))
             }
             Subject::Liveness(_) => false,
@@ -121,7 +124,7 @@ impl Subject {
         match (self, verdict) {
             (Subject::Health(_), Verdict::Good) => Some(Observation::Health(Health::Healthy, String::new())),
             (Subject::Health(_), Verdict::Bad) => Some(Observation::Health(Health::Unhealthy, words)),
-            (Subject::Readiness(_) | Subject::Ports(..), verdict) => {
+            (Subject::Readiness(_) | Subject::Ports(..) | Subject::Database(_), verdict) => {
                 Some(Observation::Readiness { ready: verdict == Verdict::Good, words })
             }
             (Subject::Endpoint(name, _), verdict) => {
@@ -155,11 +158,14 @@ impl Watch {
         }
         let (timeout, found) = (schedule.timeout, self.subject.found(&status));
         self.judged(&Judged { verdict: found, failures: 0, news: None });
-        let is_final = |verdict: Verdict| verdict == Verdict::Good && matches!(self.subject, Subject::Ports(..));
+        let is_final = |verdict: Verdict| {
+            verdict == Verdict::Good && matches!(self.subject, Subject::Ports(..) | Subject::Database(_))
+        };
         if is_final(found) {
             return;
         }
-        let mut prober = Prober::new(self.clock.mono(), schedule, age, found);
+        let began = self.clock.mono();
+        let mut prober = Prober::new(began, schedule, age, found);
         if self.early {
             prober = prober.with_early_runs(self.clock.mono());
         }
@@ -181,7 +187,15 @@ impl Watch {
             }
             input = if out.run {
                 let Some(probed) = self.probe(timeout).await else { return };
-                ProbeInput::Ended { good: probed.good, words: probed.words }
+                match self.subject {
+                    Subject::Database(_) => {
+                        let good =
+                            swarm_core::database::is_ready(probed.exit_code, age + self.clock.mono().since(began));
+                        let words = if good { "" } else { "the database does not accept connections yet" };
+                        ProbeInput::Ended { good, words: words.to_owned() }
+                    }
+                    _ => ProbeInput::Ended { good: probed.good, words: probed.words },
+                }
             } else {
                 self.clock.sleep_until(out.wake_at).await;
                 ProbeInput::Tick
@@ -203,7 +217,7 @@ impl Watch {
 
     async fn probe_once(&self, timeout: Duration) -> Option<Probed> {
         let turns = match &self.subject {
-            Subject::Health(_) => &self.turns.programs,
+            Subject::Health(_) | Subject::Database(_) => &self.turns.programs,
             Subject::Ports(..) => &self.turns.connections,
             Subject::Readiness(probe) | Subject::Liveness(probe) | Subject::Endpoint(_, probe) => match probe.action {
                 ProbeAction::Exec { .. } => &self.turns.programs,
@@ -220,9 +234,10 @@ impl Watch {
                 // The first that is open, or else the first.
                 results.into_iter().min_by_key(|probed| !probed.good)?
             }
-            Subject::Readiness(probe) | Subject::Liveness(probe) | Subject::Endpoint(_, probe) => {
-                self.engine.probe(self.task, probe.action.clone(), timeout).await
-            }
+            Subject::Readiness(probe)
+            | Subject::Database(probe)
+            | Subject::Liveness(probe)
+            | Subject::Endpoint(_, probe) => self.engine.probe(self.task, probe.action.clone(), timeout).await,
         })
     }
 
@@ -232,7 +247,14 @@ impl Watch {
             (Subject::Health(_), Verdict::Open) => Health::Starting,
             (Subject::Health(_), Verdict::Good) => Health::Healthy,
             (Subject::Health(_), Verdict::Bad) => Health::Unhealthy,
-            (Subject::Readiness(_) | Subject::Ports(..) | Subject::Liveness(_) | Subject::Endpoint(..), _) => return,
+            (
+                Subject::Readiness(_)
+                | Subject::Ports(..)
+                | Subject::Database(_)
+                | Subject::Liveness(_)
+                | Subject::Endpoint(..),
+                _,
+            ) => return,
         };
         self.engine.judged(self.task, health, judged.failures);
     }

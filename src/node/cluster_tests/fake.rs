@@ -162,12 +162,12 @@ impl Engine for Shared {
     }
 
     fn check_health(&self, _: TaskId, _: Vec<String>, _: Duration) -> BoxFuture<'static, Probed> {
-        Box::pin(async { Probed { good: true, words: String::new() } })
+        Box::pin(async { Probed::new(true, String::new()) })
     }
 
     fn probe(&self, _: TaskId, _: ProbeAction, _: Duration) -> BoxFuture<'static, Probed> {
         let good = !self.0.mute.load(Ordering::Relaxed);
-        Box::pin(async move { Probed { good, words: if good { "fine" } else { "no answer" }.to_owned() } })
+        Box::pin(async move { Probed::new(good, if good { "fine" } else { "no answer" }.to_owned()) })
     }
 
     fn judged(&self, _: TaskId, _: Health, _: u32) {}

@@ -54,7 +54,7 @@ impl Worker {
                     tracing::warn!(task = %id, "stopping a task that other nodes may still send connections to");
                 }
                 managed.phase = Phase::Stopping;
-                let grace = managed.task.spec.container.stop_grace();
+                let grace = managed.task.stop_grace();
                 out.commands.push(Command::Stop { task: *id, grace });
             }
         }

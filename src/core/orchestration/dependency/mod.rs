@@ -113,7 +113,14 @@ fn unmet(view: &View, dependency: &Dependency, is_strict: bool) -> Result<(), St
         |task: &&Arc<Task>| task.desired < TaskState::Remove && (!is_strict || is_current(view, service, task));
     let tasks: Vec<&Arc<Task>> = of_this_run(view, service).filter(counts).collect();
     match dependency.condition {
-        DependencyCondition::Started => some(name, ("start", "started"), service, &tasks, has_started),
+        DependencyCondition::Started => some(name, ("start", "started"), service, &tasks, |task| {
+            // What depends on a database means to connect to it.
+            if task.is_probed_by_recipe() {
+                task.up_since.is_some() || task.is_container_up()
+            } else {
+                has_started(task)
+            }
+        }),
         DependencyCondition::Healthy => some(name, ("be healthy", "healthy"), service, &tasks, |task| {
             is_healthy(task) || service.spec.compose.is_some() && service.spec.has_succeeded(task)
         }),

@@ -317,7 +317,7 @@ fn next<R: Rng>(
             let is_updating = is_own_step && is_under_way(service) && is_current(view, service, old);
             if is_updating && is_excused(view, service, old) {
                 new.origin = TaskOrigin::Update;
-            } else if old.status.cause == Cause::LeaseExpired {
+            } else if old.status.cause == Cause::LeaseExpired || old.compose.is_some() && old.was_lost_with_host() {
                 new.origin = resuming(view);
             }
             Some(new)

@@ -15,7 +15,7 @@ use super::{Plan, moves};
 use crate::dependency::network::is_there;
 use crate::model::{Mount, Service, Task, TaskOrigin, TaskState};
 use crate::store::{Change, View};
-use crate::{TaskId, volume};
+use crate::{TaskId, database, volume};
 use rand::Rng;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -200,7 +200,11 @@ impl<'a> Pods<'a> {
 /// How much longer a task of the service may take to stop, because the containers of a pod stop one after the other.
 pub(super) fn stop_time(view: &View, service: &Service) -> Duration {
     let others = view.sidecars_of(service).chain(view.main_of(service));
-    others.map(|other| other.spec.task.container.stop_patience()).max().unwrap_or_default()
+    let patience = |other: &Arc<Service>| {
+        let of_database = other.spec.compose.as_ref().is_some_and(|compose| compose.follows_recipe);
+        other.spec.task.container.stop_patience() + if of_database { database::STOP_GRACE } else { Duration::ZERO }
+    };
+    others.map(patience).max().unwrap_or_default()
 }
 
 /// Whether the exit of a sidecar in a new pod counts against its update. It does not while the main process may not

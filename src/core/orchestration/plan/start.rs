@@ -56,7 +56,7 @@ pub(super) fn hold(
     let before = before.filter(|other| other.id != task.id && is_stopping(view, other));
     let stopping = before.chain(job::in_the_way(view, service));
     let stops = stopping.map(|other| {
-        let patience = other.spec.container.stop_patience() + sidecars::stop_time(view, service);
+        let patience = other.stop_patience() + sidecars::stop_time(view, service);
         // Later only by the clock of another leader, or one that was set back: what stops is waited for all the same.
         let until = (task.meta.created.wall + patience).min(now + patience);
         (until, Hold::Stopping(Arc::clone(other)))

@@ -57,7 +57,7 @@ fn priority(view: &View, task: &Task) -> i32 {
 
 /// It was told to stop and will, as far as can be told: longer than a node that is sound needs is not waited.
 fn will_stop(task: &Task, now: WallTime) -> bool {
-    let (patience, told) = (task.spec.container.stop_patience(), task.meta.updated.wall);
+    let (patience, told) = (task.stop_patience(), task.meta.updated.wall);
     // What lies in the future by more than that is of a clock that was set back.
     now.since(told) < patience && told.since(now) <= patience
 }

@@ -28,8 +28,9 @@ pub(super) fn of(view: &View, service: &Service, slots: &Slots, state: State) ->
     } else if status.is_some() {
         allowance += service.update_config().delay;
         // Only while an old task is stopping, so that it does not prolong the wait for a port that never opens.
-        let is_stopping = view.tasks_of_service(service.id).any(|task| !task.is_wanted() && task.occupies_node());
-        allowance += container.stop_grace_period.filter(|_| is_stopping).unwrap_or_default();
+        let stopping = view.tasks_of_service(service.id).find(|task| !task.is_wanted() && task.occupies_node());
+        let grace = stopping.and_then(|task| container.stop_grace_period.or(task.recipe().map(|_| task.stop_grace())));
+        allowance += grace.unwrap_or_default();
     }
 
     // A health check has a limit of its own, and a job takes as long as it takes.
