@@ -112,7 +112,7 @@ pub async fn run_all(call: Call, name: &str) -> Outcome {
 
 /// `POST /cluster-volumes/{name}/backup` and `/verify`.
 pub async fn run_volume(call: Call, name: &str, duty: Duty) -> Outcome {
-    let key = if duty == Duty::Backup { "x-backup" } else { "x-backup with verify" };
+    let key = if duty == Duty::Backup { "x-backup" } else { "x-backup and either a known database or verify" };
     let none = format!("no service has used a volume {name} with {key}; see \"swarm backup ls\"");
     request(&call, duty, |view| select(view, duty, |it| it.volume == name).ok_or_else(|| ApiError::not_found(&none)))
         .await

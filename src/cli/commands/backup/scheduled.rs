@@ -60,6 +60,7 @@ fn last_good(backup: &Backup) -> String {
 pub async fn ls(client: &Client, args: &FormatArgs) -> Result<()> {
     let row = |backup: &Backup| {
         let verified = backup.verification.as_ref().map(|attempts| age(attempts.last_success.as_deref()));
+        let verified = verified.or_else(|| (!backup.volume.is_empty()).then(|| "no check".to_owned()));
         let status = match (backup.problem.as_str(), &backup.backup.last_success) {
             _ if backup.paused => "paused",
             ("", None) => "waiting for the first backup",

@@ -22,10 +22,11 @@ pub mod status;
 mod tests;
 pub mod writer;
 
-pub use protocol::{Location, Operation, Progress, Reply, Save, Saved, Stage, Verify};
+pub use protocol::{Convert, Inspect, Location, Operation, Progress, Reply, Save, Saved, Server, Stage, Verify};
 
+use crate::database::{self, Recipe};
 use crate::group::replicas;
-use crate::model::{BackupPolicy, BackupTarget, Repository, Service, Task};
+use crate::model::{BackupMode, BackupPolicy, BackupTarget, Repository, Service, Task};
 use crate::spec::{self, Refusal};
 use crate::store::View;
 use crate::unit::owner_of;
@@ -41,6 +42,8 @@ pub struct Subject<'a> {
     pub volume: String,
     /// The service that asks for the volume's backup, or whose volume the target's default policy covers.
     pub owner: Option<(&'a Service, &'a BackupPolicy)>,
+    /// Of the database whose files its snapshots are. It verifies them unless the policy has a command for that.
+    pub recipe: Option<Recipe>,
 }
 
 /// The target of this name.
@@ -57,7 +60,7 @@ pub fn revision_of(view: &View, stack: &str) -> u64 {
 
 /// All that is to be backed up. Of several services that ask for one volume, the one that owns it counts.
 pub fn subjects(view: &View) -> BTreeMap<RepositoryId, Subject<'_>> {
-    let of_cluster = |target| Subject { target, volume: String::new(), owner: None };
+    let of_cluster = |target| Subject { target, volume: String::new(), owner: None, recipe: None };
     let mut all: BTreeMap<_, _> =
         view.backup_targets().map(|target| (RepositoryId::of(&target.name, ""), of_cluster(&**target))).collect();
     if all.is_empty() {
@@ -67,7 +70,7 @@ pub fn subjects(view: &View) -> BTreeMap<RepositoryId, Subject<'_>> {
         for policy in &service.spec.backups {
             let Ok(target) = find_target(view, &policy.target) else { continue };
             for volume in names(view, service, policy) {
-                add(view, &mut all, Subject { target, volume, owner: Some((service, policy)) });
+                add(view, &mut all, Subject { target, volume, owner: Some((service, policy)), recipe: None });
             }
         }
     }
@@ -79,19 +82,31 @@ pub fn subjects(view: &View) -> BTreeMap<RepositoryId, Subject<'_>> {
             // Without a record it has no data yet, or no single copy. A removed one is kept for no task.
             let has_copy = view.volume_by_name(&volume).is_some_and(|record| !copies::is_removed(view, record));
             if has_copy && !asked.contains(&volume) && coverage::wants_backup(service, &source) {
-                add(view, &mut all, Subject { target, volume, owner });
+                add(view, &mut all, Subject { target, volume, owner, recipe: None });
             }
         }
     }
     all
 }
 
-fn add<'a>(view: &View, all: &mut BTreeMap<RepositoryId, Subject<'a>>, subject: Subject<'a>) {
+fn add<'a>(view: &View, all: &mut BTreeMap<RepositoryId, Subject<'a>>, mut subject: Subject<'a>) {
+    subject.recipe = subject.owner.and_then(|(service, policy)| recipe_for(view, service, policy, &subject.volume));
     let record = view.volume_by_name(&subject.volume);
     let is_owner = record.zip(subject.owner).is_some_and(|(record, (service, _))| record.owner == service.spec.name);
     if is_owner || !all.contains_key(&subject.id()) {
         all.insert(subject.id(), subject);
     }
+}
+
+/// For [`Subject::recipe`].
+fn recipe_for(view: &View, service: &Service, policy: &BackupPolicy, volume: &str) -> Option<Recipe> {
+    let has_files = policy.mode != BackupMode::Command && service.spec.compose.is_some();
+    let recipe = Recipe::of(&service.spec.task.container).filter(|_| has_files && crate::feature::level(view) >= 5)?;
+    let task = Server::of(service).task;
+    // An image's own volume lies inside one that is mounted at its parent, and then has the data.
+    let (mount, _) = database::directories(&task.spec.container).max_by_key(|(mount, _)| mount.target.len())?;
+    let mut volumes = crate::spec::local_volumes(&task).into_iter();
+    volumes.any(|it| it.name == volume && mount.source.volume_name() == Some(it.source)).then_some(recipe)
 }
 
 /// The target of the volumes that name none.

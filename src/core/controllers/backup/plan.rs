@@ -5,6 +5,7 @@ use super::manifest::{Draft, Expiry};
 use super::snapshot::{INCIDENTAL, Snapshot, copy_tags, stack_tags};
 use super::writer::Ancestry;
 use super::{Location, Operation, Save, Subject, Verify, pipeline, revision_of, subjects};
+use crate::database::Action;
 use crate::image::Named;
 use crate::model::*;
 use crate::schedule::{CORRECTION_MIN, Calendar};
@@ -66,7 +67,7 @@ impl Subject<'_> {
         let schedule = match (duty, self.owner) {
             (Duty::Backup, None) => Schedule { cron: self.target.schedule.clone(), ..Schedule::default() },
             (Duty::Backup, Some((_, policy))) => policy.schedule_of(&policy.schedule),
-            (Duty::Verification, Some((_, policy))) if !policy.verify.is_empty() => {
+            (Duty::Verification, Some((_, policy))) if !policy.verify.is_empty() || self.recipe.is_some() => {
                 policy.schedule_of(&policy.verify_schedule)
             }
             (Duty::Verification | Duty::Retention | Duty::Check, _) => return None,
@@ -219,13 +220,18 @@ impl Subject<'_> {
             }
             (Duty::Verification, owner) => {
                 let fail = |why: &str| Obstacle::Fail(why.to_owned());
-                let policy = owner.map(|(_, policy)| policy.clone()).filter(|policy| !policy.verify.is_empty());
-                let policy = policy.ok_or_else(|| fail("it has no verify command"))?;
+                let policy = owner.map(|(_, policy)| policy.clone()).filter(|_| self.calendar(duty).is_some());
+                let mut policy = policy.ok_or_else(|| fail("it has no verify command"))?;
                 let snapshot = self.record(view).map(|record| record.snapshot.clone()).filter(|id| !id.is_empty());
                 let snapshot = snapshot.ok_or_else(|| fail("it has no good backup yet"))?;
                 let task = self.task(view).ok_or_else(|| fail("no task uses the volume, so its image is not known"))?;
                 let image = needed_image(task);
-                Operation::Verify(Box::new(Verify { location, snapshot, policy, task: task.clone(), image }))
+                let recipe = self.recipe.filter(|_| policy.verify.is_empty());
+                if let Some(recipe) = recipe {
+                    policy.verify = recipe.command(Action::Verify { server: &task.spec.container });
+                }
+                let is_recipe = recipe.is_some();
+                Operation::Verify(Box::new(Verify { location, snapshot, policy, task: task.clone(), image, is_recipe }))
             }
         };
         Ok(Request::Run(node, operation))

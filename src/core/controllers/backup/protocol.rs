@@ -2,7 +2,8 @@
 
 use super::lock::Owner;
 use super::snapshot::Snapshot;
-use crate::model::{BackupPolicy, CurrentCopy, Retention, TargetAccess, Task};
+use crate::database::{Recipe, Versions};
+use crate::model::{BackupPolicy, CurrentCopy, Retention, Service, TargetAccess, Task};
 use crate::volume_move::{NeededImage, Pass};
 use crate::{ClusterId, TaskId, WallTime};
 use serde::{Deserialize, Serialize};
@@ -75,6 +76,9 @@ pub enum Operation {
     ReplaceKeys(Location),
     Verify(Box<Verify>),
     Stage(Box<Stage>),
+    /// Feature level 5, as is the next.
+    Inspect(Box<Inspect>),
+    Convert(Box<Convert>),
     /// Of the operation that is under way for this volume.
     Progress(String),
 }
@@ -112,6 +116,51 @@ pub struct Verify {
     /// Gives the command its user, environment, limits and mount point.
     pub task: Task,
     pub image: NeededImage,
+    /// The command is that of the database's recipe, which needs an official image. Feature level 5.
+    #[serde(default)]
+    pub is_recipe: bool,
+}
+
+/// One version of a database service, as a helper container needs to know it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Server {
+    /// It is never stored.
+    pub task: Task,
+    pub image: NeededImage,
+}
+
+impl Server {
+    pub fn of(service: &Service) -> Self {
+        let task = Task {
+            service_name: service.spec.name.clone(),
+            service_labels: service.spec.labels.clone(),
+            restricted_image: service.token_images.contains(&service.spec.task.container.image),
+            ..Task::new(TaskId(0), service.id, 1, service.task_spec().into())
+        };
+        Self { image: crate::volume_move::plan::needed_image(&task), task }
+    }
+}
+
+/// Reads the versions of an image and of the data that it is to open.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Inspect {
+    pub recipe: Recipe,
+    pub server: Server,
+    /// The image that the service has now.
+    pub previous: Option<NeededImage>,
+    /// Each with the copy that the node must have.
+    pub volumes: Vec<(String, CurrentCopy)>,
+}
+
+/// Converts a copy of a volume that nothing uses, and stages it for the move `move_id`, unless that is done. It is a move's pass.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Convert {
+    pub recipe: Recipe,
+    pub old: Server,
+    pub new: Server,
+    pub name: String,
+    pub current: CurrentCopy,
+    pub move_id: String,
 }
 
 /// Restores a snapshot as the staged copy of the move `move_id`, unless that is done. It is a move's pass.
@@ -132,6 +181,8 @@ pub enum Reply {
     /// `None` if the move has already installed the volume.
     Staged(Option<Pass>),
     Progress(Option<Progress>),
+    /// `None` if either version is unknown.
+    Inspected(Option<Versions>),
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -145,6 +196,9 @@ pub struct Saved {
     /// restic's IDs of their repositories, likewise.
     #[serde(default)]
     pub repositories: Vec<String>,
+    /// Of a verification: why the recipe does not apply, so that it has neither passed nor failed.
+    #[serde(default)]
+    pub unverifiable: Option<String>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

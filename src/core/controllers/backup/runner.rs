@@ -47,6 +47,8 @@ struct Stored {
     snapshot: Snapshot,
     frozen: Duration,
     repository: Option<String>,
+    /// See [`Saved::unverifiable`].
+    unverifiable: Option<String>,
 }
 
 type Outcome = Result<Stored, String>;
@@ -203,6 +205,7 @@ impl Runner {
                     snapshot: saved.details.get(at).cloned().unwrap_or(bare),
                     frozen: saved.frozen,
                     repository: saved.repositories.get(at).cloned(),
+                    unverifiable: saved.unverifiable.clone(),
                 }
             };
             match (result.as_ref().map(own).map_err(String::clone), attempt.stack.clone()) {
@@ -285,7 +288,11 @@ impl Attempt {
         let attempts = new.attempts_mut(self.duty);
         (attempts.last, attempts.served) = (Some(self.started), self.serves);
         match result {
-            Ok(Stored { snapshot, frozen, repository }) => {
+            Ok(Stored { unverifiable: Some(why), .. }) => {
+                (attempts.failures, attempts.error) = (0, format!("swarm cannot verify it, because {why}"));
+                TaskStatus::cut(&mut attempts.error);
+            }
+            Ok(Stored { snapshot, frozen, repository, unverifiable: None }) => {
                 (attempts.succeeded, attempts.failures, attempts.error) = (Some(self.started), 0, String::new());
                 if let Some(id) = repository.as_ref().filter(|_| self.stack.is_some()) {
                     new.content = super::status::content_after(old, id, self.lineage, snapshot);

@@ -51,7 +51,8 @@ fn needs(task: &Task, need: &Need) -> bool {
 /// Whether backups are verified in the task's image. That goes on after the task has ended, as in a stopped project.
 fn verifies_in(view: &View, task: &Task, need: &Need) -> bool {
     let mut policies = view.service(task.service).into_iter().flat_map(|service| &service.spec.backups);
-    policies.any(|policy| !policy.verify.is_empty()) && Need::of(task) == *need
+    let is_database = task.recipe().is_some();
+    (is_database || policies.any(|policy| !policy.verify.is_empty())) && Need::of(task) == *need
 }
 
 impl<'a> Search<'a> {

@@ -1,6 +1,7 @@
 //! Implements the API's port for backups on this host: restic runs in a helper container, on directories that are
 //! prepared here.
 
+mod databases;
 mod freeze;
 mod restic;
 mod restore;
@@ -9,6 +10,7 @@ mod shutdown;
 mod standby;
 mod standby_peer;
 mod trash;
+mod trial;
 
 use super::{helper, on_own_thread};
 use crate::tasks::LocalEngine;
@@ -20,7 +22,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use swarm_core::backup::writer::Ancestry;
-use swarm_core::backup::{Location, Operation, Progress, Reply};
+use swarm_core::backup::{Location, Operation, Progress, Reply, Saved};
 use swarm_core::standby::space::RESERVE_BYTES;
 use swarm_core::volume_files::{FileKind, Listing};
 use tokio::sync::OwnedMutexGuard;
@@ -158,7 +160,14 @@ impl BoundBackups {
                 Restic::new(self, location).await?.replace_keys().await?;
             }
             Operation::Save(save) => return self.save(&save).await.map(Reply::Saved),
-            Operation::Verify(verify) => within(verify.policy.timeout, self.verify(&verify)).await?,
+            Operation::Verify(verify) => {
+                let unverifiable = within(verify.policy.timeout, self.verify(&verify)).await?;
+                if unverifiable.is_some() {
+                    return Ok(Reply::Saved(Saved { unverifiable, ..Saved::default() }));
+                }
+            }
+            Operation::Inspect(inspect) => return self.inspect_data(&inspect).await.map(Reply::Inspected),
+            Operation::Convert(convert) => return self.convert(&convert).await.map(Reply::Staged),
             Operation::Stage(stage) => return self.stage(&stage).await.map(Reply::Staged),
             Operation::Progress(volume) => {
                 return Ok(Reply::Progress(self.progress().get(&volume).cloned()));

@@ -1,26 +1,20 @@
 //! Downloads snapshots: for a restore, for a verification, and the files of the cluster.
 
-use super::helper::{self, Helper};
+use super::helper;
 use super::restic::Restic;
+use super::trial::{Trial, mounts_of};
 use super::{BoundBackups, Turn};
 use crate::backend::internal;
-use crate::tasks::host::limits;
-use crate::tasks::spec::environment;
 use api::backend::{Archive, Failure};
-use runtime::spec::{ContainerSpec, Mount, MountKind, ProcessSpec};
 use runtime::volumes::transfer::{Restored, Scratch};
-use std::collections::VecDeque;
 use swarm_core::backup::snapshot::Snapshot;
 use swarm_core::backup::{Location, Stage, Verify};
-use swarm_core::model::{MountSource, clean_path};
-use swarm_core::spec::local_volumes;
+use swarm_core::database::{UNVERIFIABLE, Version};
 use swarm_core::volume_move::Pass;
 use tokio_util::io::ReaderStream;
 
 /// Where a verification finds the output of a backup command.
 const DUMP_DIR: &str = "/backup";
-/// Of a failed verification's output.
-const LINES_SHOWN: usize = 7;
 
 impl BoundBackups {
     async fn download(&self, location: Location, id: &str, turn: &Turn) -> Result<(Scratch, Snapshot), Failure> {
@@ -73,65 +67,30 @@ impl BoundBackups {
         }
     }
 
-    /// The command has only a loopback interface, no secrets and no other mounts, so it cannot harm the service.
-    pub(super) async fn verify(&self, verify: &Verify) -> Result<(), Failure> {
-        let (turn, container) = (self.turn(&verify.location.volume).await, &verify.task.spec.container);
+    /// Returns why the database's recipe cannot verify the snapshot, if that is so.
+    pub(super) async fn verify(&self, verify: &Verify) -> Result<Option<String>, Failure> {
+        let turn = self.turn(&verify.location.volume).await;
         let image = helper::image(&self.engine, &verify.image).await?;
+        if verify.is_recipe && Version::of_image(&image.config.env).is_none() {
+            return Ok(Some("its image is not built on an official one; set verify in its x-backup".to_owned()));
+        }
         let (copy, snapshot) = self.download(verify.location.clone(), &verify.snapshot, &turn).await?;
         turn.report("verifying", 0, 0);
-        let sources: Vec<&str> =
-            local_volumes(&verify.task).iter().filter(|it| it.name == turn.volume).map(|it| it.source).collect();
-        let mounts = container.mounts.iter().filter_map(|mount| match &mount.source {
-            MountSource::Volume { name, subpath, .. } if sources.contains(&name.as_str()) => {
-                Some(match subpath.as_str() {
-                    "" => helper::bind(copy.data(), clean_path(&mount.target), false),
-                    below => {
-                        let kind = MountKind::Within { directory: copy.data(), path: below.into() };
-                        Mount { target: clean_path(&mount.target).into(), kind, read_only: false }
-                    }
-                })
-            }
-            _ => None,
-        });
-        let or = |own: &String, image: &String| if own.is_empty() { image.clone() } else { own.clone() };
-        let mut spec = ContainerSpec {
-            process: ProcessSpec {
-                args: verify.policy.verify.clone(),
-                env: environment(&image.config.env, &container.env, "verify"),
-                cwd: or(&container.dir, &image.config.working_dir),
-                user: or(&container.user, &image.config.user),
-                additional_groups: container.groups.clone(),
-                ..ProcessSpec::default()
-            },
-            mounts: if snapshot.is_dump() {
-                vec![helper::bind(copy.data(), DUMP_DIR, false)]
-            } else {
-                mounts.collect()
-            },
-            resources: limits(&verify.task.spec.resources),
-            shm_size: container.shm_size_bytes,
-            init: true,
-            ..ContainerSpec::default()
+        let mounts = match snapshot.is_dump() {
+            true => vec![helper::bind(copy.data(), DUMP_DIR, false)],
+            false => mounts_of(&verify.task, &turn.volume, &copy.data(), false),
         };
-        let (mut helper, mut said) = (Helper::new(&self.engine, "backup"), VecDeque::new());
-        let files = helper.secrets(&[("hosts", "127.0.0.1 localhost\n::1 localhost\n")]);
-        spec.mounts.push(helper::bind(files.map_err(|error| internal(&error))?.join("hosts"), "/etc/hosts", true));
-        helper.start(spec, &image, &verify.image.name).await?;
-        while let Some((_, line)) = helper.line().await? {
-            said.push_back(line.chars().take(130).collect::<String>());
-            said.drain(..said.len().saturating_sub(LINES_SHOWN));
-        }
-        match helper.finish().await? {
-            0 => Ok(()),
-            code => {
-                let message = format!(
-                    "the verify command exited with {code} on snapshot {:.8}: {}",
-                    snapshot.id,
-                    Vec::from(said).join(" ")
-                );
-                Err(Failure::Internal(message.trim_end_matches([':', ' ']).to_owned()))
+        let command = verify.policy.verify.clone();
+        let trial = Trial::start(&self.engine, &verify.task, (&image, &verify.image), command, mounts).await?;
+        let message = match trial.finish().await? {
+            (0, _) => return Ok(None),
+            (UNVERIFIABLE, why) if verify.is_recipe => return Ok(Some(why)),
+            (_, output) if verify.is_recipe => {
+                format!("the database cannot read snapshot {:.8}: {output}", snapshot.id)
             }
-        }
+            (code, output) => format!("the verify command exited with {code} on snapshot {:.8}: {output}", snapshot.id),
+        };
+        Err(Failure::Internal(message.trim_end_matches([':', ' ']).to_owned()))
     }
 
     pub(super) async fn fetch_file(

@@ -77,6 +77,7 @@ impl BoundBackups {
         }
         after.run().await?;
         Ok(Saved {
+            unverifiable: None,
             snapshots: details.iter().map(|one| one.id.clone()).collect(),
             frozen: captured.frozen,
             details,

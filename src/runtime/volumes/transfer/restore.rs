@@ -48,6 +48,15 @@ impl Transfers {
         staging::open_data(&scratch.path).map(|_| scratch)
     }
 
+    /// A copy of a data directory that nothing writes to.
+    pub fn copy_to_scratch(&self, directory: &Path) -> Result<Scratch> {
+        let copy = self.scratch()?;
+        let data = open_host_dir(directory).map_err(failed("open", directory))?;
+        let check_space = || self.volumes.check_headroom();
+        mirror::copy_tree(&data, &staging::open_data(&copy.path)?, &check_space)?;
+        Ok(copy)
+    }
+
     /// A directory for restic's cache, which may be deleted at any time.
     pub fn cache_dir(&self) -> Result<PathBuf> {
         let dir = self.volumes.transfer_dir().join("cache");
@@ -88,11 +97,7 @@ impl Transfers {
             let missing_bytes =
                 if self.copies_are_free()? { 0 } else { self.volumes.space()?.shortage(size_of(&source)) };
             if missing_bytes == 0 {
-                let copy = self.scratch()?;
-                let data = open_host_dir(&source.data()).map_err(failed("open", &source.data()))?;
-                let check_space = || self.volumes.check_headroom();
-                mirror::copy_tree(&data, &staging::open_data(&copy.path)?, &check_space)?;
-                return self.stage_restored(name, move_id, &copy);
+                return self.stage_restored(name, move_id, &self.copy_to_scratch(&source.data())?);
             }
             if source.entry.volume != name {
                 return Err(TransferError::NoRoom { missing_bytes });
