@@ -33,6 +33,14 @@ pub async fn transfer(ports: Ports, request: Request) -> Result<Response, CallEr
                 return Ok(Response::Copied { name, pass });
             }
         }
+        Request::Convert { node, convert } => {
+            let name = convert.name.clone();
+            if let Reply::Staged(Some(pass)) =
+                on(node, run_backup(&ports, Some(node), Operation::Convert(convert))).await?
+            {
+                return Ok(Response::Copied { name, pass });
+            }
+        }
         Request::Promote { node, name, move_id, promotion } => {
             let stage = standby::Operation::Stage { name: name.clone(), move_id, promotion };
             let staged = on(node, async { standbys_of(&ports, node)?.operate(stage).await }).await?;

@@ -23,6 +23,10 @@ pub async fn pass(call: &Call, view: &View, txns: &[Txn], mut evidence: Evidence
     let view = whole.as_ref().unwrap_or(view);
     swarm_core::backup::restore::undo::check_untouched(view, txns)?;
     evidence.absent_volumes = absent_volumes(call, view, hazard::unknown_volumes(view, txns)).await;
+    // An undo brings back the data that fits its images.
+    if !evidence.is_undo {
+        evidence.versions = super::databases::versions(call, view, txns).await;
+    }
     let hazards = hazard::added(view, txns, &evidence);
     if whole.is_some() && !hazards.is_empty() {
         // A hazard of a change that the token may not make could name what the token may not see.

@@ -6,6 +6,7 @@ pub mod certificates;
 pub mod cluster_images;
 pub mod configs;
 pub mod containers;
+mod databases;
 pub mod disk_usage;
 pub mod doctor;
 pub mod dry_run;

@@ -12,6 +12,7 @@ pub mod host_paths;
 pub mod private_images;
 pub mod removal;
 pub mod trial;
+mod upgrade;
 
 use crate::backend::SubmitError;
 use crate::handlers::backup::checkpoints::Taken;
@@ -97,6 +98,8 @@ struct Wish {
     source: Option<SourceReport>,
     /// The stack whose data it gets.
     data_from: Option<String>,
+    /// The service whose data is converted for its new image.
+    upgrade_data: Option<String>,
 }
 
 impl Wish {
@@ -124,6 +127,7 @@ impl Wish {
         let wish = Self {
             source,
             data_from: Some(body.string("DataFrom")?).filter(|name| !name.is_empty()),
+            upgrade_data: Some(body.string("UpgradeData")?).filter(|name| !name.is_empty()),
             hostnames: hostnames.unwrap_or_default(),
             author: body.string("Author")?,
             expected: body.opt_u64("Version")?,
@@ -139,6 +143,9 @@ impl Wish {
             auths,
         };
         body.finish()?;
+        if wish.upgrade_data.is_some() && (wish.data_from.is_some() || wish.source.is_none()) {
+            return Err(ApiError::bad("UpgradeData needs Source, and cannot be combined with DataFrom"));
+        }
         Ok(wish)
     }
 
@@ -209,6 +216,15 @@ impl Wish {
         Ok((deployment.finish(&self.author, StackId(id()))?, warnings))
     }
 
+    fn terms(&self, stack: &str) -> Terms<'_> {
+        Terms {
+            expected: self.expected,
+            project: self.project(stack),
+            data_from: self.data_from.as_deref(),
+            upgrade_data: self.upgrade_data.as_deref(),
+        }
+    }
+
     /// What the gate must know of it. The rest is known once it is decided.
     fn project(&self, stack: &str) -> Option<ProjectDeploy> {
         // `compose up` lists all services of the files as untouched, also those that it deploys.
@@ -231,7 +247,7 @@ fn has_replicas(mut service: Object) -> bool {
 
 pub async fn deploy(mut call: Call, name: &str) -> Outcome {
     let wish = Wish::read(Object::root(call.value_within(STACK_BODY_BYTES_MAX).await?)?)?;
-    let terms = Terms { expected: wish.expected, project: wish.project(name), data_from: wish.data_from.as_deref() };
+    let terms = wish.terms(name);
     write(&call, name, &terms, &|deployment, pins, id| wish.decide(deployment, pins, id)).await
 }
 
@@ -255,6 +271,7 @@ struct Terms<'a> {
     expected: Option<u64>,
     project: Option<ProjectDeploy>,
     data_from: Option<&'a str>,
+    upgrade_data: Option<&'a str>,
 }
 
 /// What is to be written, and what to tell the user about it.
@@ -267,7 +284,7 @@ async fn decide_and_admit(
     call: &Call,
     view: &View,
     begin: impl Fn() -> Result<Deployment, Refusal>,
-    project: Option<ProjectDeploy>,
+    terms: &Terms<'_>,
     decide: &Decide<'_>,
 ) -> Result<(Deployed, Vec<Warning>, Vec<Warning>), ApiError> {
     let begin = || begin().map(|begun| if call.scope.stacks().is_some() { begun.inheriting_backups() } else { begun });
@@ -277,8 +294,13 @@ async fn decide_and_admit(
     let (mut deployed, warnings) = if admitted.has_pins() { decide(&admitted)? } else { first };
     let host_paths = host_paths::locate(call, view, &mut deployed).await;
     let is_by_token = call.scope.stacks().is_some();
-    let deploy = project.map(|project| ProjectDeploy { orphans: deployed.orphans.clone(), is_by_token, ..project });
-    gate::pass(call, view, &deployed.txns, Evidence { deploy, host_paths, ..Evidence::default() }).await?;
+    let deploy = terms.project.clone().map(|project| ProjectDeploy {
+        orphans: deployed.orphans.clone(),
+        is_by_token,
+        ..project
+    });
+    let upgraded = terms.upgrade_data.map(str::to_owned);
+    gate::pass(call, view, &deployed.txns, Evidence { deploy, host_paths, upgraded, ..Evidence::default() }).await?;
     let notices = std::mem::take(&mut deployed.notices);
     let of_data = dry_run::data_warnings(call, view, &deployed.txns);
     let of_space = super::volumes::standby::space_warnings(call, view, &deployed.txns).await;
@@ -343,8 +365,7 @@ async fn attempt(
         deployment.attribute(&call.audit.caller(), call.query.text("commit"))?;
         Ok(deployment)
     };
-    let (mut deployed, mut warnings, mut of_policy) =
-        decide_and_admit(call, &view, begin, terms.project.clone(), decide).await?;
+    let (mut deployed, mut warnings, mut of_policy) = decide_and_admit(call, &view, begin, terms, decide).await?;
     let fill = match terms.data_from {
         Some(from) => Some(fill::plan(call, from, name, &mut deployed.txns).await?),
         None => None,
@@ -356,6 +377,11 @@ async fn attempt(
     }
     let calls_for_checkpoint =
         fill.is_some() || deployed.restores.is_none() && checkpoint::is_called_for(&view, &deployed.txns);
+    // Before the checkpoint, so that an upgrade that is refused copies nothing.
+    let mut upgraded = None;
+    if let Some(service) = terms.upgrade_data {
+        upgraded = upgrade::add(call, name, service, &mut deployed.txns).await?.then(|| service.to_owned());
+    }
     if dry_run::is_wanted(call) {
         let mut report = dry_run::requested_report(call, &view, &deployed.txns).await?;
         report.takes_checkpoint = calls_for_checkpoint && Taken::is_planned(call, name, &deployed.txns).await?;
@@ -380,9 +406,9 @@ async fn attempt(
     warnings.extend(of_policy);
     let last = deployed.txns.len().saturating_sub(1);
     for (at, txn) in deployed.txns.iter().enumerate() {
-        let submitted = match fill {
-            Some(_) => call.try_submit_unscoped(txn.clone()).await,
-            None => call.try_submit(txn.clone()).await,
+        let submitted = match fill.is_some() || upgraded.is_some() {
+            true => call.try_submit_unscoped(txn.clone()).await,
+            false => call.try_submit(txn.clone()).await,
         };
         match submitted {
             Ok(()) => begun.is_written |= at < last,
@@ -408,6 +434,7 @@ async fn attempt(
             None => response.warnings.0.extend(taken.notices()),
         }
     }
+    response.upgraded = upgraded;
     response.filled = fill.map(|planned| planned.fill.volumes.into_values().collect()).unwrap_or_default();
     ok(json!(response)).map(Some)
 }
@@ -438,6 +465,7 @@ fn write_deployed(deployed: &Deployed, view: &View, now: WallTime, warnings: Vec
         time: rfc3339_ms(now),
         since: view.index(),
         is_partial: deployed.is_partial,
+        upgraded: None,
         checkpoint: None,
         filled: Vec::new(),
         warnings: Warnings(warnings),

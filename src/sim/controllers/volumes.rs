@@ -181,6 +181,7 @@ impl Executor for Moves {
                 let write = world.stage_standby(host, &name, &move_id, &promotion);
                 world.stage(host, name, &move_id, write)
             }),
+            Request::Convert { .. } => unreachable!("no simulated user upgrades a database"),
             Request::Undelete { node, name, move_id, id } => send("an undelete", node, move |world, host| {
                 let write = world.check.trash.stage(host, &name, &id);
                 world.stage(host, name, &move_id, write)

@@ -69,7 +69,7 @@ async fn read_order(call: &mut Call, is_plan: bool) -> Result<(RestoreOrder, Out
     }
     let at = parse_moment_ns("At", &at, call.ports.cluster.now())?.map(|ns| WallTime(ns / 1_000_000));
     Ok((
-        RestoreOrder { scope, stack, copy, target, at, from, checkpoint, is_fill: false, is_rename: rename },
+        RestoreOrder { scope, stack, copy, target, at, from, checkpoint, is_rename: rename, ..RestoreOrder::default() },
         Outbound::allowed_if(allow_outbound),
     ))
 }
@@ -236,7 +236,7 @@ fn write(view: &View, run: &RestoreRun, now: WallTime) -> Restore {
     };
     let errors: Vec<String> =
         run.errors.iter().chain(run.stacks.iter().flat_map(|stack| &stack.errors)).cloned().collect();
-    let RestoreOrder { scope, stack, copy, target, at, from, checkpoint, is_fill: _, is_rename } = run.order.clone();
+    let RestoreOrder { scope, stack, copy, target, at, from, checkpoint, is_rename, .. } = run.order.clone();
     Restore {
         id: run.id,
         request: RestoreRequest {

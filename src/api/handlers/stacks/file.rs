@@ -226,7 +226,7 @@ pub async fn plan(mut call: Call, name: &str) -> Outcome {
         let wish = Wish::read(Object::root(request)?)?;
         warnings.extend(wish.networks.iter().filter_map(|network| unchanged_network(&view, &loaded, network)));
         let decide: &Decide = &|deployment, pins, id| wish.decide(deployment, pins, id);
-        let (deployed, more, of_policy) = decide_and_admit(&call, &view, begin, wish.project(name), decide).await?;
+        let (deployed, more, of_policy) = decide_and_admit(&call, &view, begin, &wish.terms(name), decide).await?;
         // Of several transactions, the later ones can only be checked once the first is written.
         if let Some(txn) = deployed.txns.first().filter(|_| call.scope.stacks().is_some()) {
             swarm_core::access::check(&call.unscoped.cluster.read().await?, &call.scope, txn)?;

@@ -22,8 +22,8 @@ use swarm_core::store::Conflict;
 /// The body is that of a deploy, which is checked as if it were made.
 pub async fn start(mut call: Call, stack: &str) -> Outcome {
     let wish = Wish::read(Object::root(call.value_within(STACK_BODY_BYTES_MAX).await?)?)?;
-    if wish.data_from.is_some() || dry_run::is_wanted(&call) {
-        return Err(ApiError::bad("DataFrom and dryRun: are not for a trial"));
+    if wish.data_from.is_some() || wish.upgrade_data.is_some() || dry_run::is_wanted(&call) {
+        return Err(ApiError::bad("DataFrom, UpgradeData and dryRun: are not for a trial"));
     }
     let (call, cluster) = (&call, &call.unscoped.cluster);
     let name = trial::name(cluster.random());
@@ -31,7 +31,7 @@ pub async fn start(mut call: Call, stack: &str) -> Outcome {
     for _ in 0..WRITE_TRIES {
         let visible = call.view().await?;
         let begin = || Deployment::begin(&visible, stack, wish.expected, cluster.now());
-        let (mut deployed, ..) = decide_and_admit(call, &visible, begin, wish.project(stack), &|begun, pins, id| {
+        let (mut deployed, ..) = decide_and_admit(call, &visible, begin, &wish.terms(stack), &|begun, pins, id| {
             wish.decide(begun, pins, id)
         })
         .await?;

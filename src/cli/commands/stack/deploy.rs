@@ -97,6 +97,8 @@ pub(super) struct Extras {
     pub source: Option<swarm_model::hazard::SourceReport>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub data_from: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub upgrade_data: Option<String>,
 }
 
 impl Extras {

@@ -80,7 +80,8 @@ fn watched<'a>(view: &'a View, stack: &'a Stack, release: &Release) -> Option<Ve
         let service = view.service_by_name(name).filter(|service| !service.removing)?;
         let deployed = revision.service(name)?;
         let has_gone_back = progress::automatic_rollback(service, Some(release.since)).is_some();
-        let is_taken_over = service.is_halted() || view.holder(service.id).is_some_and(|(run, _)| !run.order.is_fill);
+        let is_taken_over =
+            service.is_halted() || view.holder(service.id).is_some_and(|(run, _)| !run.order.is_part_of_deploy());
         (!is_taken_over && (has_gone_back || is_as_deployed(&service.spec, deployed)))
             .then_some((&**service, &**deployed))
     };

@@ -77,6 +77,11 @@ pub enum Request {
         move_id: String,
         id: String,
     },
+    /// The pass of a database's upgrade.
+    Convert {
+        node: NodeId,
+        convert: Box<crate::backup::Convert>,
+    },
     Install {
         node: NodeId,
         name: String,
@@ -388,6 +393,10 @@ impl Job {
                 }
                 Some(RestoreSource { is_in_trash: true, snapshot, .. }) => {
                     Ok(Request::Undelete { node: to, name: name.clone(), move_id: plan.tag(), id: snapshot })
+                }
+                Some(RestoreSource { is_upgrade: true, .. }) => {
+                    let convert = crate::backup::restore::upgrade::conversion(view, name, plan.tag())?;
+                    Ok(Request::Convert { node: to, convert: Box::new(convert) })
                 }
                 _ if is_restore => Ok(Request::Restore { node: to, stage: Box::new(plan.stage(view, name)?) }),
                 _ => Ok(Request::Pass { from, to, name: name.clone(), arrival: plan.arrival(view, name), last }),

@@ -38,6 +38,12 @@ pub fn has_stopped(view: &View, service: &Service) -> bool {
 pub(super) fn reason((run, stack): (&RestoreRun, &StackRestore)) -> String {
     let from = &run.order.stack;
     match stack.step.has_ended() {
+        true if run.order.is_upgrade => {
+            format!("it stays stopped until \"swarm undo\", because an upgrade has failed: {}", stack.errors.join("; "))
+        }
+        false if let Some(upgrade) = &stack.upgrade => {
+            format!("stopped while the data of {} is upgraded", upgrade.service)
+        }
         true if run.order.is_fill => format!(
             "it stays stopped until a deploy with --data-from, because the copy of the data of {from} has failed: {}",
             stack.errors.join("; ")

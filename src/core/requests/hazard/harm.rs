@@ -1,7 +1,7 @@
 //! The kinds of hazards: their codes, details, messages and remedies.
 
 use super::{Code, Data};
-use crate::database::Engine;
+use crate::database::{Engine, Fit, POSTGRESQL_DEFAULT, POSTGRESQL_PARENT, Version};
 use crate::guard::Exposure;
 use crate::model::{Guard, GuardKind};
 use std::fmt;
@@ -33,6 +33,17 @@ pub enum Harm {
         engine: Engine,
         data: Data,
         target: String,
+    },
+    /// `image` cannot open the service's `data`. `key` is the service's name in its file.
+    DatabaseVersion {
+        data: Version,
+        image: String,
+        fit: Fit,
+        key: String,
+    },
+    /// `image` is PostgreSQL 18 or later, and the volume is mounted where earlier versions had their data.
+    DataDirectoryNotMounted {
+        image: String,
     },
     /// Further replicas would each get an empty volume.
     DatabaseSplit {
@@ -150,6 +161,7 @@ impl Harm {
             | Self::VolumeRedefined { .. }
             | Self::StackRenamed { .. }
             | Self::StackLeftBehind { .. } => Code::DataLeftBehind,
+            Self::DatabaseVersion { .. } | Self::DataDirectoryNotMounted { .. } => Code::DatabaseVersion,
             Self::DataReplaced { .. } => Code::DataReplaced,
             Self::DataShared { .. } => Code::DataShared,
             Self::FileMissing { .. } | Self::OtherVariableFiles { .. } => Code::FileMissing,
@@ -200,6 +212,14 @@ impl Harm {
                     "mount it at {target} and keep the server's data directory, or dump the database and load it again"
                 )
             }
+            Self::DatabaseVersion { fit: Fit::NeedsUpgrade, key, .. } => {
+                format!("run \"swarm deploy --upgrade-data {key}\"")
+            }
+            Self::DatabaseVersion { fit: Fit::NeedsStep(step), .. } => format!("deploy {step} first"),
+            Self::DatabaseVersion { data, .. } => format!(
+                "use an image of {data}; \"swarm undo\" takes an upgrade back, and \"swarm db dump\" exports the data for a new volume"
+            ),
+            Self::DataDirectoryNotMounted { .. } => format!("mount the volume at {POSTGRESQL_PARENT}"),
             Self::DatabaseSplit { .. } => "run one replica".to_owned(),
             Self::VolumeRedefined { .. } => {
                 "copy its data to the new place, and declare that as a volume with another name".to_owned()
@@ -300,6 +320,12 @@ impl fmt::Display for Harm {
             }
             Self::DatabaseMoved { engine, data, .. } => {
                 write!(f, "{engine} would no longer find its data in {data}, and would start empty")
+            }
+            Self::DatabaseVersion { data, image, .. } => {
+                write!(f, "it has the data of {data}, which {image} cannot open")
+            }
+            Self::DataDirectoryNotMounted { image } => {
+                write!(f, "{image} does not keep its data in {POSTGRESQL_DEFAULT}, where the volume is mounted")
             }
             Self::DatabaseSplit { engine } => {
                 write!(f, "each further replica would start an empty {engine} database, and get a part of the clients")

@@ -6,6 +6,7 @@
 
 mod bypass;
 mod data;
+mod databases;
 mod harm;
 mod left_behind;
 mod secrets;
@@ -13,6 +14,7 @@ mod source;
 mod standing;
 
 pub use data::{Data, data_of, unknown_volumes};
+pub use databases::{DatabaseVersions, Inspection, inspections};
 pub use harm::{Harm, PathDoubt};
 pub(crate) use left_behind::{of_update as left_behind, volumes_with_data};
 pub(crate) use source::last_source;
@@ -72,6 +74,10 @@ pub struct Evidence {
     pub host_paths: HostPaths,
     /// The change is the rollback of an undo.
     pub is_undo: bool,
+    /// What the nodes have answered to the [`inspections`].
+    pub versions: DatabaseVersions,
+    /// The service whose data the change converts, if its new image needs that.
+    pub upgraded: Option<String>,
 }
 
 /// What the nodes' answers about new host paths have shown.
@@ -155,6 +161,8 @@ pub fn added(before: &View, txns: &[Txn], evidence: &Evidence) -> Vec<Hazard> {
         _ => hazard,
     }));
     found.extend(left_behind::hazards(&proposal, deploy, &evidence.host_paths.empty));
+    found.retain(|hazard| !databases::explains(&evidence.versions, hazard));
+    found.extend(databases::hazards(&proposal, &evidence.versions, evidence.upgraded.as_deref()));
     found.extend(data::missing_volumes(&proposal, &evidence.absent_volumes));
     found.extend(evidence.host_paths.hazards.iter().cloned());
     found

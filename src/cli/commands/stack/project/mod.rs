@@ -59,6 +59,9 @@ pub struct ProjectArgs {
     /// Replace the stack's data by a copy of this other stack's; it then has no backups, standbys or schedules
     #[arg(long, value_name = "STACK", value_parser = clap::builder::NonEmptyStringValueParser::new(), conflicts_with_all = ["from", "undo"])]
     data_from: Option<String>,
+    /// Convert this database's data for the new major version of its image; the project is stopped meanwhile
+    #[arg(long, value_name = "SERVICE", conflicts_with_all = ["data_from", "rehearse", "from", "undo"])]
+    upgrade_data: Option<String>,
     /// Run the deploy's migrations on a copy of the stack's data, and change nothing
     #[arg(long, conflicts_with_all = ["data_from", "dry_run", "detach", "from", "undo"])]
     rehearse: bool,
@@ -100,6 +103,9 @@ pub async fn run(context: &Context, args: ProjectArgs) -> Result<()> {
         ..defaults
     };
     options.extras.data_from = args.data_from;
+    if let Some(key) = args.upgrade_data {
+        options.extras.upgrade_data = commands::select::names(&project.stack, &[key])?.pop_first();
+    }
     if !args.move_in.from.is_empty() {
         let client = &commands::announced(context, &project.stack.name).await?;
         let mut rollout = Rollout::new(client, &project, options).await?;

@@ -145,6 +145,9 @@ impl<'a> Rollout<'a> {
         if let Some(from) = &self.options.extras.data_from {
             write_out(&summary::section(&format!("From {from}"), response.filled.clone()));
         }
+        if let Some(service) = &response.upgraded {
+            write_out(&format!("Stopping the project to upgrade the data of {service}\n"));
+        }
         // The image that `compose down` has noted may be too old for the data from now on.
         let created = self.stack.services.iter().filter(|it| self.deployed.service(&it.spec.name).is_none());
         if let Err(error) = Remembered::forget(self.client, &self.stack.name, created) {

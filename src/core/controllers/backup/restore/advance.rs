@@ -1,6 +1,6 @@
 //! Takes each stack of a planned restore from one [`RestoreStep`] to the next.
 
-use super::{find, is_installed, is_moving, members, rename, store, undo};
+use super::{find, is_installed, is_moving, members, rename, store, undo, upgrade};
 use crate::control::backup::{set_paused, start_held_restore};
 use crate::control::volume::cancel_move;
 use crate::copies::{self, Verdict};
@@ -79,6 +79,8 @@ pub fn advance(view: &View, run: &mut RestoreRun, stalls: &mut Stalls, now: Wall
             // Nobody would ask again for the migrations that a promotion repeats.
             RestoreStep::Queued if run.order.scope == RestoreScope::Volumes && step.rival().is_some() => {}
             RestoreStep::Queued if run.order.is_rename && !rename::has_copies(view, step.stack) => {}
+            // The data is converted as the old version has left it.
+            RestoreStep::Queued if run.order.is_upgrade && !has_stopped(view, step.stack) => {}
             RestoreStep::Queued if downloads < DOWNLOADS_MAX || step.stack.volumes.is_empty() => {
                 downloads += usize::from(!step.stack.volumes.is_empty());
                 // Below feature level 5, only their times tell the moves of two stacks apart.
@@ -101,6 +103,10 @@ pub fn advance(view: &View, run: &mut RestoreRun, stalls: &mut Stalls, now: Wall
         }
     }
     txn
+}
+
+fn has_stopped(view: &View, stack: &StackRestore) -> bool {
+    stack.held.iter().filter_map(|id| view.service(*id)).all(|service| plan::has_stopped(view, service))
 }
 
 /// Starts the downloads of a planned run at once, and fails if one of them cannot start.
@@ -213,11 +219,12 @@ impl Step<'_> {
             }
             volume.kept_on = Some(from).filter(|node| *node != to && !view.is_node_lost(*node));
         }
-        if self.order.scope == RestoreScope::Stack {
+        // An upgrade's deploy has taken a checkpoint, which has the old image too.
+        if self.order.scope == RestoreScope::Stack && !self.order.is_upgrade {
             self.stack.kept = undo::kept(view, self.stack, started);
         }
         (self.stack.step, self.stack.is_holding) =
-            (RestoreStep::Downloading, self.stack.is_incomplete || self.order.is_rename);
+            (RestoreStep::Downloading, self.stack.is_incomplete || self.order.is_rename || self.order.is_upgrade);
         Ok(())
     }
 
@@ -245,7 +252,10 @@ impl Step<'_> {
         for failed in self.stack.volumes.extract_if(.., has_failed).collect::<Vec<_>>() {
             let record = view.volume_by_name(&failed.name);
             let why = record.map(|it| it.error.as_str()).filter(|why| !why.is_empty()).unwrap_or("it was cancelled");
-            let error = format!("volume {} was not restored: {why}", failed.name);
+            let error = match self.order.is_upgrade {
+                true => why.to_owned(),
+                false => format!("volume {} was not restored: {why}", failed.name),
+            };
             if self.order.is_rename {
                 self.txn.append(rename::forget(view, &failed, self.txn.wall));
             }
@@ -260,18 +270,19 @@ impl Step<'_> {
             undo::hold_running(view, stack);
         }
         let has_images = images.iter().all(|image| image.has_ended || !stack.images.contains(&image.id));
-        let has_stopped = || stack.held.iter().filter_map(|id| view.service(*id)).all(|it| plan::has_stopped(view, it));
         match stack.step {
             RestoreStep::Downloading if has_images && stack.volumes.iter().all(|it| it.is_downloaded) => {
                 (stack.step, stack.is_holding) = (RestoreStep::Stopping, true);
             }
-            RestoreStep::Stopping if has_stopped() => {
+            RestoreStep::Stopping if has_stopped(view, stack) => {
                 match undo::switch(view, stack, self.txn.wall) {
                     Ok(txn) => self.txn.append(txn),
                     Err(refused) => return self.fail(refused.to_string()),
                 }
                 // A rename leaves the volumes that the services mount as they are.
                 stack.is_incomplete |= stack.volumes.len() > 1 && !self.order.is_rename;
+                // If the installation fails, nobody knows which version the data has.
+                stack.is_incomplete |= self.order.is_upgrade;
                 stack.step = RestoreStep::Installing;
                 // A lost node that is back before this is committed has its tasks and its data.
                 let tasks = stack.held.iter().flat_map(|id| view.tasks_of_service(*id)).filter_map(|task| task.node);
@@ -308,6 +319,8 @@ impl Step<'_> {
             .map(|(volume, _)| volume.source.volume.clone())
             .collect();
         let of_copies = old_copies.iter().map(|_| Readiness::Failing);
+        // The release judges the services, and may roll some back.
+        let unready = if self.order.is_upgrade { Vec::new() } else { unready };
         if let Some(best) = unready.iter().map(|(_, (readiness, _))| *readiness).chain(of_copies).max() {
             let (last, since) = stalls.entry(self.stack.name.clone()).or_insert((best, now));
             if *last != best && (best == Readiness::Starting || *last == Readiness::Starting) {
@@ -357,6 +370,13 @@ impl Step<'_> {
         if self.stack.step < RestoreStep::Installing {
             self.stack.volumes.clear();
             self.stack.kept = None;
+            match upgrade::revert(self.view, self.stack, &error, self.txn.wall) {
+                Ok(txn) => self.txn.append(txn),
+                Err(why) => {
+                    self.stack.errors.push(format!("the earlier revision cannot be restored: {why}"));
+                    self.stack.is_incomplete = true;
+                }
+            }
         }
         self.stack.errors.push(error);
         (self.stack.step, self.stack.is_holding) =

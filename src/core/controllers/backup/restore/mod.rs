@@ -15,6 +15,7 @@ mod services;
 pub mod take_back;
 pub mod trial;
 pub mod undo;
+pub mod upgrade;
 
 pub(super) use services::has_completed;
 pub use services::{Affected, affected, lost_migrations, members};

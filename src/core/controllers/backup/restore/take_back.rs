@@ -3,7 +3,7 @@
 //! The standby then has the data from before. The transaction that finishes its promotion also returns the stack to the
 //! revision from before, so no task runs one side's code on the other's data.
 
-use super::{store, undo};
+use super::{store, undo, upgrade};
 use crate::backup::checkpoint;
 use crate::control::Refusal;
 use crate::model::{Promotion, RestoreRun, RestoreStep, StackRestore, Volume};
@@ -41,6 +41,9 @@ pub fn add(view: &View, names: &[String], mut txn: Txn) -> Result<Txn, Refusal> 
             let mut back = StackRestore { checkpoint, kept: None, ..stack.clone() };
             let switch = undo::switch(view, &mut back, txn.wall);
             txn.append(switch.map_err(|refused| Refusal::NotNow(refused.to_string()))?);
+        }
+        if let Some(upgraded) = &stack.upgrade {
+            txn.append(upgrade::take_back(view, &stack.name, upgraded, txn.wall).map_err(Refusal::NotNow)?);
         }
         let mut run = run.clone();
         for ended in run.stacks.iter_mut().filter(|other| other.name == stack.name) {

@@ -215,6 +215,7 @@ pub fn check_idle(view: &View, name: &str) -> Result<(), Refusal> {
             Some(_) if run.order.is_rename => format!("is being renamed to {}", run.order.copy),
             Some(stack) if stack.checkpoint.is_some() => "is returning to a checkpoint".to_owned(),
             Some(_) if run.order.is_fill => format!("is getting the data of {}", run.order.stack),
+            Some(_) if run.order.is_upgrade => "is having its data upgraded".to_owned(),
             _ => continue,
         };
         return Err(Refusal::NotNow(format!("stack {name} {work}; wait, or run \"swarm backup cancel {}\"", run.id)));

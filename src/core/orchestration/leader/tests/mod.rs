@@ -6,6 +6,7 @@ mod clocks;
 mod compose;
 mod contents;
 mod coverage;
+mod databases;
 mod depends;
 mod driver;
 mod feature;

@@ -6,6 +6,7 @@
 use super::outcome::Purpose;
 use super::restore::Renamed;
 use super::{Deed, Deployed, Deployment, Refused, history};
+use crate::backup::restore::upgrade;
 use crate::control::RollbackGuards;
 use crate::database::is_database;
 use crate::dependency::{has_started, release};
@@ -40,7 +41,7 @@ impl Deployment {
         for service in history::services(&view, &self.name).iter().filter(|service| is_changed(&service.spec.name)) {
             let name = &service.spec.name;
             let earlier = good.service(name);
-            if let Some(why) = reason_to_stay(&view, service, earlier, &failure) {
+            if let Some(why) = reason_to_stay(&view, service, good, &failure) {
                 notes.push(format!("{name} stays on revision {}, because {why}.", failed.number));
                 staying.push(name.clone());
                 continue;
@@ -136,13 +137,27 @@ impl Deployment {
     }
 }
 
-/// Why a service that the failed release has changed does not go back to its `earlier` spec.
+/// Why a service that the failed release has changed does not go back to the revision `good`.
 fn reason_to_stay(
     view: &View,
     service: &Service,
-    earlier: Option<&Arc<ServiceSpec>>,
+    good: &StackRevision,
     failure: &ReleaseFailure,
 ) -> Option<&'static str> {
+    if upgrade::has_converted(view, service, good.number) {
+        return Some("its data was upgraded; \"swarm undo\" returns to the old version");
+    }
+    // An upgrade that has not replaced the data yet has let none of the new versions start.
+    if view.holder(service.id).is_some_and(|(run, stack)| run.order.is_upgrade && !stack.is_incomplete) {
+        return None;
+    }
+    if view
+        .holder(service.id)
+        .is_some_and(|(_, stack)| stack.upgrade.as_ref().is_some_and(|it| it.service == service.spec.name))
+    {
+        return Some("its data may have been upgraded");
+    }
+    let earlier = good.service(&service.spec.name);
     let is_back = service.update_status.as_ref().is_some_and(|status| status.is_automatic)
         && earlier.is_some_and(|earlier| earlier.task.container.image == service.spec.task.container.image);
     if !service.spec.rolls_back_with_release() && !is_back {

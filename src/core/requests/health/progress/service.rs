@@ -95,8 +95,7 @@ fn judge(
 /// The states in which the cluster starts no task now.
 fn halted(view: &View, service: &Service, slots: &Slots, now: WallTime) -> Option<(State, Option<Reason>)> {
     let (state, reason) = if let Some((run, stack)) = view.holder(service.id) {
-        // A fill is a step of the service's own deploy.
-        let state = match (run.order.is_fill, stack.step.has_ended()) {
+        let state = match (run.order.is_part_of_deploy(), stack.step.has_ended()) {
             (false, _) => State::Blocked,
             (true, false) => State::Working,
             (true, true) => State::Failed,
