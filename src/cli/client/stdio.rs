@@ -67,10 +67,15 @@ pub fn detached() -> CliError {
 /// # Errors
 /// When the connection breaks, and the exit code for a signal that ended this program while it had the terminal.
 pub async fn join(streams: Streams, how: How) -> Result<Ended> {
+    let stdin = how.stdin.then(|| terminal::own(&std::io::stdin())).transpose()?;
+    join_reading(streams, how, stdin).await
+}
+
+/// As [`join`], with any file as the input.
+pub async fn join_reading(streams: Streams, how: How, stdin: Option<tokio::fs::File>) -> Result<Ended> {
     let mut raw = if how.stdin && how.tty { Raw::enter(how.is_proxied)? } else { None };
     let mut reader = Reader::new(streams.output, how.tty);
     let keys = how.tty.then_some(how.keys);
-    let stdin = how.stdin.then(|| terminal::own(&std::io::stdin())).transpose()?;
     let (shown, typed) = (show(&mut reader), send(streams.input, stdin, keys));
     tokio::pin!(shown, typed);
     let mut is_typing = true;

@@ -37,6 +37,8 @@ pub enum Command {
     Undo(crate::commands::backup::undo::UndoArgs),
     /// Use the commands of Docker Compose on the project in this directory
     Compose(Box<stack::project::commands::ComposeArgs>),
+    /// Open, dump or load the database of the project in this directory
+    Db(Box<stack::project::commands::db::DbArgs>),
     /// Set up deploys by "git push"
     #[command(subcommand)]
     GitRemote(stack::project::git::GitRemoteCommand),
@@ -154,6 +156,7 @@ pub async fn dispatch(command: Command, context: &Context) -> Result<()> {
         Command::Deploy(args) => stack::project::run(context, args).await,
         Command::Undo(args) => crate::commands::backup::undo::run(&context.client().await?, args).await,
         Command::Compose(args) => Box::pin(stack::project::commands::run(context, *args)).await,
+        Command::Db(args) => Box::pin(stack::project::commands::db::run(context, *args)).await,
         Command::GitRemote(command) => stack::project::git::run(context, command),
         Command::PortForward(args) => service::forward::run(&context.client().await?, args).await,
         Command::Debug(args) => service::one_off::debug(&context.client().await?, args).await,

@@ -15,7 +15,7 @@ use std::io::IsTerminal as _;
 use std::path::PathBuf;
 use swarm_model::warning::WarningCode;
 
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 pub struct ExecOptions {
     /// Run the command in the background
     #[arg(short, long)]
@@ -47,6 +47,9 @@ pub struct ExecOptions {
     /// Working directory in the container
     #[arg(short, long, value_name = "DIR")]
     workdir: Option<String>,
+    /// Sent in place of standard input.
+    #[arg(skip)]
+    input: Option<std::sync::Arc<std::fs::File>>,
 }
 
 #[derive(Debug, Args)]
@@ -154,6 +157,14 @@ fn container_of(task: &Value) -> Result<&str> {
 }
 
 impl ExecOptions {
+    pub(crate) fn interactive() -> Self {
+        Self { interactive: true, ..Self::default() }
+    }
+
+    pub(crate) fn reading(file: std::fs::File) -> Self {
+        Self { input: Some(file.into()), ..Self::interactive() }
+    }
+
     /// Compose's default.
     pub(crate) fn with_terminal_if_in_one(self) -> Self {
         let is_terminal = std::io::stdin().is_terminal() && std::io::stdout().is_terminal();
@@ -181,7 +192,15 @@ impl ExecOptions {
         }
         let streams = client.streams(&format!("{exec}/start"), &[], Some(&start)).await?;
         let how = How { stdin: self.interactive, tty: self.tty, keys, is_proxied: false };
-        match stdio::join_sized(client, &exec, streams, how).await? {
+        let ended = match &self.input {
+            Some(file) => {
+                let input =
+                    file.try_clone().map_err(|error| CliError::usage(format!("cannot read the input: {error}")))?;
+                stdio::join_reading(streams, how, Some(input.into())).await?
+            }
+            None => stdio::join_sized(client, &exec, streams, how).await?,
+        };
+        match ended {
             Ended::Detached => return Err(stdio::detached()),
             Ended::Output => {}
         }

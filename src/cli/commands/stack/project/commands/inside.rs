@@ -55,7 +55,7 @@ pub async fn print_logs(services: &Services, chosen: &[&Service], options: &Task
 }
 
 /// The IDs of the service's containers by slot; at least one. A container that is not healthy yet counts.
-async fn containers(services: &Services, key: &str, index: Option<i64>) -> Result<Vec<String>> {
+pub(super) async fn containers(services: &Services, key: &str, index: Option<i64>) -> Result<Vec<String>> {
     let tasks = services.tasks(&[services.get(key)?]).await?;
     let runs = |task: &&Value| {
         text(task, "/DesiredState") == "running" && matches!(text(task, "/Status/State"), "starting" | "running")

@@ -1,5 +1,6 @@
 //! `swarm compose`: the commands of Docker Compose, as layers over a deploy and the commands for services.
 
+pub mod db;
 pub(super) mod down;
 pub(super) mod images;
 mod inside;
@@ -7,7 +8,7 @@ mod lifecycle;
 mod list;
 pub(crate) mod rejected;
 mod run;
-mod select;
+pub(super) mod select;
 pub(super) mod services;
 mod up;
 
