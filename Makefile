@@ -297,6 +297,13 @@ test-outages: ## take a project with three kinds of data through planned work an
 	$(if $(BINARY),,$(CARGO) build --locked --workspace --bin swarm)
 	$(AS_ROOT) scripts/isolate.sh python3 -B tests/projects/outages.py $(or $(BINARY),target/debug/swarm) $(ONLY)
 
+.PHONY: test-databases
+test-databases: ## dump, verify and upgrade real PostgreSQL, MariaDB and MySQL servers; ONLY="postgres verify-mysql node-installing" selects some
+	scripts/setup.sh test-projects
+	tests/projects/setup.sh databases
+	$(if $(BINARY),,$(CARGO) build --locked --workspace --bin swarm)
+	$(AS_ROOT) scripts/isolate.sh python3 -B tests/projects/databases.py $(or $(BINARY),target/debug/swarm) $(ONLY)
+
 .PHONY: test-windows
 test-windows: ## build the Windows client, and use it under Wine against a daemon
 	scripts/setup.sh client-windows wine

@@ -1004,6 +1004,7 @@ paths:
                   Untouched: {type: array, items: {type: string}, description: "Services of the files that this deploy leaves out. `Prune` keeps them."}
                   Recreate: {type: array, items: {type: string}, description: Services whose tasks are replaced even if nothing has changed}
                   DataFrom: {type: string, description: "The stack whose [data it gets](real-data.md#fill-a-staging-stack-or-a-preview)"}
+                  UpgradeData: {type: string, description: "The service whose [data is converted](databases.md#upgrade-to-a-new-major-version), if its new image needs that"}
                   Hostnames: {type: object, description: "The default hostnames of new services, by service name and slot"}
                   Source: {type: object, description: "What a project is deployed from: its repository, and the names of its files and variables. It is required once the project has been deployed with it."}
                   RegistryAuth:
@@ -2506,6 +2507,7 @@ definitions:
       IsPartial: {type: boolean, description: The stack has services that are not among the objects}
       Checkpoint: {$ref: "#/definitions/TakenCheckpoint"}
       Filled: {type: array, items: {type: string}, description: The volumes that get the data of `DataFrom`}
+      Upgraded: {type: string, description: The service whose data is converted before anything starts}
       ExpiresAt: {type: string, format: date-time}
       Objects:
         type: array
@@ -3509,6 +3511,7 @@ definitions:
           VolumesFrom: {type: array, items: {type: string}, description: Names of services}
           RollsBack: {type: boolean, description: "The file gives no `failure_action`, so the service goes back with a release that fails"}
           AwaitsPort: {type: boolean, description: A new task is ready once one of its published ports is open}
+          FollowsRecipe: {type: boolean, description: "Its tasks are probed and stopped as those of a [known database](databases.md)"}
           MayBeScript: {type: boolean, description: "The file gives neither a role nor a restart condition, so a first run that fails is not repeated"}
           OwnAliases: {type: array, items: {type: string}, description: Aliases that a task resolves to itself}
           Role: {type: string, enum: [undeclared, server, one-shot]}
