@@ -121,7 +121,8 @@ impl Checks {
             self.fail(NEED_TO_KNOW, format!("task {} to node {node}", task.id));
         }
         if assignments.complete {
-            for task in tasks().filter(|task| task.status.state < TaskState::Running) {
+            // A dispatcher that is pausing has not seen the last commits. That pause is far shorter than a real reboot.
+            for task in assignments.tasks.iter().filter(|task| task.status.state < TaskState::Running) {
                 if let Some(run) = self.on_nodes.runs.get_mut(&task.id) {
                     run.reassigned = run.lost_with_power;
                 }
