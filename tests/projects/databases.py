@@ -11,6 +11,7 @@ import sys
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
+from datetime import UTC, datetime
 from functools import partial
 from http.client import HTTPConnection
 from itertools import product
@@ -209,6 +210,20 @@ def failed_upgrade(site: Site) -> None:
     site.query("ALTER SYSTEM RESET old_snapshot_threshold")
 
 
+def restore_older(site: Site) -> None:
+    site.cluster.swarm("stack", "backup", site.name)
+    before = f"--at={datetime.now(UTC).isoformat()}"
+    site.use("17")
+    site.run("deploy", "--upgrade-data=db")
+    site.query("DELETE FROM orders WHERE id > 10")
+    site.run("stack", "restore", "--yes", before, site.name, fails_with="has the data of PostgreSQL 15")
+    site.check_serves("17", 10)
+    site.run("stack", "restore", before, "--as=older", site.name)
+    site.run("db", "load", given=site.run("db", "-p", "older", "dump"))
+    site.check_serves("17")
+    site.run("stack", "rm", "older")
+
+
 def interrupted_upgrade(site: Site, party: str, step: str) -> None:
     """Cuts the power of the leader or of the database's node for a moment, and kills the client."""
     cluster = site.cluster
@@ -247,6 +262,7 @@ def main() -> None:
         "mysql": (MYSQL, [dump_and_load]),
     }
     steps |= {f"verify-{engine.name}": (engine, [verify]) for engine in (POSTGRES, MARIADB, MYSQL)}
+    steps["restore-older"] = (POSTGRES, [restore_older])
     for party, step in product(("leader", "node"), STEPS_OF_AN_UPGRADE):
         steps[f"{party}-{step}"] = (POSTGRES, [partial(interrupted_upgrade, party=party, step=step)])
     chosen = sys.argv[2:] or list(steps)
@@ -261,7 +277,7 @@ def main() -> None:
         target = cluster.work / "target"
         for name in chosen:
             began = time.monotonic()
-            if name.startswith("verify") and not target.exists():
+            if name.startswith(("verify", "restore")) and not target.exists():
                 target.mkdir()
                 cluster.load_restic()
                 cluster.swarm("backup", "target", "create", "--restic-image=restic:test", "offsite", target)

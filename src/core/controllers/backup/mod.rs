@@ -90,7 +90,8 @@ pub fn subjects(view: &View) -> BTreeMap<RepositoryId, Subject<'_>> {
 }
 
 fn add<'a>(view: &View, all: &mut BTreeMap<RepositoryId, Subject<'a>>, mut subject: Subject<'a>) {
-    subject.recipe = subject.owner.and_then(|(service, policy)| recipe_for(view, service, policy, &subject.volume));
+    let of_files = subject.owner.filter(|(_, policy)| policy.mode != BackupMode::Command);
+    subject.recipe = of_files.and_then(|(service, _)| recipe_on(view, service, &subject.volume));
     let record = view.volume_by_name(&subject.volume);
     let is_owner = record.zip(subject.owner).is_some_and(|(record, (service, _))| record.owner == service.spec.name);
     if is_owner || !all.contains_key(&subject.id()) {
@@ -98,10 +99,10 @@ fn add<'a>(view: &View, all: &mut BTreeMap<RepositoryId, Subject<'a>>, mut subje
     }
 }
 
-/// For [`Subject::recipe`].
-fn recipe_for(view: &View, service: &Service, policy: &BackupPolicy, volume: &str) -> Option<Recipe> {
-    let has_files = policy.mode != BackupMode::Command && service.spec.compose.is_some();
-    let recipe = Recipe::of(&service.spec.task.container).filter(|_| has_files && crate::feature::level(view) >= 5)?;
+/// The recipe of a project's service, if `volume` has its database.
+pub(crate) fn recipe_on(view: &View, service: &Service, volume: &str) -> Option<Recipe> {
+    let is_possible = service.spec.compose.is_some() && crate::feature::level(view) >= 5;
+    let recipe = Recipe::of(&service.spec.task.container).filter(|_| is_possible)?;
     let task = Server::of(service).task;
     // An image's own volume lies inside one that is mounted at its parent, and then has the data.
     let (mount, _) = database::directories(&task.spec.container).max_by_key(|(mount, _)| mount.target.len())?;

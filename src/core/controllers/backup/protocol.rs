@@ -170,6 +170,9 @@ pub struct Stage {
     pub snapshot: String,
     pub name: String,
     pub move_id: String,
+    /// The database that is to run on the restored data, and so must be able to open it. Feature level 5.
+    #[serde(default)]
+    pub database: Option<(Recipe, Server)>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

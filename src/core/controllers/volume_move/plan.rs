@@ -105,7 +105,11 @@ impl Move {
         let source = source.ok_or_else(|| Refusal::NotNow(format!("volume {name} is not being restored")))?;
         let access = crate::backup::find_target(view, &source.target)?.access.clone();
         let location = Location::of_volume(&access, &source.volume);
-        Ok(Stage { location, snapshot: source.snapshot.clone(), name: name.to_owned(), move_id: self.tag() })
+        let mut services = view.services().filter(|service| !service.removing && service.spec.task.one_off.is_none());
+        let database = services.find_map(|service| {
+            Some((crate::backup::recipe_on(view, service, name)?, crate::backup::Server::of(service)))
+        });
+        Ok(Stage { location, snapshot: source.snapshot.clone(), name: name.to_owned(), move_id: self.tag(), database })
     }
 
     /// The stamp of a restored copy: a new lineage that supersedes the recorded one. It is the same in every attempt.

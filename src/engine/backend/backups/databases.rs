@@ -5,23 +5,56 @@ use super::trial::{Trial, mounts_of};
 use crate::backend::{helper, internal};
 use crate::tasks::spec::environment;
 use api::backend::Failure;
+use runtime::spec::Mount;
 use std::path::Path;
-use swarm_core::backup::{Convert, Inspect, Server};
-use swarm_core::database::{self, Action, Version, Versions};
+use swarm_core::backup::{Convert, Inspect, Server, Stage};
+use swarm_core::database::{self, Action, Fit, Recipe, Version, Versions};
 use swarm_core::volume_move::{NeededImage, Pass};
 
 /// At the top of the copy, for what the two images of an upgrade exchange.
 const WORK: &str = ".swarm-upgrade";
 
 impl BoundBackups {
-    /// `None` if there is no data yet, or if the image is not built on an official one.
     pub(super) async fn inspect_data(&self, inspect: &Inspect) -> Result<Option<Versions>, Failure> {
         let Inspect { recipe, server, previous, volumes } = inspect;
-        let image = helper::image(&self.engine, &server.image).await?;
-        let Some(of_image) = Version::of_image(&image.config.env) else { return Ok(None) };
         let directories = self.current_copies(volumes).await?;
         let mounts_at = |((name, _), directory): (&(String, _), _)| mounts_of(&server.task, name, directory, true);
-        let mounts: Vec<_> = volumes.iter().zip(directories.iter().map(AsRef::as_ref)).flat_map(mounts_at).collect();
+        let mounts = volumes.iter().zip(directories.iter().map(AsRef::as_ref)).flat_map(mounts_at).collect();
+        self.versions(*recipe, server, previous.as_ref(), mounts).await
+    }
+
+    /// Fails if the database could not open the downloaded snapshot in `data`. It may be the last copy, so a doubt stops nothing.
+    pub(super) async fn check_version(&self, stage: &Stage, data: &Path) -> Result<(), Failure> {
+        let Some((recipe, server)) = &stage.database else { return Ok(()) };
+        let local = Server { image: NeededImage { pull: false, ..server.image.clone() }, task: server.task.clone() };
+        let mounts = mounts_of(&server.task, &stage.name, data, true);
+        match self.versions(*recipe, &local, Some(&local.image), mounts).await {
+            Ok(Some(versions)) if versions.fit() != Fit::Opens => Err(Failure::Invalid(format!(
+                "snapshot {:.8} has the data of {}, and service {} runs {}; restore it beside the stack with \"swarm stack \
+                 restore --as\", and copy its data with \"swarm db dump\" and \"swarm db load\"",
+                stage.snapshot,
+                versions.written_by(),
+                server.task.service_name,
+                versions.image
+            ))),
+            Ok(_) => Ok(()),
+            Err(error) => {
+                tracing::info!(volume = stage.name, %error, "restoring a database whose version is unknown");
+                Ok(())
+            }
+        }
+    }
+
+    /// `None` if the mounts have no data, or if the image is not built on an official one.
+    async fn versions(
+        &self,
+        recipe: Recipe,
+        server: &Server,
+        previous: Option<&NeededImage>,
+        mounts: Vec<Mount>,
+    ) -> Result<Option<Versions>, Failure> {
+        let image = helper::image(&self.engine, &server.image).await?;
+        let Some(of_image) = Version::of_image(&image.config.env) else { return Ok(None) };
         let mount = mounts.first().map(|mount| mount.target.display().to_string()).unwrap_or_default();
         let command = recipe.command(Action::Version { mount: &mount });
         let mut trial = Trial::start(&self.engine, &server.task, (&image, &server.image), command, mounts).await?;

@@ -40,6 +40,7 @@ impl BoundBackups {
         let download = async {
             let turn = self.turn(&stage.name).await;
             let (copy, _) = self.download(stage.location.clone(), &stage.snapshot, &turn).await?;
+            self.check_version(stage, &copy.data()).await?;
             let (name, move_id) = (stage.name.clone(), stage.move_id.clone());
             self.on_disk(move |transfers| transfers.stage_restored(&name, &move_id, &copy)).await
         };
