@@ -379,7 +379,7 @@ lint-ui: ui ## run tsc, eslint and prettier on the dashboard and its browser tes
 
 lint-scripts: ## run shellcheck on the scripts and actionlint on the workflow
 	scripts/setup.sh lint-scripts
-	shellcheck -x src/cli/commands/machine/host.sh tests/guides/*.sh tests/webapps/setup.sh tests/projects/setup.sh tests/projects/images/*/usr/local/bin/*.sh tests/cluster/harness/bare-host.sh tests/cluster/lifecycle/app.sh compose/{postgres-ha,floating-address}/*.sh vagrant/scenario.sh packaging/hook.sh packaging/deb/{postinst,prerm,postrm} scripts/{install,dist,check-dist,cross-build,build-client,test-windows,vm-debian}.sh scripts/vm/debian/*.sh
+	shellcheck -x src/cli/commands/machine/host.sh src/model/state/database/*.sh tests/guides/*.sh tests/webapps/setup.sh tests/projects/setup.sh tests/projects/images/*/usr/local/bin/*.sh tests/cluster/harness/bare-host.sh tests/cluster/lifecycle/app.sh compose/{postgres-ha,floating-address}/*.sh vagrant/scenario.sh packaging/hook.sh packaging/deb/{postinst,prerm,postrm} scripts/{install,dist,check-dist,cross-build,build-client,test-windows,vm-debian}.sh scripts/vm/debian/*.sh
 	shellcheck -x --check-sourced .ci/run scripts/{test,isolate,low-priority,cgroup-v2,check-test-plan,check-workflow,build-release,docs}.sh
 	@if [ -x target/tools/actionlint ]; then target/tools/actionlint .github/workflows/*.yml; \
 	  sed -n '/^name: Deploy/,/^```/p' docs/ci.md | sed '$$d' | target/tools/actionlint -; \

@@ -167,11 +167,7 @@ impl Notes {
             exposed: exposed_ports(task, &image.config.exposed_ports),
             declared_volumes: image.config.volumes.clone(),
             checked: probing::merge(task.spec.container.health_check.as_ref(), image.config.healthcheck.clone()),
-            stop_grace_s: Some(task.stop_grace())
-                .filter(|_| {
-                    task.spec.container.stop_grace_period.is_some()
-                        || super::spec::recipe_for_stop(task, image).is_some()
-                })
+            stop_grace_s: super::spec::own_stop_grace(task, image)
                 .map(|time| i64::try_from(time.as_secs()).unwrap_or(i64::MAX)),
             dns: task.spec.container.dns.clone(),
             extra_hosts: task.spec.container.hosts.clone(),

@@ -69,8 +69,13 @@ pub(super) fn entrypoint<'a>(task: &'a Task, image: &'a Image) -> &'a [String] {
 
 /// The task's recipe, if its image is built on an official one. Any other may run the server under a script that ignores the
 /// recipe's signal, and would then take the whole of the long grace period.
-pub fn recipe_for_stop(task: &Task, image: &Image) -> Option<swarm_core::database::Recipe> {
+fn recipe_for_stop(task: &Task, image: &Image) -> Option<swarm_core::database::Recipe> {
     task.recipe().filter(|_| swarm_core::database::Version::of_image(&image.config.env).is_some())
+}
+
+/// `None` if the default applies.
+pub fn own_stop_grace(task: &Task, image: &Image) -> Option<std::time::Duration> {
+    task.spec.container.stop_grace_period.or_else(|| recipe_for_stop(task, image).map(|_| task.stop_grace()))
 }
 
 /// The signal that stops the program: the task's, else the image's; empty is SIGTERM.

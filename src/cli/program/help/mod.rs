@@ -10,7 +10,7 @@ type Sections = &'static [(&'static str, &'static str)];
 
 /// The top-level commands. Every visible command is in exactly one group.
 pub const GROUPS: Sections = &[
-    ("Common commands", "init join deploy undo compose status ui stack service node ps logs exec run"),
+    ("Common commands", "init join deploy undo db compose status ui stack service node ps logs exec run"),
     (
         "Cluster",
         "machine context join-token leave update upgrade token image-policy backup notify ca unlock unlock-key rebalance events audit inspect",

@@ -32,12 +32,12 @@ require_listener() {
         || fail "the server does not listen yet" "$NOT_LISTENING"
 }
 
-# receive BYTES: saves standard input as the file $input. Nothing is loaded from a transfer that broke off.
+# receive FILE BYTES: saves standard input until the script ends. Nothing is loaded from a transfer that broke off.
 receive() {
-    input=$(mktemp)
-    trap 'rm -f "$input"' EXIT
-    cat > "$input"
-    [ "$(wc -c < "$input")" -eq "$1" ] || fail "the dump did not arrive whole, so nothing was loaded"
+    received=$1
+    trap 'rm -f "$received"' EXIT
+    cat > "$received"
+    [ "$(wc -c < "$received")" -eq "$2" ] || fail "the dump did not arrive whole, so nothing was loaded"
 }
 
 # compare_counts OLD NEW: both files have a line for each table.

@@ -51,7 +51,8 @@ dump() {
 load() {
     connect "$1"
     require_database
-    receive "$2"
+    input=$(mktemp)
+    receive "$input" "$2"
     client=$(program mariadb mysql)
     "$client" --user="$account" --database="$database" --binary-mode < "$input" >/dev/null
 }

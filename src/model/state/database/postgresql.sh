@@ -41,7 +41,8 @@ dump() {
 
 load() {
     connect "$1"
-    receive "$2"
+    input=$(mktemp)
+    receive "$input" "$2"
     if [ "$(head -c 5 "$input")" = PGDMP ]; then
         pg_restore --no-password --single-transaction --clean --if-exists --dbname="$PGDATABASE" "$input"
     else

@@ -3,7 +3,7 @@
 //! Each recipe is a shell script beside this file. A recipe changes no task template, so a newer one restarts nothing.
 
 use super::{Engine, engine_of};
-use crate::model::{ContainerSpec, Probe, ProbeAction};
+use crate::model::{ContainerSpec, Probe, ProbeAction, Task};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -142,6 +142,33 @@ impl Recipe {
             return None;
         }
         Some(Probe { timeout: PROBE_TIMEOUT, ..Probe::of(ProbeAction::Exec { command: self.command(Action::Ready) }) })
+    }
+}
+
+impl Task {
+    /// The recipe that probes and stops it.
+    pub fn recipe(&self) -> Option<Recipe> {
+        self.compose.as_ref().filter(|compose| compose.follows_recipe).and_then(|_| Recipe::of(&self.spec.container))
+    }
+
+    /// Whether its readiness probe is its recipe's, which it has to pass only once.
+    pub fn is_probed_by_recipe(&self) -> bool {
+        let has_other =
+            self.spec.container.readiness.is_some() || self.wake_port.is_some() || self.is_probed_by_ports();
+        !has_other && self.recipe().is_some_and(|recipe| recipe.probe(&self.spec.container).is_some())
+    }
+
+    /// How long it may take to stop when it is asked to. At the end of a lease it gets only its spec's grace period, because a
+    /// failover waits for that.
+    pub fn stop_grace(&self) -> Duration {
+        let container = &self.spec.container;
+        container.stop_grace_period.or_else(|| self.recipe().map(|_| STOP_GRACE)).unwrap_or(container.stop_grace())
+    }
+
+    /// How long others wait for it to stop.
+    pub fn stop_patience(&self) -> Duration {
+        let container = &self.spec.container;
+        container.stop_patience() + self.stop_grace().saturating_sub(container.stop_grace())
     }
 }
 

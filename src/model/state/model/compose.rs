@@ -1,7 +1,6 @@
 //! A service's identity in its Compose project. A task that has one runs with Compose's meaning. Feature level 4.
 
 use super::{Health, Labels, Task, TaskOrigin, TaskState, TaskStatus, stack_of};
-use crate::database::{self, Recipe};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -257,34 +256,6 @@ impl Task {
     /// Whether its readiness probe is the one of [`Task::awaited_ports`].
     pub fn is_probed_by_ports(&self) -> bool {
         !self.awaited_ports.is_empty() && self.spec.container.readiness.is_none() && self.wake_port.is_none()
-    }
-
-    /// The recipe that probes and stops it.
-    pub fn recipe(&self) -> Option<Recipe> {
-        self.compose.as_ref().filter(|compose| compose.follows_recipe).and_then(|_| Recipe::of(&self.spec.container))
-    }
-
-    /// Whether its readiness probe is its recipe's, which it has to pass only once.
-    pub fn is_probed_by_recipe(&self) -> bool {
-        let has_other =
-            self.spec.container.readiness.is_some() || self.wake_port.is_some() || self.is_probed_by_ports();
-        !has_other && self.recipe().is_some_and(|recipe| recipe.probe(&self.spec.container).is_some())
-    }
-
-    /// How long it may take to stop when it is asked to. At the end of a lease it gets only its spec's grace period, because a
-    /// failover waits for that.
-    pub fn stop_grace(&self) -> Duration {
-        let container = &self.spec.container;
-        container
-            .stop_grace_period
-            .or_else(|| self.recipe().map(|_| database::STOP_GRACE))
-            .unwrap_or(container.stop_grace())
-    }
-
-    /// How long others wait for it to stop.
-    pub fn stop_patience(&self) -> Duration {
-        let container = &self.spec.container;
-        container.stop_patience() + self.stop_grace().saturating_sub(container.stop_grace())
     }
 
     pub fn is_one_shot(&self) -> bool {
