@@ -46,8 +46,10 @@ pub fn groups(view: &View) -> Vec<Group> {
             None => false,
             // The others would give up writes for nothing.
             Some(Loss::Data) => true,
-            // A part was added after the last round, and must not cost the others their standby.
-            Some(Loss::Node | Loss::Disk) => whole.promotable(view).is_none(),
+            // A part has missed the last round. It must not cost the others their standby, or pass for as new as they are.
+            Some(Loss::Node | Loss::Disk) => whole.promotable(view).is_none_or(|oldest| {
+                parts.iter().any(|part| part.promotable(view).is_some_and(|own| own.time != oldest.time))
+            }),
         };
         all.extend(if is_divided { parts } else { vec![whole] });
     }

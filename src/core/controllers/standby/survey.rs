@@ -121,13 +121,19 @@ impl Visit {
                 return None;
             }
             let listed = self.listing.get(name).cloned().flatten();
-            let is_wanted = all.iter().any(|group| group.unit.contains(name));
+            let group = all.iter().find(|group| group.unit.contains(name));
+            let is_wanted = group.is_some();
             let has_other = record.standby_copy().is_some_and(|it| it.node != self.node && is_ready(view, it.node));
             let is_spare = !is_wanted || self.node == record.node || has_other && !is_target(name, self.node);
             if record.is_released() || is_spare && is_healthy(view, record) {
                 let orphaned = orphaned(view, record).collect();
                 return Some(Action::Discard(Operation::Discard { name: name.clone(), listed, orphaned }));
             }
+            // A volume that was out of its group for a while has missed rounds. A promotion must not mix it with later ones.
+            let others =
+                group.iter().flat_map(|group| &group.unit.names).filter_map(|it| self.listing.get(it)?.as_ref());
+            let last_round = others.map(|published| published.time).max();
+            let listed = listed.filter(|it| record.standby_copy().is_some() || Some(it.time) >= last_round);
             let copy = self.best(view, record, listed.as_ref());
             (copy != record.standby_copy())
                 .then(|| Action::Record(update([&**record], now, |_, old| Some(Standby { copy, ..old }))))

@@ -142,16 +142,16 @@ pub(crate) fn explain(view: &View, record: &Volume) -> Option<Remedy> {
         };
         return Some(advise!("volume {name} on {holder} {fault}; run {} to use that copy", adopt(&argument)));
     }
-    let Some(mismatch) = mismatch else { return after_rejoin(view, record) };
+    let Some(mismatch) = mismatch else {
+        return after_rejoin(view, record).or_else(|| missing_after_rejoin(view, record));
+    };
     let remedy = match mismatch {
         CopyMismatch::Missing => {
-            // It may be all there is, and after a recovery it may even be the newest.
-            let old = standings(view, record).filter(|(node, _, it)| *it == Standing::Old && !view.is_node_lost(*node));
-            let old = old.max_by_key(|(_, copy, _)| copy.stamp.generation).map(|(node, ..)| {
-                let adopt = adopt(&view.node_name(node));
-                advise!("; {} uses a copy from a move, without the data that was written since", adopt)
-            });
-            advise!("bring its disk back, or {}{}", way_on(view, record), old.unwrap_or_default())
+            advise!(
+                "bring its disk back, or {}{}",
+                way_on(view, record),
+                old_copy_advice(view, record).unwrap_or_default()
+            )
         }
         CopyMismatch::HandedOver { to } => advise!(
             "bring {} back, which received the data, or run {} to use the old copy, without what was written since the move",
@@ -163,6 +163,24 @@ pub(crate) fn explain(view: &View, record: &Volume) -> Option<Remedy> {
         }
     };
     Some(advise!("volume {name} on {holder} {mismatch}; {}", remedy))
+}
+
+/// Offers the newest old copy. It may be all there is, and after a recovery it may even be the newest data.
+fn old_copy_advice(view: &View, record: &Volume) -> Option<Remedy> {
+    let old = standings(view, record).filter(|(node, _, it)| *it == Standing::Old && !view.is_node_lost(*node));
+    let (node, ..) = old.max_by_key(|(_, copy, _)| copy.stamp.generation)?;
+    let adopt = Advice::volume_adopt(&record.name, &view.node_name(node));
+    Some(advise!("; {} uses a copy from a move, without the data that was written since", adopt))
+}
+
+/// The recorded node is lost, and its host is up as another node without the volume, while a third has an old copy.
+fn missing_after_rejoin(view: &View, record: &Volume) -> Option<Remedy> {
+    let name = &record.name;
+    let is_at_home = |node: &NodeId| !view.is_node_lost(*node) && has_recorded_disk(view, record, *node);
+    let mut at_home = view.nodes().map(|node| node.id).filter(|node| *node != record.node).filter(is_at_home);
+    let host = view.node_name(at_home.find(|node| seen(view, *node, name) == Seen::Absent)?);
+    let old = old_copy_advice(view, record)?;
+    Some(advise!("volume {name} is missing on {host}, which has joined again; {}{}", way_on(view, record), old))
 }
 
 /// The recorded node is lost, but its host is up as another node, with a copy that the record does not follow. Waiting for

@@ -288,6 +288,18 @@ fn the_standby_of_a_lost_volume_is_found_after_the_store_forgot_it() {
 }
 
 #[test]
+fn a_forgotten_standby_that_has_missed_its_groups_last_round_is_not_promoted_with_it() {
+    let mut scene = Scene::new(None);
+    scene.lose_source();
+    scene.harness.commit(&update(scene.group().unit.records(&scene.view()), scene.now(), |_, _| None));
+    scene.disks.get_mut(&NodeId(2)).unwrap().get_mut("wal").unwrap().as_mut().unwrap().time.0 -= 1;
+    scene.run(40);
+    let refusal = promotion::manual(&scene.view(), &scene.group(), scene.now()).unwrap_err();
+    assert!(refusal.to_string().contains("volume wal has none"), "{refusal}");
+    assert_eq!(scene.disks[&NodeId(2)].len(), 2, "it may be the last copy");
+}
+
+#[test]
 fn the_forecast_knows_who_promotes() {
     for (within, expected) in [(None, "Down"), (Some(120 * SECOND), "Restarts")] {
         let scene = Scene::new(within);

@@ -60,6 +60,23 @@ fn a_projects_volumes_on_one_node_are_one_unit_with_one_standby() {
 }
 
 #[test]
+fn a_lost_projects_parts_are_promoted_apart_if_their_standbys_are_of_different_rounds() {
+    for (age, expected) in [(0, 1), (1, 3)] {
+        let mut world = shop(|_| {});
+        let with_standby = |record: &Volume| {
+            let time = crate::WallTime(if record.name == "keys" { 1000 - age } else { 1000 });
+            let copy = StandbyCopy { node: NodeId(2), lineage: 7, time, cost: RoundCost::default() };
+            let current = Some(CurrentCopy::of(&CopyStamp::new(7, CopyOrigin::Local)));
+            Volume { current, standby: Some(Standby { copy: Some(copy), ..Standby::default() }), ..record.clone() }
+        };
+        let changes = world.view().volumes().map(|record| Change::Replace(with_standby(record).into())).collect();
+        world.change(changes);
+        world.node_state(1, NodeState::Down);
+        assert_eq!(standby::groups(&world.view()).len(), expected);
+    }
+}
+
+#[test]
 fn volumes_that_cannot_leave_their_node_do_not_hold_the_others_back() {
     let world = shop(|specs| specs[1].task.placement.constraints.push("node.hostname==host1".into()));
     assert_eq!(unit_of(&world, "keys"), ["keys"]);
