@@ -313,7 +313,7 @@ impl Worker {
         }
         let status = TaskStatus { err: String::new(), cause: Cause::Other, ..task.status.clone() };
         self.tasks.insert(id, Managed::new(task.clone(), status));
-        if has_run(&task.status) {
+        if has_run(&task.status) || volumes::may_have_written_unchecked(&task) {
             // A task runs once: what ran here and is not known any more is not run again.
             let reason = Cause::ContainerLost.with("the node lost the task's container");
             self.report(wall, id, TaskState::Failed, "started", reason, out);

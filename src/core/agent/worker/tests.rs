@@ -652,6 +652,19 @@ fn with_volume(id: u128, desired: TaskState) -> Arc<Task> {
 }
 
 #[test]
+fn a_forgotten_start_is_repeated_only_if_the_node_can_check_the_volume() {
+    let mut task = Task::clone(&with_volume(1, TaskState::Running));
+    task.status.state = TaskState::Starting;
+    let out = Bench::new().assign(&Arc::new(task.clone()));
+    assert_eq!(states(&out), [TaskState::Failed]);
+    assert_eq!(out.statuses[0].1.cause, Cause::ContainerLost);
+
+    task.volumes.insert("data".to_owned(), CurrentCopy::of(&CopyStamp::new(1, CopyOrigin::Local)));
+    let out = Bench::new().assign(&Arc::new(task));
+    assert!(matches!(out.commands[..], [Command::Prepare(_)]));
+}
+
+#[test]
 fn a_task_starts_on_a_volume_only_after_the_stopping_one_has_exited() {
     let starts = |out: &Effects| out.commands.iter().any(|command| matches!(command, Command::Start(TaskId(1))));
     let mut bench = Bench::new();

@@ -4,8 +4,14 @@
 //! and deployed again, and for a task that the leader gave up while the node was cut off.
 
 use super::{Effects, Managed, Phase, Worker};
-use crate::model::TaskState;
+use crate::model::{Task, TaskState};
 use crate::{Mono, TaskId, WallTime, spec};
+
+/// Whether the task was being started on a new volume. It names no copy that the node could check, so a second start
+/// would not notice that the volume has been lost or moved since. Its successor is assigned with the recorded copy.
+pub(super) fn may_have_written_unchecked(task: &Task) -> bool {
+    task.status.state == TaskState::Starting && spec::stamped_volumes(task).values().any(Option::is_none)
+}
 
 impl Managed {
     /// Its container may still run, and is to end.

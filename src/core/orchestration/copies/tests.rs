@@ -244,12 +244,13 @@ fn the_remedy_names_other_data_on_a_host_that_has_joined_again() {
 #[test]
 fn the_remedy_names_an_old_copy_if_the_host_has_joined_again_without_the_volume() {
     let (up, host) = (Some(NodeState::Ready), |node: NodeId| if node == NodeId(3) { 3 } else { 1 });
-    let mut store = store_at([(Some(NodeState::Down), Nothing), (up, Nothing), (up, Sealed)], host);
+    let mut store = store_at([(Some(NodeState::Down), Recorded), (up, Nothing), (up, Sealed)], host);
     let problem = |store: &Store| problem(&store.view(), store.view().volume_by_name(NAME).unwrap());
     assert_eq!(problem(&store), None, "the disk may still come back");
     let rejoin = Change::NodeDisk { node: NodeId(2), id: Some(DiskId(1)), unreadable: Vec::new() };
     apply(&mut store, vec![Change::Delete(ObjectRef::Disk(HOLDER)), rejoin]);
-    assert!(problem(&store).unwrap().contains("uses a copy from a move"));
+    let problem = problem(&store).unwrap();
+    assert!(problem.contains("which has joined again") && problem.contains("uses a copy from a move"), "{problem}");
 }
 
 #[test]

@@ -449,7 +449,8 @@ fn advance<R: Rng>(
     let held = service.canaries().is_some();
     progress.retain(|slot| slot.is_waiting && !(slot.is_leaving && held));
     // Such a slot runs nothing and would wait for its turn, which a stuck slot can hold up for ever. Filling it stops nothing.
-    for slot in progress.extract_if(.., |slot| !held && slot.is_locked_out(view, service)) {
+    // That holds beside canaries too: the version that it would keep cannot run for as long as they do.
+    for slot in progress.extract_if(.., |slot| slot.is_locked_out(view, service)) {
         let mut changes: Vec<Change> = slot.outdated.iter().map(|task| desire(task, TaskState::Shutdown)).collect();
         changes.push(create(fresh(service, slot.key, TaskOrigin::Scale, TaskState::Ready, rng)));
         plan.add(changes);

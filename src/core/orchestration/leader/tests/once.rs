@@ -145,6 +145,25 @@ fn slots_that_an_update_with_canaries_adds_do_not_get_the_version_that_runs_once
 }
 
 #[test]
+fn the_version_that_runs_once_is_not_left_waiting_beside_a_canary() {
+    let mut world = World::new(3);
+    let id = world.create(single());
+    world.settle();
+    let first = only(&world, id);
+    world.update(id, |spec| {
+        spec.task.at_most_one = None;
+        spec.mode = ServiceMode::Replicated { replicas: 2 };
+        spec.update = Some(UpdateConfig { canary: 1, ..UpdateConfig::default() });
+    });
+    world.pass(60 * SECOND);
+    assert!(world.running(id).iter().any(|task| task.id == first.id), "the added slot is the canary");
+    let status = TaskStatus { state: TaskState::Failed, ..first.status.clone() };
+    world.change(vec![Change::TaskStatus { task: first.id, status }]);
+    world.pass(60 * SECOND);
+    assert_eq!(world.running(id).len(), 2);
+}
+
+#[test]
 fn what_would_have_two_tasks_is_refused() {
     let world = World::new(1);
     let refused = |edit: fn(&mut ServiceSpec)| {
