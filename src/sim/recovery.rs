@@ -275,9 +275,11 @@ impl World {
             let is_sealed = |host: &HostId| {
                 self.check.disks.copies(*host).get(&record.name).is_some_and(|it| it.stamp.handover.is_some())
             };
+            // The recorded node's host may have joined again as another node.
+            let is_at_home = self.check.hosts.get(&record.node).is_some_and(|host| holders.contains(host));
             let cases = [
                 // Only the lost writes to the store said that the move was cancelled, and its target's copy is gone.
-                ("a recovery has forgotten that a move was cancelled", is_right && holders.iter().all(is_sealed)),
+                ("a recovery has forgotten that a move was cancelled", is_at_home && holders.iter().all(is_sealed)),
                 ("a user has to adopt a delivered copy", is_offered && holders.iter().all(is_delivered)),
                 ("the newest data is on a host that is down or no member", !holders.iter().all(is_member)),
             ];
