@@ -168,6 +168,7 @@ fn cluster(asks: Asks) -> Cluster {
         epochs: Vec::new(),
         drill: None,
         is_isolated: false,
+        recovered: None,
         removed_projects: Vec::new(),
         renames: Vec::new(),
         restores: Vec::new(),

@@ -25,7 +25,7 @@ message!(AccessScope => pb::AccessScope { read_only, stacks, scheduler });
 message!(AccessToken => pb::AccessToken { id, name, digest, created, expires; scope });
 message!(Cluster => pb::Cluster {
     id, gossip_keys, access_tokens, single_use_tokens, sealed_unlock_key, ca_rotation, feature_level, quotas,
-    epochs, drill, is_isolated, restores, held, removed_projects, renames;
+    epochs, drill, is_isolated, restores, held, removed_projects, renames, recovered;
     meta, spec, ca, worker_secret, manager_secret; image_policy, alerting
 });
 

@@ -181,6 +181,7 @@ impl FakeCluster {
             epochs: Vec::new(),
             drill: None,
             is_isolated: false,
+            recovered: None,
             removed_projects: Vec::new(),
             renames: Vec::new(),
             restores: Vec::new(),

@@ -92,6 +92,7 @@ impl Member {
             epochs: Vec::new(),
             drill: None,
             is_isolated: false,
+            recovered: None,
             removed_projects: Vec::new(),
             renames: Vec::new(),
             restores: Vec::new(),

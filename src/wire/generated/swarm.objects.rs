@@ -206,6 +206,8 @@ pub struct Cluster {
     pub removed_projects: ::prost::alloc::vec::Vec<RemovedProject>,
     #[prost(message, repeated, tag = "182")]
     pub renames: ::prost::alloc::vec::Vec<StackRename>,
+    #[prost(int64, optional, tag = "183")]
+    pub recovered: ::core::option::Option<i64>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct NodeSpec {

@@ -467,6 +467,7 @@ fn alerted(text: &str, number: u64) -> Cluster {
         quotas: vec![StackQuota { stack: text.into(), tasks: number, nano_cpus: 2, memory_bytes: 3 }],
         epochs: vec![WallTime(7)],
         drill: Some(WallTime(8)),
+        recovered: Some(WallTime(9)),
         is_isolated: true,
         restores: vec![Arc::new(restore_run(text, number))],
         held: vec![ServiceId(3)],

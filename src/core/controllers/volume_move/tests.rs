@@ -150,7 +150,7 @@ fn a_stale_copy_is_forgotten_once_it_is_gone() {
 fn a_late_list_releases_nothing() {
     let mut reservations = Reservations::default();
     for (cluster, index, name, reserved) in [(1, 5, "a", "a"), (1, 4, "b", "ab"), (1, 5, "a", "a"), (2, 1, "c", "c")] {
-        let version = Some(ListVersion { cluster: ClusterId(cluster), index });
+        let version = Some(ListVersion { cluster: ClusterId(cluster), rewound: None, index });
         reservations.update(Expected { reserved: [name.into()].into(), version, ..Expected::default() }, |_| true);
         assert_eq!(reservations.names.iter().cloned().collect::<String>(), reserved);
     }

@@ -212,6 +212,8 @@ impl<'a> Progress<'a> {
             }
         };
         let over_and_outdated = over_and_outdated && !is_leaving;
+        // A task that only borrows a pod's network is no member of it.
+        let awaits_sibling = |task: &Task| matches!(key, SlotKey::Pod(..)) && sidecars::awaits_sibling(view, task);
         Self {
             key,
             slot,
@@ -219,7 +221,7 @@ impl<'a> Progress<'a> {
             is_waiting: current.is_empty() && !given_up && (!outdated.is_empty() || over_and_outdated),
             is_coming_up: current
                 .iter()
-                .any(|task| is_brought_in(service, task) && (is_awaited(task) || sidecars::awaits_sibling(view, task))),
+                .any(|task| is_brought_in(service, task) && (is_awaited(task) || awaits_sibling(task))),
             settled: brought.filter_map(|task| task.up_since.or(task.ended)).max(),
             current,
             outdated,

@@ -118,8 +118,7 @@ pub fn request(view: &View, subjects: &[Subject<'_>], duty: Duty, now: WallTime)
 
 /// Lets a restored cluster tell its own snapshots from those that its original goes on writing.
 pub fn begin_epoch(cluster: &mut Cluster, now: WallTime) {
-    let after_last = cluster.epochs.last().map_or(now, |last| WallTime(last.0.saturating_add(1)));
-    cluster.epochs.push(now.max(after_last));
+    cluster.epochs.push(cluster.next_rewind(now));
 }
 
 /// The changes that keep a restored cluster from writing to the targets of its original.

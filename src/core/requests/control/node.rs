@@ -84,6 +84,10 @@ pub fn only_manager(view: &View, id: NodeId, availability: Option<Availability>,
     let records = view.volumes().filter(|volume| volume.moving.is_some() || !volume.stale.is_empty());
     txn.changes.extend(records.map(|old| Change::Replace(copies::after_recovery(view, old, "a recovery").into())));
     txn.changes.extend(copies::outdate_reports(view));
+    if let Some(cluster) = view.cluster().filter(|_| crate::feature::level(view) >= 5) {
+        let recovered = Cluster { recovered: Some(cluster.next_rewind(now)), ..(**cluster).clone() };
+        txn.changes.push(Change::Replace(Object::Cluster(Arc::new(recovered))));
+    }
     txn.changes.extend(view.monitor().map(|record| Change::Replace(record.after_recovery(now).into())));
     txn
 }

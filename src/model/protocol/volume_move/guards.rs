@@ -58,19 +58,24 @@ pub struct Reservations {
 }
 
 impl Reservations {
-    /// Whether a newer list has arrived before this one. Nothing may be deleted because of an outdated list.
+    /// Whether a newer list has arrived before this one, or it was made without the node's report. Nothing may be deleted
+    /// because of an outdated list.
     pub fn is_outdated(&self, list: &Expected) -> bool {
-        self.version
-            .zip(list.version)
-            .is_some_and(|(known, new)| known.cluster == new.cluster && new.index < known.index)
+        self.is_late(list) || list.version.is_some_and(|version| version.index == 0)
     }
 
-    /// An outdated list still adds reservations, because a forced recovery can set the Raft log's index back.
+    fn is_late(&self, list: &Expected) -> bool {
+        self.version.zip(list.version).is_some_and(|(known, new)| new.precedes(known))
+    }
+
+    /// An outdated list still adds reservations, because below feature level 5 a recovery leaves no mark in its version.
     /// A volume that does not exist stays reserved: its disk may return, and the list was made without knowing of it.
     pub fn update(&mut self, list: Expected, exists: impl Fn(&str) -> bool) {
         if !self.is_outdated(&list) {
             self.names.retain(|name| !exists(name));
             self.project_data.retain(|name, _| exists(name));
+        }
+        if !self.is_late(&list) {
             self.version = list.version;
         }
         self.names.extend(list.reserved);

@@ -4,7 +4,7 @@ use super::project_data::Retentions;
 use crate::model::{CopyContent, CopyStamp, HeldCopy};
 use crate::store::View;
 use crate::trash::Disposal;
-use crate::{ClusterId, NodeId, Sensitive};
+use crate::{ClusterId, NodeId, Sensitive, WallTime};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -79,15 +79,28 @@ impl ExpiredCopy {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListVersion {
     pub cluster: ClusterId,
+    /// See [`crate::model::Cluster::rewound`]. It orders lists before the index does.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rewound: Option<WallTime>,
+    /// Zero for a list that releases nothing.
     pub index: u64,
+}
+
+impl ListVersion {
+    /// Whether both are of one cluster, and this is the earlier one.
+    pub fn precedes(self, other: Self) -> bool {
+        self.cluster == other.cluster && (self.rewound, self.index) < (other.rewound, other.index)
+    }
 }
 
 impl Expected {
     /// Sets the version.
     #[must_use]
     pub fn read_from(self, view: &View) -> Self {
-        let cluster = view.cluster();
-        Self { version: cluster.map(|cluster| ListVersion { cluster: cluster.id, index: view.index() }), ..self }
+        let index = view.index();
+        let version =
+            view.cluster().map(|cluster| ListVersion { cluster: cluster.id, rewound: cluster.rewound(), index });
+        Self { version, ..self }
     }
 
     /// Like [`Self::read_from`]. If the node has not reported since a recovery, the store may not know of its newest copies,

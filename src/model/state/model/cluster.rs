@@ -221,9 +221,22 @@ pub struct Cluster {
     /// Oldest first. Format version 5.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub renames: Vec<super::StackRename>,
+    /// When it was last recovered with `--force-new-cluster`. Format version 5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recovered: Option<crate::WallTime>,
 }
 
 impl Cluster {
+    /// When a restore or a recovery may last have set the Raft log's index back.
+    pub fn rewound(&self) -> Option<crate::WallTime> {
+        self.recovered.max(self.epochs.last().copied())
+    }
+
+    /// A value for [`Self::rewound`] that is later than the present one, even if the clock is behind.
+    pub fn next_rewind(&self, now: crate::WallTime) -> crate::WallTime {
+        self.rewound().map_or(now, |last| now.max(crate::WallTime(last.0.saturating_add(1))))
+    }
+
     /// One that nobody can join yet: without join secrets and gossip keys.
     pub fn new(id: ClusterId, spec: ClusterSpec, ca: ClusterCa) -> Self {
         let secret = || JoinSecret { secret: Sensitive::new(String::new()), expires: None };
@@ -244,6 +257,7 @@ impl Cluster {
             epochs: Vec::new(),
             drill: None,
             is_isolated: false,
+            recovered: None,
             restores: Vec::new(),
             held: Vec::new(),
             removed_projects: Vec::new(),

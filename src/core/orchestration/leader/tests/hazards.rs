@@ -251,6 +251,27 @@ fn the_list_for_a_move_releases_nothing_on_a_node_that_has_not_reported_since_a_
 }
 
 #[test]
+fn a_list_from_before_a_recovery_releases_nothing_that_was_reserved_after_it() {
+    use crate::volume_move::{Expected, Reservations};
+    let mut world = World::upgraded(1);
+    let mut late = Expected::default().read_from(&world.view());
+    // The lost leader's log was longer than the survivor's.
+    late.version.as_mut().unwrap().index += 1000;
+    let mut reservations = Reservations::default();
+    reservations.update(late.clone(), |_| true);
+
+    world.apply(&crate::control::only_manager(&world.view(), NodeId(1), None, world.now));
+    let for_restore = Expected { reserved: ["data".to_owned()].into(), ..Expected::default() };
+    reservations.update(for_restore.read_for(&world.view(), NodeId(1)), |_| true);
+    reservations.update(late, |_| true);
+    assert!(reservations.names.contains("data"));
+
+    world.change(vec![Change::NodeVolumes { node: NodeId(1), changed: Default::default(), gone: Vec::new() }]);
+    reservations.update(Expected::default().read_for(&world.view(), NodeId(1)), |_| true);
+    assert!(reservations.names.is_empty());
+}
+
+#[test]
 fn a_service_that_becomes_a_project_s_would_leave_its_anonymous_data_behind() {
     let mut world = World::upgraded(1);
     let db = world.create(replicated("db", "db:1", 1));

@@ -119,7 +119,7 @@ fn reserved_volumes_are_remembered_across_a_restart() {
 fn a_late_list_releases_and_discards_nothing_even_after_a_restart() {
     use swarm_model::volume_move::{Expected, ListVersion};
     let empty = |index| {
-        let version = Some(ListVersion { cluster: swarm_model::ClusterId(u128::MAX), index });
+        let version = Some(ListVersion { cluster: swarm_model::ClusterId(u128::MAX), rewound: None, index });
         Expected { version, ..Expected::default() }
     };
     let host = Host::new();
