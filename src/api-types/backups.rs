@@ -22,6 +22,11 @@ pub struct Backup {
     pub verification: Option<Attempts>,
     pub retention: Attempts,
     pub check: Attempts,
+    /// For PostgreSQL: the time up to which its log is archived, or else why it is not archived.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub log_until: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub log_obstacle: Option<String>,
     pub problem: String,
     /// With `progress=1`, while a node is at work on a request.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -116,6 +121,9 @@ pub struct StackSnapshot {
     pub volumes: Vec<String>,
     /// Those of them whose snapshot has been deleted. A restore passes over such a backup.
     pub missing: Vec<String>,
+    /// Its databases can be restored to any second up to this time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub log_until: Option<String>,
     /// Set for a checkpoint, whose number is the ID.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub checkpoint: Option<CheckpointReason>,
@@ -326,6 +334,9 @@ pub struct RestoredVolume {
     /// `snapshot` is the ID of an entry of the trash.
     #[serde(default)]
     pub is_from_trash: bool,
+    /// The database's log is replayed on the snapshot, and the time is that of the result.
+    #[serde(default)]
+    pub is_replayed: bool,
     /// The ID that the replaced copy gets in the trash, or empty.
     pub kept_as: String,
     /// The node that keeps the previous copy, or empty.

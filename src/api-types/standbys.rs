@@ -11,6 +11,12 @@ pub struct StandbyGroup {
     /// The node that has the volumes.
     pub node: String,
     pub copy: Option<StandbyCopy>,
+    /// Those of the volumes whose standby has every commit of their database.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lossless: Vec<String>,
+    /// Those that ask for that, and do not have it now.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub not_in_sync: Vec<String>,
     pub is_automatic: bool,
     /// A switch-over, a promotion or the cutover of a move or a restore is under way.
     pub is_moving: bool,

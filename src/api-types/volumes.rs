@@ -124,6 +124,9 @@ pub struct StartedRestore {
     /// `snapshot` stands for an entry of the trash.
     #[serde(default)]
     pub is_from_trash: bool,
+    /// The database's log is replayed on the snapshot, and the time is that of the result.
+    #[serde(default)]
+    pub is_replayed: bool,
     /// The ID that the replaced copy gets in the trash.
     pub kept_as: Option<String>,
     /// The node that keeps the previous copy.

@@ -1,6 +1,6 @@
 //! `x-standby` on a volume, or at the top level for all of them. It becomes part of the services that mount the volumes.
 
-use super::accessors::{duration, texts};
+use super::accessors::{duration, flag, texts};
 use super::context::Context;
 use super::interpolate::join;
 use super::stack::StackService;
@@ -10,8 +10,8 @@ use std::collections::BTreeSet;
 use swarm_model::model::{
     LABEL_PLACEMENT, MountSource, PLACEMENT_REPLACEABLE, ServiceSpec, StandbyPolicy, kept_volume_path,
 };
-use swarm_model::spec;
 use swarm_model::warning::{Warning, WarningCode};
+use swarm_model::{database, spec};
 
 const KEY: &str = "x-standby";
 
@@ -46,7 +46,7 @@ pub(crate) fn read(context: &mut Context<'_>) -> Standbys {
 /// standby server of a database. Without an anchor it is probably a misspelt policy, and is refused.
 pub(crate) fn remove_fragment(root: &mut Node, report: &mut super::report::Report) {
     let Some(node) = root.get(KEY).filter(|node| !node.is_reset()) else { return };
-    let keys = ["every", "failover_after", "auto_promote_within", "max_freeze", "max_rate", "except"];
+    let keys = ["every", "failover_after", "lossless", "auto_promote_within", "max_freeze", "max_rate", "except"];
     if keys.iter().any(|key| node.get(key).is_some()) {
         return;
     }
@@ -78,6 +78,7 @@ fn policy(context: &mut Context<'_>, node: &Node, path: &str) -> Option<StandbyP
                 max_freeze: duration(Some(node), "max_freeze").unwrap_or(default.max_freeze),
                 max_rate,
                 failover_after: duration(Some(node), "failover_after"),
+                lossless: flag(node, "lossless"),
             };
             spec::standby_terms(policy).map(|()| policy)
         });
@@ -120,6 +121,7 @@ impl Standbys {
             spec.task.standby = self.project.filter(|_| unowned(spec).is_none());
         }
         spread(&mut specs);
+        self.choose_lossless(&mut specs)?;
         for spec in specs.iter().filter(|it| self.project.is_some() && it.task.standby.is_none() && self.is_covered(it))
         {
             let service = &spec.name;
@@ -142,6 +144,37 @@ impl Standbys {
             }));
         }
         Ok(warnings)
+    }
+
+    /// Leaves `lossless` on the servers that it is meant for. [`spec::standby`] then refuses those of other engines.
+    fn choose_lossless(&self, specs: &mut [&mut ServiceSpec]) -> Result<(), String> {
+        let is_for_project = self.project.is_some_and(|policy| policy.lossless);
+        let mut named: BTreeSet<String> = BTreeSet::new();
+        for (name, _) in self.volumes.iter().filter(|(_, policy)| policy.lossless) {
+            let has_data = |spec: &&&mut ServiceSpec| {
+                database::directories(&spec.task.container).any(|(mount, _)| mount.source.volume_name() == Some(name))
+            };
+            let server = specs.iter().filter(has_data).find(|spec| database::is_database(&spec.task.container));
+            let server = server.ok_or_else(|| {
+                format!("lossless works only for PostgreSQL, and volume {name} is no database's data directory")
+            })?;
+            named.insert(server.name.clone());
+        }
+        let mut is_used = false;
+        for spec in specs {
+            let has_lasting_data =
+                database::server_of(&spec.task.container).is_some_and(|engine| !engine.may_be_cache());
+            if let Some(policy) = &mut spec.task.standby {
+                policy.lossless = named.contains(&spec.name) || is_for_project && has_lasting_data;
+                is_used |= policy.lossless;
+            }
+        }
+        if is_for_project && !is_used {
+            return Err(
+                "lossless works only for PostgreSQL, and no PostgreSQL service has a standby; remove it".to_owned()
+            );
+        }
+        Ok(())
     }
 
     /// Whether the project's policy is for this service. Which volumes an image declares is not known yet.

@@ -358,11 +358,15 @@ message!(Volume => pb::Volume {
     restore_failed, standby, promoted, replaced, binds_replicas, was_used; meta
 });
 message!(ReplacedCopy => pb::ReplacedCopy { name, lineage, by_promotion });
-message!(StandbyPolicy => pb::StandbyPolicy { every, auto_promote_within, max_freeze, max_rate, failover_after });
-message!(Standby => pb::Standby { since, copy, failures, error, image_error, lost, switch_failed, predates_restore });
+message!(StandbyPolicy => pb::StandbyPolicy { every, auto_promote_within, max_freeze, max_rate, failover_after, lossless });
+message!(Standby => pb::Standby {
+    since, copy, failures, error, image_error, lost, switch_failed, predates_restore, stream
+});
+enumeration!(StreamState => pb::StreamState { Detached, CatchingUp, InSync });
+message!(LogStream => pb::LogStream { state, epoch, source, node, lineage, began, since, error });
 message!(StandbyCopy => pb::StandbyCopy { node, lineage, time; cost });
 message!(RoundCost => pb::RoundCost { frozen, size_bytes, sent_bytes });
-message!(Promotion => pb::Promotion { started, from, lineage, copied, is_automatic, loss });
+message!(Promotion => pb::Promotion { started, from, lineage, copied, is_automatic, loss, stream });
 message!(LossTimes => pb::LossTimes { noticed, fenced });
 message!(CurrentCopy => pb::CurrentCopy { lineage, parent, generation, adopted, cancelled, is_empty });
 enumeration!(CopyOrigin => pb::CopyOrigin { Image, Local, Move });
@@ -383,11 +387,12 @@ message!(BackupPolicy => pb::BackupPolicy {
 });
 message!(Attempts => pb::Attempts { requested, served, last, succeeded, failures, error });
 message!(Repository => pb::Repository {
-    id, target, volume, index, snapshot, frozen; meta, backup, retention, check, verification; content
+    id, target, volume, index, snapshot, frozen, log; meta, backup, retention, check, verification; content
 });
 message!(RepositoryContent => pb::RepositoryContent { id, recreated, lineage, size_bytes, shrink });
+message!(LogArchive => pb::LogArchive { lineage, history, start, end, until, has_base, failures, error, obstacle });
 message!(Shrink => pb::Shrink { noticed, snapshot, size_bytes });
-message!(RestoreSource => pb::RestoreSource { target, volume, snapshot, standby, is_in_trash, is_upgrade });
+message!(RestoreSource => pb::RestoreSource { target, volume, snapshot, standby, is_in_trash, is_upgrade, replay_until });
 enumeration!(RestoreScope => pb::RestoreScope { Stack, Lost, Cluster, Volumes });
 enumeration!(RestoreStep => pb::RestoreStep { Queued, Downloading, Stopping, Installing, Starting, Done, Failed });
 message!(RestoreOrder => pb::RestoreOrder { scope, stack, copy, target, at, from, checkpoint, is_fill, is_rename, is_upgrade });

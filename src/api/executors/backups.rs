@@ -3,8 +3,10 @@
 use super::on;
 use crate::Ports;
 use crate::backend::{Failure, FileContent, ImageIntake};
+use crate::peer::fan_out::within;
 use crate::peer::images::images_of;
 use crate::peer::volumes::{copy_volumes, history, run_backup, snapshots};
+use std::time::Duration;
 use swarm_core::NodeId;
 use swarm_core::backup::manifest::Draft;
 use swarm_core::backup::plan::Request;
@@ -15,6 +17,9 @@ use swarm_core::controller::CallError;
 use swarm_core::image::{copies::is_ready, kept};
 use swarm_core::model::PlatformImage;
 use swarm_core::trash::Reason;
+
+/// A round has at most 4 GB to upload.
+const ARCHIVE_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// The executor of [`Runner`](swarm_core::backup::runner::Runner).
 pub async fn run(ports: Ports, request: Request) -> Result<Saved, CallError> {
@@ -41,6 +46,16 @@ pub async fn run(ports: Ports, request: Request) -> Result<Saved, CallError> {
             on(node.unwrap_or(own), run_backup(&ports, node, forget)).await.map(|_| Saved::default())
         }
     }
+}
+
+/// The executor of [`Archiver`](swarm_core::backup::log::archiver::Archiver) and of
+/// [`Streamer`](swarm_core::standby::stream::Streamer).
+pub async fn tend_log(ports: Ports, (node, mut operation): (NodeId, Operation)) -> Result<Reply, CallError> {
+    if let Operation::Receive(receive) = &mut operation {
+        receive.addresses = ports.cluster.addresses_of(receive.from);
+    }
+    let limit = if matches!(operation, Operation::Archive(_)) { ARCHIVE_TIMEOUT } else { super::REQUEST_TIMEOUT };
+    on(node, within(limit, run_backup(&ports, Some(node), operation))).await
 }
 
 /// The executor of [`Restorer`](restorer::Restorer).

@@ -36,6 +36,8 @@ pub fn write_backup(view: &View, subject: &Subject<'_>, now: WallTime) -> Backup
         verification: subject.calendar(Duty::Verification).map(|_| attempts(Duty::Verification)),
         retention: attempts(Duty::Retention),
         check: attempts(Duty::Check),
+        log_until: subject.log(view).and_then(|log| log.until).map(rfc3339_ms),
+        log_obstacle: subject.why_no_log(view),
         problem: subject.problem(view, now).or_else(failed_restore).unwrap_or_default(),
         progress: None,
     }

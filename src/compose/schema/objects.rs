@@ -110,6 +110,7 @@ pub(crate) static PROJECT_BACKUP: &[Key] = &[
 static STANDBY: &[Key] = &[
     kept("every", Duration),
     kept("failover_after", Duration),
+    kept("lossless", Bool),
     kept("auto_promote_within", Duration),
     kept("max_freeze", Duration),
     kept("max_rate", Scalar),
@@ -118,6 +119,7 @@ static STANDBY: &[Key] = &[
 pub(super) static PROJECT_STANDBY: &[Key] = &[
     kept("every", Duration),
     kept("failover_after", Duration),
+    kept("lossless", Bool),
     kept("auto_promote_within", Duration),
     kept("max_freeze", Duration),
     kept("max_rate", Scalar),

@@ -86,3 +86,29 @@ fn replicas_that_share_a_name_get_a_policy_only_from_its_owner() {
     assert_eq!(intervals(&replicated("cache")), [None, Some(60), Some(60), None]);
     assert_eq!(intervals(&replicated("shipper").replace(":ro", "")), [Some(60), Some(60), Some(60), None]);
 }
+
+#[test]
+fn lossless_is_for_postgresql_and_is_refused_for_any_other_engine() {
+    let project = |top: &str, image: &str, directory: &str, of_data: &str, of_cache: &str| {
+        format!(
+            "{top}\nservices:\n  db: {{image: {image}, volumes: ['data:{directory}']}}\n  \
+             cache: {{image: redis, volumes: ['cache:/data']}}\nvolumes:\n  data: {{{of_data}}}\n  cache: {{{of_cache}}}\n"
+        )
+    };
+    let (lossless, other, directory) =
+        ("x-standby: {lossless: true}", "x-standby: {every: 5m}", "/var/lib/postgresql/data");
+    for (top, of_data) in [(lossless, ""), (other, lossless), (lossless, other)] {
+        let stack = loaded(&[&project(top, "postgres", directory, of_data, "")]).stack;
+        let marked = stack.services.iter().filter(|it| it.spec.task.standby.is_some_and(|policy| policy.lossless));
+        assert_eq!(marked.map(|it| it.spec.task.container.image.as_str()).collect::<Vec<_>>(), ["postgres"]);
+    }
+    for (file, expected) in [
+        (project(lossless, "mariadb", "/var/lib/mysql", "", ""), "this is MySQL"),
+        (project("", "postgres", directory, "", lossless), "this is Redis"),
+        (project("", "nginx", "/srv", lossless, ""), "no database's data directory"),
+        (project(lossless, "nginx", "/srv", "", ""), "no PostgreSQL service"),
+    ] {
+        let found = errors(&file).join("\n");
+        assert!(found.contains(expected), "{file}: {found}");
+    }
+}

@@ -10,7 +10,7 @@ use quinn::{
 };
 use ring::hmac;
 
-use super::conversation::{CONVERSATIONS, Conversation, DISPATCH, ENGINE, IMAGE_TRACKER, LOGS, STANDBY};
+use super::conversation::{CONVERSATIONS, Conversation, DISPATCH, ENGINE, IMAGE_TRACKER, LOG_STREAM, LOGS, STANDBY};
 use super::error::TransportError;
 use pki::tls::{self, FailureSlot};
 use pki::{NodeIdentity, TrustError, random_bytes};
@@ -125,7 +125,7 @@ pub(super) fn client_config(
 /// Unread data counts against the connection's window as well as the stream's, so a few stalled clients would block
 /// all others. These connections therefore have only the per-stream window, and as many streams as the node serves.
 fn carries_clients(conversation: &Conversation) -> bool {
-    [LOGS.alpn, ENGINE.alpn, STANDBY.alpn].contains(&conversation.alpn)
+    [LOGS.alpn, ENGINE.alpn, STANDBY.alpn, LOG_STREAM.alpn].contains(&conversation.alpn)
 }
 
 /// Raises the limits on the accepting side, once the peer is authenticated. `streams`: how many the node

@@ -147,6 +147,9 @@ pub const STANDBY: Conversation = Conversation {
     keep_alive: Some(Duration::from_secs(3)),
 };
 
+/// A standby's node receives a database's log. Kept alive: the database may be idle.
+pub const LOG_STREAM: Conversation = Conversation { alpn: "swarm-log-stream/1", ..STANDBY };
+
 /// Nodes report their images to the leader and ask it for sources. Kept alive: a silent node is no source.
 pub const IMAGE_TRACKER: Conversation = Conversation {
     alpn: "swarm-image-tracker/1",
@@ -190,6 +193,7 @@ pub const CONVERSATIONS: &[&Conversation] = &[
     &IMAGE_TRACKER,
     &PORTS,
     &STANDBY,
+    &LOG_STREAM,
 ];
 
 /// The conversation with this ALPN name.

@@ -28,8 +28,8 @@ mod tunnel;
 
 pub use accept::{BoxFuture, Handler, Peer, ServeGuard};
 pub use conversation::{
-    CONTROL, CONVERSATIONS, Conversation, DISPATCH, Dialler, ENGINE, IMAGE_TRACKER, IMAGES, JOIN, LOGS, PORTS, RAFT,
-    REJOIN, SLOW_DISPATCH, SNAPSHOT, STANDBY, TRUST,
+    CONTROL, CONVERSATIONS, Conversation, DISPATCH, Dialler, ENGINE, IMAGE_TRACKER, IMAGES, JOIN, LOG_STREAM, LOGS,
+    PORTS, RAFT, REJOIN, SLOW_DISPATCH, SNAPSHOT, STANDBY, TRUST,
 };
 pub use dial::Expect;
 pub use endpoint::{Endpoint, PublicAddresses, QUIC_PORT};

@@ -2116,6 +2116,9 @@ pub struct StandbyPolicy {
     /// Feature level 5.
     #[prost(uint64, optional, tag = "5")]
     pub failover_after: ::core::option::Option<u64>,
+    /// Feature level 5.
+    #[prost(bool, tag = "6")]
+    pub lossless: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Standby {
@@ -2136,6 +2139,27 @@ pub struct Standby {
     pub switch_failed: ::core::option::Option<i64>,
     #[prost(bool, tag = "8")]
     pub predates_restore: bool,
+    #[prost(message, optional, tag = "9")]
+    pub stream: ::core::option::Option<LogStream>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LogStream {
+    #[prost(enumeration = "StreamState", tag = "1")]
+    pub state: i32,
+    #[prost(uint64, tag = "2")]
+    pub epoch: u64,
+    #[prost(bytes = "vec", tag = "3")]
+    pub source: ::prost::alloc::vec::Vec<u8>,
+    #[prost(bytes = "vec", tag = "4")]
+    pub node: ::prost::alloc::vec::Vec<u8>,
+    #[prost(fixed64, tag = "5")]
+    pub lineage: u64,
+    #[prost(int64, optional, tag = "6")]
+    pub began: ::core::option::Option<i64>,
+    #[prost(int64, tag = "7")]
+    pub since: i64,
+    #[prost(string, tag = "8")]
+    pub error: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StandbyCopy {
@@ -2172,6 +2196,9 @@ pub struct Promotion {
     /// Feature level 5.
     #[prost(message, optional, tag = "6")]
     pub loss: ::core::option::Option<LossTimes>,
+    /// Feature level 5.
+    #[prost(uint64, optional, tag = "7")]
+    pub stream: ::core::option::Option<u64>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LossTimes {
@@ -2762,6 +2789,30 @@ pub struct Repository {
     /// Feature level 4.
     #[prost(message, optional, tag = "12")]
     pub content: ::core::option::Option<RepositoryContent>,
+    /// Feature level 5.
+    #[prost(message, optional, tag = "13")]
+    pub log: ::core::option::Option<LogArchive>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LogArchive {
+    #[prost(fixed64, tag = "1")]
+    pub lineage: u64,
+    #[prost(string, tag = "2")]
+    pub history: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "3")]
+    pub start: u64,
+    #[prost(uint64, tag = "4")]
+    pub end: u64,
+    #[prost(int64, optional, tag = "5")]
+    pub until: ::core::option::Option<i64>,
+    #[prost(bool, tag = "6")]
+    pub has_base: bool,
+    #[prost(uint32, tag = "7")]
+    pub failures: u32,
+    #[prost(string, tag = "8")]
+    pub error: ::prost::alloc::string::String,
+    #[prost(string, tag = "9")]
+    pub obstacle: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RepositoryContent {
@@ -2802,6 +2853,9 @@ pub struct RestoreSource {
     /// Feature level 5.
     #[prost(bool, tag = "6")]
     pub is_upgrade: bool,
+    /// Feature level 5.
+    #[prost(int64, optional, tag = "7")]
+    pub replay_until: ::core::option::Option<i64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RestoreOrder {
@@ -4318,6 +4372,38 @@ impl MovePhase {
             "MOVE_PHASE_UNSPECIFIED" => Some(Self::Unspecified),
             "MOVE_PHASE_COPY" => Some(Self::Copy),
             "MOVE_PHASE_CUTOVER" => Some(Self::Cutover),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum StreamState {
+    Unspecified = 0,
+    Detached = 1,
+    CatchingUp = 2,
+    InSync = 3,
+}
+impl StreamState {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "STREAM_STATE_UNSPECIFIED",
+            Self::Detached => "STREAM_STATE_DETACHED",
+            Self::CatchingUp => "STREAM_STATE_CATCHING_UP",
+            Self::InSync => "STREAM_STATE_IN_SYNC",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "STREAM_STATE_UNSPECIFIED" => Some(Self::Unspecified),
+            "STREAM_STATE_DETACHED" => Some(Self::Detached),
+            "STREAM_STATE_CATCHING_UP" => Some(Self::CatchingUp),
+            "STREAM_STATE_IN_SYNC" => Some(Self::InSync),
             _ => None,
         }
     }

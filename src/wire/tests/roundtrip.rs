@@ -210,6 +210,7 @@ fn service(text: &str, number: u64) -> Service {
             standby: Some(StandbyPolicy {
                 auto_promote_within: Some(Duration::from_secs(900)),
                 failover_after: Some(Duration::from_secs(60)),
+                lossless: true,
                 ..StandbyPolicy::default()
             }),
             network_of: text.into(),
@@ -613,6 +614,16 @@ fn changes(text: &str, number: u64) -> Vec<Change> {
                 lost: Some(WallTime(9)),
                 switch_failed: Some(WallTime(10)),
                 predates_restore: true,
+                stream: Some(LogStream {
+                    state: StreamState::InSync,
+                    epoch: 1,
+                    source: NodeId(2),
+                    node: NodeId(3),
+                    lineage: 4,
+                    began: Some(WallTime(5)),
+                    since: WallTime(6),
+                    error: text.into(),
+                }),
             }),
             replaced: vec![ReplacedCopy { name: text.into(), lineage: 4, by_promotion: true }],
             promoted: Some(Promotion {
@@ -622,6 +633,7 @@ fn changes(text: &str, number: u64) -> Vec<Change> {
                 copied: WallTime(3),
                 is_automatic: true,
                 loss: Some(LossTimes { noticed: WallTime(4), fenced: WallTime(5) }),
+                stream: Some(6),
             }),
             current: Some(current),
             disk: Some(swarm_model::DiskId(2)),
@@ -660,7 +672,25 @@ fn changes(text: &str, number: u64) -> Vec<Change> {
             }
             .into(),
         ),
-        Change::Create(Repository { check: attempts, index: number, ..Repository::new(text, text) }.into()),
+        Change::Create(
+            Repository {
+                check: attempts,
+                index: number,
+                log: Some(LogArchive {
+                    lineage: 1,
+                    history: text.into(),
+                    start: 2,
+                    end: number,
+                    until: Some(WallTime(3)),
+                    has_base: true,
+                    failures: 4,
+                    error: text.into(),
+                    obstacle: text.into(),
+                }),
+                ..Repository::new(text, text)
+            }
+            .into(),
+        ),
         Change::Delete(ObjectRef::BackupTarget(swarm_model::TargetId::of(text))),
         Change::Delete(ObjectRef::Repository(swarm_model::RepositoryId::of(text, ""))),
         Change::NodeVolumes { node: NodeId(1), changed: copies, gone: vec![text.into()] },
@@ -939,6 +969,7 @@ fn restore_run(text: &str, number: u64) -> RestoreRun {
         standby: None,
         is_in_trash: true,
         is_upgrade: true,
+        replay_until: Some(WallTime(7)),
     };
     let (node, time, kept_on) = (NodeId(1), WallTime(2), Some(NodeId(3)));
     let volume = VolumeRestore {

@@ -274,6 +274,7 @@ fn read_standby(mut object: Object) -> Read<StandbyPolicy> {
         max_freeze: object.duration("MaxFreeze")?.unwrap_or(default.max_freeze),
         max_rate: object.opt_u64("MaxRate")?.unwrap_or(default.max_rate),
         failover_after: object.duration("FailoverAfter")?,
+        lossless: object.bool("Lossless")?,
     };
     object.finish().map(|()| policy)
 }
@@ -282,6 +283,7 @@ fn write_standby(policy: StandbyPolicy) -> Value {
     Fields::new()
         .set("Every", nanos(policy.every))
         .opt("FailoverAfter", policy.failover_after.map(nanos))
+        .opt("Lossless", policy.lossless.then_some(true))
         .opt("AutoPromoteWithin", policy.auto_promote_within.map(nanos))
         .set("MaxFreeze", nanos(policy.max_freeze))
         .set("MaxRate", policy.max_rate)

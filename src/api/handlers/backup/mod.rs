@@ -3,6 +3,7 @@
 
 pub mod checkpoints;
 pub mod files;
+mod log;
 pub mod passphrase;
 pub mod restore;
 pub mod runs;

@@ -53,16 +53,23 @@ async fn add_keys(call: &Call, access: &TargetAccess) -> Result<Vec<Location>, A
     Ok(all)
 }
 
-/// Those of the cluster, of `volumes`, of the stacks that their snapshots name, and of those stacks' other volumes.
+/// Those of the cluster, of `volumes` and their logs, of the stacks that their snapshots name, and of those stacks' other volumes.
 async fn repositories(call: &Call, access: &TargetAccess, volumes: BTreeSet<String>) -> Result<Vec<Location>, Failure> {
     let mut all = vec![Location::of_volume(access, "")];
     all.extend(volumes.iter().map(|name| Location::of_volume(access, name)));
+    // A log may be archived before its volume's first backup.
+    let view = call.ports.cluster.known().unwrap_or_default();
+    let archived = view.repositories().filter(|record| record.log.is_some());
+    let archived: BTreeSet<&String> = archived.map(|record| &record.volume).collect();
+    all.extend(archived.into_iter().map(|name| Location::of_log(access, name)));
     let mut next = 1;
     while let Some(location) = all.get(next).cloned() {
-        let listed = snapshots(&call.ports, location).await?;
+        let listed = snapshots(&call.ports, location.clone()).await?;
         let stacks = listed.iter().filter_map(|one| one.stack()).map(|stack| Location::of_manifests(access, stack));
         let named = Manifest::all(&listed).into_iter().flat_map(|manifest| manifest.volumes.into_keys());
-        for found in stacks.chain(named.map(|name| Location::of_volume(access, &name))) {
+        let has_log = !location.is_log && listed.iter().any(|one| one.log_history().is_some());
+        let log = has_log.then(|| Location::of_log(access, &location.volume));
+        for found in stacks.chain(log).chain(named.map(|name| Location::of_volume(access, &name))) {
             if !all.contains(&found) {
                 all.push(found);
             }

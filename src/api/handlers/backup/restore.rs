@@ -19,6 +19,7 @@ use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
 use swarm_core::backup::choice::{Choice, Wanted};
+use swarm_core::backup::log::replay;
 use swarm_core::backup::manifest::Manifest;
 use swarm_core::backup::restore::plan::{self, dump_remedy};
 use swarm_core::backup::restore::{self, advance};
@@ -86,7 +87,9 @@ pub async fn list_of_stack(call: Call, name: &str) -> Outcome {
     for target in view.backup_targets().filter(|target| is_used(target.id)).cloned().collect::<Vec<_>>() {
         let manifests = Manifest::all(&history(&call.ports, Location::of_manifests(&target.access, name)).await?);
         let names: BTreeSet<&String> = manifests.iter().flat_map(|manifest| manifest.volumes.keys()).collect();
-        let listed = catalog(&call.ports, |_| names.iter().map(|name| location(&target, name)).collect()).await;
+        let volumes: Vec<Location> = names.iter().map(|name| location(&target, name)).collect();
+        let listed = catalog(&call.ports, |listed| [volumes.clone(), listed.logs_of(&volumes)].concat()).await;
+        let failed = |error| ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, error);
         for manifest in &manifests {
             let (header, missing) = (&manifest.header, listed.missing(&target.access, manifest));
             let oldest = manifest.volumes.values().min_by_key(|one| one.order()).unwrap_or(header);
@@ -101,7 +104,8 @@ pub async fn list_of_stack(call: Call, name: &str) -> Outcome {
                 cluster: header.writer().map(|writer| writer.to_string()).unwrap_or_default(),
                 is_own: own.admits(header),
                 volumes: manifest.volumes.keys().cloned().collect(),
-                missing: missing.map_err(|error| ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, error))?,
+                missing: missing.map_err(failed)?,
+                log_until: replay::reach(&view, &target, manifest, &listed).map_err(failed)?.map(rfc3339_ms),
                 ..StackSnapshot::default()
             });
         }
@@ -141,8 +145,11 @@ async fn choose(call: &Call, view: &View, target: &BackupTarget, names: &[String
         whose: &whose,
         at: moment(call)?,
     };
+    super::log::archive_up_to(call, wanted.at, |subject| names.contains(&subject.volume)).await?;
     let listed = catalog(&call.ports, |listed| wanted.repositories(listed)).await;
-    let mut choice = wanted.choose(&listed).map_err(|error| ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, error))?;
+    let failed = |error| ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, error);
+    let mut choice = wanted.choose(&listed).map_err(failed)?;
+    replay::extend(view, &wanted, &listed, &mut choice).map_err(failed)?;
     choice.missing.pop_first().map_or(Ok(choice), |(_, why)| Err(ApiError::not_found(why)))
 }
 
@@ -229,6 +236,7 @@ impl Chosen {
             target: target.name.clone(),
             volume: snapshot.repository(volume).to_owned(),
             snapshot: snapshot.id.clone(),
+            replay_until: snapshot.replay_until(),
             ..RestoreSource::default()
         };
         Self { name: name.to_owned(), is_in_place: name == volume, source, snapshot }
@@ -291,6 +299,7 @@ async fn start(
             node: view.node_name(to),
             snapshot: write_snapshot(&one.snapshot),
             is_from_trash,
+            is_replayed: one.source.replay_until.is_some(),
             kept_as: has_copy.then(|| kept_name(&one.name, started)),
             kept_on: holder.filter(|node| !view.is_node_lost(*node)).map(|node| view.node_name(node)),
             warnings: Warnings::default(),

@@ -75,6 +75,7 @@ async fn read_order(call: &mut Call, is_plan: bool) -> Result<(RestoreOrder, Out
 }
 
 async fn list_repositories(call: &Call, order: &RestoreOrder) -> Result<Catalog, ApiError> {
+    super::log::archive_up_to(call, order.at, |subject| subject.unit() == Some(&order.stack)).await?;
     let view = call.view().await?;
     Ok(catalog(&call.ports, |listed| plan::repositories(&view, order, listed)).await)
 }
@@ -274,6 +275,7 @@ fn write_volume(view: &View, volume: &VolumeRestore) -> RestoredVolume {
         downloaded: if volume.is_downloaded { volume.size_bytes } else { 0 },
         is_installed: restore::is_installed(view, volume),
         is_from_trash: volume.source.is_in_trash,
+        is_replayed: volume.source.replay_until.is_some(),
         kept_as: volume.kept_as.clone(),
         kept_on: volume.kept_on.map(|node| view.node_name(node)).unwrap_or_default(),
     }

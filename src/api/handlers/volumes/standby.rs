@@ -12,7 +12,7 @@ use axum::http::StatusCode;
 use futures_util::future::{join_all, try_join_all};
 use swarm_core::WallTime;
 use swarm_core::control::volume::find;
-use swarm_core::standby::{Group, group_of, groups, promotion, space, status};
+use swarm_core::standby::{Group, group_of, groups, promotion, space, status, stream};
 use swarm_core::store::{Txn, View};
 use swarm_core::warning::{Warning, WarningCode};
 
@@ -92,7 +92,11 @@ fn describe(view: &View, group: &Group, now: WallTime) -> StandbyGroup {
         size_bytes: copy.cost.size_bytes,
     });
     let failed = group.unit.records(view).filter_map(|record| record.standby.as_ref()).find(|it| it.failures > 0);
+    let streamed = group.unit.records(view).filter(|record| record.stream().is_some());
+    let (lossless, not_in_sync): (Vec<_>, Vec<_>) = streamed.partition(|record| stream::loses_nothing(view, record));
     StandbyGroup {
+        lossless: lossless.iter().map(|record| record.name.clone()).collect(),
+        not_in_sync: not_in_sync.iter().map(|record| record.name.clone()).collect(),
         volumes: group.unit.names.clone(),
         node: view.node_name(group.unit.node),
         copy,

@@ -133,6 +133,7 @@ fn restored(volume: &StartedRestore) -> String {
         snapshot: volume.snapshot.id.clone(),
         time: volume.snapshot.time.clone(),
         is_from_trash: volume.is_from_trash,
+        is_replayed: volume.is_replayed,
         kept_as: volume.kept_as.clone().unwrap_or_default(),
         kept_on: volume.kept_on.clone().unwrap_or_default(),
         ..RestoredVolume::default()

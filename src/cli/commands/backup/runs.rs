@@ -30,13 +30,14 @@ const SNAPSHOTS: Table = Table {
         ("ID", "ID"),
         ("Time", "TIME"),
         ("Oldest", "OLDEST DATA"),
+        ("LogUntil", "LOG UNTIL"),
         ("Revision", "REVISION"),
         ("Size", "SIZE"),
         ("Target", "TARGET"),
         ("Cluster", "CLUSTER"),
         ("Volumes", "VOLUMES"),
     ],
-    template: "{{.Time}}\t{{.Oldest}}\t{{.Revision}}\t{{.Size}}\t{{.Target}}\t{{.Cluster}}\t{{.Volumes}}",
+    template: "{{.Time}}\t{{.Oldest}}\t{{.LogUntil}}\t{{.Revision}}\t{{.Size}}\t{{.Target}}\t{{.Cluster}}\t{{.Volumes}}",
     quiet: "Time",
     ..Table::OURS
 };
@@ -151,8 +152,10 @@ pub async fn stack(client: &Client, args: StackArgs) -> Result<()> {
             return Err(CliError::usage("nothing was restored"));
         }
         // A backup that is made while the user thinks has the very data that is to be replaced.
-        let times = plan.stacks.into_iter().flat_map(|stack| stack.volumes).map(|volume| volume.time);
-        request.at = times.max().filter(|_| request.checkpoint.is_none()).unwrap_or_default();
+        let volumes = || plan.stacks.iter().flat_map(|stack| &stack.volumes);
+        let newest = volumes().map(|volume| &volume.time).max().filter(|_| request.checkpoint.is_none());
+        let is_replayed = volumes().any(|volume| volume.is_replayed) && !plan.request.at.is_empty();
+        request.at = if is_replayed { plan.request.at.clone() } else { newest.cloned().unwrap_or_default() };
     }
     args.options.mode.run(client, &request, asks).await
 }
@@ -177,6 +180,9 @@ pub(super) fn show(restore: &Restore) {
             };
             lines.push(match volume.is_from_trash {
                 true => format!("{} gets its data of {time} ({age}){since}", volume.name),
+                false if volume.is_replayed => {
+                    format!("{} gets its data of {time} ({age}) from a backup and its log{since}", volume.name)
+                }
                 false => format!("{} gets the backup of {time} ({age}, {}){since}", volume.name, size(volume.size)),
             });
         }
@@ -274,7 +280,8 @@ pub(super) fn restored(volume: &RestoredVolume) -> String {
     let kept: String =
         kept.iter().filter(|(it, _)| !it.is_empty()).map(|(it, label)| format!("; {label} {it}")).collect();
     let source = if volume.is_from_trash { "its copy".to_owned() } else { format!("snapshot {:.8}", volume.snapshot) };
-    format!("restored on {} from {source} of {}{kept}", volume.node, seconds(&volume.time))
+    let link = if volume.is_replayed { "and its log up to" } else { "of" };
+    format!("restored on {} from {source} {link} {}{kept}", volume.node, seconds(&volume.time))
 }
 
 pub async fn ls(client: &Client, args: &FormatArgs) -> Result<()> {
@@ -318,6 +325,7 @@ pub async fn snapshots(client: &Client, stack: &str, args: &FormatArgs) -> Resul
             "ID": format!("{:.8}", one.id),
             "Time": seconds(&one.time),
             "Oldest": seconds(&one.oldest_time),
+            "LogUntil": one.log_until.as_deref().map(seconds).unwrap_or_default(),
             "Revision": revision,
             "Size": size(one.size),
             "Target": target,

@@ -67,6 +67,12 @@ pub async fn ls(client: &Client, args: &FormatArgs) -> Result<()> {
             ("", Some(_)) => "ok",
             (problem, _) => problem,
         };
+        let status = match (&backup.log_until, &backup.log_obstacle) {
+            _ if !backup.problem.is_empty() => status.to_owned(),
+            (Some(until), _) => format!("{status}; its log was archived {}", age(Some(until))),
+            (None, Some(why)) => format!("{status}; its log is not archived, because {why}"),
+            (None, None) => status.to_owned(),
+        };
         json!({
             "Name": name(&backup.volume),
             "Target": backup.target,

@@ -63,6 +63,8 @@ fn row(group: &StandbyGroup) -> Value {
     let status = match (group.problem.as_str(), group.error.as_str()) {
         _ if group.is_moving => "being moved, restored or promoted".to_owned(),
         ("", "") if group.copy.is_none() => "making the first copy".to_owned(),
+        ("", "") if !group.not_in_sync.is_empty() => format!("catching up with {}", group.not_in_sync.join(", ")),
+        ("", "") if !group.lossless.is_empty() => format!("ok; {} loses nothing", group.lossless.join(", ")),
         ("", "") => "ok".to_owned(),
         ("", error) => format!("retrying: {error}"),
         (problem, _) => problem.to_owned(),
@@ -84,9 +86,17 @@ pub async fn promote(client: &Client, args: PromoteArgs) -> Result<()> {
     let host_is_off = ("hostIsOff", args.host_is_off.then_some("1"));
     let group: StandbyGroup = decode(client.post(&route, &[("check", Some("1")), host_is_off], None).await?)?;
     let copy = group.copy.as_ref().ok_or_else(|| CliError::usage(format!("volume {} has no standby", args.name)))?;
-    let (names, source, target) = (group.volumes.join(", "), escape::line(&group.node), escape::line(&copy.node));
+    let (source, target) = (escape::line(&group.node), escape::line(&copy.node));
     let copied = swarm_model::WallTime(copy.time).rfc3339();
-    eprintln!("The standby of {names} on {target} is {} old. The writes since {copied} are given up.", age(copy));
+    let (lossless, others): (Vec<&str>, Vec<&str>) =
+        group.volumes.iter().map(String::as_str).partition(|name| group.lossless.iter().any(|it| it == name));
+    if !lossless.is_empty() {
+        eprintln!("The standby of {} on {target} has every commit.", lossless.join(", "));
+    }
+    if !others.is_empty() {
+        let names = others.join(", ");
+        eprintln!("The standby of {names} on {target} is {} old. The writes since {copied} are given up.", age(copy));
+    }
     eprintln!("The data on {source} is kept as a separate copy.");
     let awaits_lease = group.lease_wait_ms > 0 && !args.host_is_off;
     if awaits_lease {

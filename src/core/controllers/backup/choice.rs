@@ -34,6 +34,18 @@ impl Catalog {
         }
     }
 
+    /// Whether a volume has a snapshot of exactly this time.
+    pub fn has_backup_at(&self, time: WallTime) -> bool {
+        self.0.values().flatten().flatten().any(|one| one.time == time && one.log_end().is_none())
+    }
+
+    /// The repositories of the logs that continue snapshots in these, as far as they have been listed.
+    pub fn logs_of(&self, volumes: &[Location]) -> Vec<Location> {
+        let has_log =
+            |volume: &&Location| self.get(volume).is_ok_and(|all| all.iter().any(|one| one.log_history().is_some()));
+        volumes.iter().filter(has_log).map(|volume| Location::of_log(&volume.access, &volume.volume)).collect()
+    }
+
     /// The volumes of the manifest whose snapshots no longer exist.
     pub fn missing(&self, access: &TargetAccess, manifest: &Manifest) -> Result<Vec<String>, String> {
         let mut missing = Vec::new();
@@ -70,7 +82,7 @@ pub struct Choice {
 }
 
 impl Wanted<'_> {
-    /// The repositories that [`Self::choose`] reads. Those of the manifests show once the volumes' are in `catalog`.
+    /// The repositories that a restore reads. Those of the manifests and logs show once the volumes' are in `catalog`.
     pub fn repositories(&self, catalog: &Catalog) -> Vec<Location> {
         let of_volumes: Vec<Location> =
             self.volumes.iter().map(|name| Location::of_volume(self.access, name)).collect();
@@ -78,13 +90,14 @@ impl Wanted<'_> {
         let stacks: BTreeSet<&str> = listed.filter(|one| self.whose.admits(one)).filter_map(Snapshot::stack).collect();
         let of_stacks: Vec<Location> =
             stacks.into_iter().map(|stack| Location::of_manifests(self.access, stack)).collect();
-        [of_volumes, of_stacks].concat()
+        let of_logs = catalog.logs_of(&of_volumes);
+        [of_volumes, of_stacks, of_logs].concat()
     }
 
     /// Takes the newest manifest whose snapshots all exist. Fails if a repository could not be listed.
     pub fn choose(&self, catalog: &Catalog) -> Result<Choice, String> {
         let (mut listed, mut manifests) = (BTreeMap::new(), Vec::new());
-        for location in self.repositories(catalog) {
+        for location in self.repositories(catalog).into_iter().filter(|location| !location.is_log) {
             match location.stack.is_empty() {
                 true => drop(listed.insert(location.volume.clone(), catalog.get(&location)?)),
                 false => manifests.extend(Manifest::all(catalog.get(&location)?)),

@@ -7,6 +7,7 @@ pub mod choice;
 pub mod coverage;
 pub mod former;
 pub mod lock;
+pub mod log;
 pub mod manifest;
 pub mod passphrase;
 mod pipeline;
@@ -22,11 +23,14 @@ pub mod status;
 mod tests;
 pub mod writer;
 
-pub use protocol::{Convert, Inspect, Location, Operation, Progress, Reply, Save, Saved, Server, Stage, Verify};
+pub use protocol::{
+    Archive, Archived, Convert, Database, Inspect, Location, Operation, Progress, Receive, Replay, Reply, Save, Saved,
+    Server, Stage, Stream, Verify,
+};
 
 use crate::database::{self, Recipe};
 use crate::group::replicas;
-use crate::model::{BackupMode, BackupPolicy, BackupTarget, Repository, Service, Task};
+use crate::model::{BackupMode, BackupPolicy, BackupTarget, Repository, Service, Task, Volume};
 use crate::spec::{self, Refusal};
 use crate::store::View;
 use crate::unit::owner_of;
@@ -103,11 +107,46 @@ fn add<'a>(view: &View, all: &mut BTreeMap<RepositoryId, Subject<'a>>, mut subje
 pub(crate) fn recipe_on(view: &View, service: &Service, volume: &str) -> Option<Recipe> {
     let is_possible = service.spec.compose.is_some() && crate::feature::level(view) >= 5;
     let recipe = Recipe::of(&service.spec.task.container).filter(|_| is_possible)?;
-    let task = Server::of(service).task;
+    (data_volume(service).as_deref() == Some(volume)).then_some(recipe)
+}
+
+/// The volume that has the data directory of a service with one replica.
+pub(crate) fn data_volume(service: &Service) -> Option<String> {
+    data_volume_of(&Server::of(service).task)
+}
+
+fn data_volume_of(task: &Task) -> Option<String> {
     // An image's own volume lies inside one that is mounted at its parent, and then has the data.
     let (mount, _) = database::directories(&task.spec.container).max_by_key(|(mount, _)| mount.target.len())?;
-    let mut volumes = crate::spec::local_volumes(&task).into_iter();
-    volumes.any(|it| it.name == volume && mount.source.volume_name() == Some(it.source)).then_some(recipe)
+    let mut volumes = crate::spec::local_volumes(task).into_iter();
+    volumes.find(|it| mount.source.volume_name() == Some(it.source)).map(|it| it.name)
+}
+
+/// The database that runs on the volume.
+pub(crate) fn database_on(view: &View, volume: &str) -> Option<(Recipe, Server)> {
+    let mut services = view.services().filter(|service| !service.removing && service.spec.task.one_off.is_none());
+    services.find_map(|service| Some((recipe_on(view, service, volume)?, Server::of(service))))
+}
+
+/// By volume, the PostgreSQL servers whose container runs on its current copy.
+pub(crate) fn running_postgresql(view: &View) -> BTreeMap<String, (&Service, &Volume, &Task)> {
+    let mut all = BTreeMap::new();
+    let is_server = |service: &&Arc<Service>| {
+        service.spec.task.one_off.is_none() && Recipe::of(&service.spec.task.container) == Some(Recipe::PostgreSql)
+    };
+    for service in view.services().filter(|_| crate::feature::level(view) >= 5).filter(is_server) {
+        for task in view.tasks_of_service(service.id).filter(|task| is_running(task)) {
+            let record = data_volume_of(task).and_then(|name| view.volume_by_name(&name));
+            let record = record.filter(|record| task.node == Some(record.node));
+            all.extend(record.map(|record| (record.name.clone(), (&**service, &**record, &**task))));
+        }
+    }
+    all
+}
+
+/// It need not be healthy: a check that writes may be waiting for a setting to be taken back.
+fn is_running(task: &Task) -> bool {
+    task.is_wanted() && task.status.state == crate::model::TaskState::Running
 }
 
 /// The target of the volumes that name none.

@@ -2,11 +2,15 @@
 
 use super::lock::Owner;
 use super::snapshot::Snapshot;
+use super::writer::Ancestry;
+use crate::database::log::{StreamName, StreamStatus, Support};
 use crate::database::{Recipe, Versions};
-use crate::model::{BackupPolicy, CurrentCopy, Retention, Service, TargetAccess, Task};
+use crate::model::{BackupPolicy, CurrentCopy, Retention, Service, TargetAccess, Task, Volume};
+use crate::store::View;
 use crate::volume_move::{NeededImage, Pass};
-use crate::{ClusterId, TaskId, WallTime};
+use crate::{ClusterId, NodeId, TaskId, WallTime};
 use serde::{Deserialize, Serialize};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 /// A repository.
@@ -18,6 +22,9 @@ pub struct Location {
     /// Set for the repository of a stack's manifests, which only the node that needs it opens.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub stack: String,
+    /// Set for the repository of the log of the volume's database. Feature level 5.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_log: bool,
     /// Set for a command that locks the repository. Without it, no dead lock is removed before its time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<Owner>,
@@ -26,7 +33,11 @@ pub struct Location {
 impl Location {
     /// `volume` is empty for the cluster's repository.
     pub fn of_volume(access: &TargetAccess, volume: &str) -> Self {
-        Self { access: access.clone(), volume: volume.to_owned(), stack: String::new(), owner: None }
+        Self { access: access.clone(), volume: volume.to_owned(), stack: String::new(), is_log: false, owner: None }
+    }
+
+    pub fn of_log(access: &TargetAccess, volume: &str) -> Self {
+        Self { is_log: true, ..Self::of_volume(access, volume) }
     }
 
     pub fn of_manifests(access: &TargetAccess, stack: &str) -> Self {
@@ -44,6 +55,7 @@ impl Location {
                     |byte: u8| if is_plain(byte) { char::from(byte).to_string() } else { format!(".{byte:02x}") };
                 format!("stacks/{}", stack.bytes().map(encode).collect::<String>())
             }
+            (volume, _) if self.is_log => format!("logs/{volume}"),
             (volume, _) => format!("volumes/{volume}"),
         }
     }
@@ -76,9 +88,14 @@ pub enum Operation {
     ReplaceKeys(Location),
     Verify(Box<Verify>),
     Stage(Box<Stage>),
-    /// Feature level 5, as is the next.
+    /// Feature level 5, down to `Receive`.
     Inspect(Box<Inspect>),
     Convert(Box<Convert>),
+    Archive(Box<Archive>),
+    /// The server no longer keeps its log for the archive.
+    ReleaseLog(Box<Database>),
+    Stream(Box<Stream>),
+    Receive(Box<Receive>),
     /// Of the operation that is under way for this volume.
     Progress(String),
 }
@@ -141,6 +158,89 @@ impl Server {
     }
 }
 
+/// A PostgreSQL server on its volume.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Database {
+    pub volume: String,
+    /// The copy that the node must have.
+    pub current: CurrentCopy,
+    pub server: Server,
+    /// `None` if the server does not run.
+    pub task: Option<TaskId>,
+}
+
+impl Database {
+    pub fn of(view: &View, service: &Service, record: &Volume) -> Option<Self> {
+        let mut tasks = view.tasks_of_volume(record.id).filter(|task| task.service == service.id);
+        let task = tasks.find(|task| super::is_running(task) && task.node == Some(record.node));
+        let server = task.map_or_else(
+            || Server::of(service),
+            |task| Server { image: crate::volume_move::plan::needed_image(task), task: Task::clone(task) },
+        );
+        Some(Self {
+            volume: record.name.clone(),
+            current: record.current.clone()?,
+            server,
+            task: task.map(|task| task.id),
+        })
+    }
+}
+
+/// One round of the archive: stores the log that is new, and lets the server remove it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Archive {
+    pub database: Database,
+    pub location: Location,
+    pub tags: Vec<String>,
+    /// Only its snapshots expire.
+    pub own: Ancestry,
+    /// A snapshot is made even if the log has nothing new, to show that it is complete up to now.
+    pub is_forced: bool,
+}
+
+/// What the last snapshot of a log has. The fields are as in [`crate::model::LogArchive`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Archived {
+    pub history: String,
+    pub start: u64,
+    pub end: u64,
+}
+
+/// On the database's node: ends the streams before this one, and has the server keep its log for this one.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Stream {
+    pub database: Database,
+    pub name: StreamName,
+    /// `None` for a stream that is detached.
+    pub receiver: Option<NodeId>,
+    /// Commits are to wait for the receiver, from when it is connected.
+    pub waits: bool,
+}
+
+/// On the standby's node: keeps the receiver of a stream running.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Receive {
+    pub volume: String,
+    pub name: StreamName,
+    pub image: NeededImage,
+    pub from: NodeId,
+    /// Of that node. The executor fills them in.
+    pub addresses: Vec<SocketAddr>,
+    /// Nothing relies on what it has received so far.
+    pub is_new: bool,
+    /// The standby's copy has the log up to here.
+    pub copied_offset: u64,
+}
+
+/// Takes a restored database to a later time.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Replay {
+    pub until: WallTime,
+    pub server: Server,
+    /// The name that the server knows the volume by.
+    pub volume: String,
+}
+
 /// Reads the versions of an image and of the data that it is to open.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Inspect {
@@ -173,6 +273,9 @@ pub struct Stage {
     /// The database that is to run on the restored data, and so must be able to open it. Feature level 5.
     #[serde(default)]
     pub database: Option<(Recipe, Server)>,
+    /// Feature level 5.
+    #[serde(default)]
+    pub replay: Option<Replay>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -186,6 +289,8 @@ pub enum Reply {
     Progress(Option<Progress>),
     /// `None` if either version is unknown.
     Inspected(Option<Versions>),
+    Archived(Support<Archived>),
+    Streamed(Support<StreamStatus>),
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -4,7 +4,7 @@ use super::restore::plan::Chosen;
 use super::{Subject, subjects};
 use crate::copies::Verdict;
 use crate::image::copies::is_ready;
-use crate::model::{Advice, PlatformImage, Volume};
+use crate::model::{Advice, PlatformImage, StandbyCopy, Volume};
 use crate::spec::Refusal;
 use crate::store::View;
 use crate::unit::Unit;
@@ -24,7 +24,9 @@ pub fn check_standbys(view: &View, chosen: &Chosen, has_chosen: bool) -> Result<
     for (name, (_, snapshot)) in chosen {
         let standby =
             view.volume_by_name(name).filter(|record| is_lost(view, record)).and_then(|record| record.standby_copy());
-        let Some(standby) = standby.filter(|copy| copy.time > snapshot.time && !view.is_node_lost(copy.node)) else {
+        let has_all = view.volume_by_name(name).is_some_and(|record| record.synchronous_stream().is_some());
+        let is_newer = |copy: &StandbyCopy| has_all || copy.time > snapshot.time;
+        let Some(standby) = standby.filter(|copy| is_newer(copy) && !view.is_node_lost(copy.node)) else {
             continue;
         };
         let backup_time = snapshot.time.rfc3339();

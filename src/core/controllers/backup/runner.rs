@@ -299,6 +299,10 @@ impl Attempt {
                 }
                 if self.duty == Duty::Backup {
                     (new.index, new.snapshot, new.frozen) = (self.index, snapshot.id.clone(), *frozen);
+                    if let Some(log) = &mut new.log {
+                        log.has_base |=
+                            snapshot.log_history() == Some(&log.history) && snapshot.log_start() >= Some(log.start);
+                    }
                 }
             }
             Err(error) => {

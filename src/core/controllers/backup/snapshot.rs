@@ -50,6 +50,16 @@ pub fn allocated_tag(bytes: u64) -> String {
     format!("allocated={bytes}")
 }
 
+/// Of a volume's snapshot that the log of this history continues, from no earlier than the offset `start`.
+pub fn base_tags(history: &str, start: u64) -> [String; 2] {
+    [format!("log={history}"), format!("log-start={start}")]
+}
+
+/// Of a snapshot of the log.
+pub fn log_tags(archived: &super::Archived) -> Vec<String> {
+    base_tags(&archived.history, archived.start).into_iter().chain([format!("log-end={}", archived.end)]).collect()
+}
+
 /// Of the snapshot that has this image.
 pub fn image_tag(id: &str) -> String {
     format!("image={id}")
@@ -113,6 +123,32 @@ impl Snapshot {
     /// See [`copy_tags`].
     pub fn lineage(&self) -> Option<u64> {
         self.number("lineage=")
+    }
+
+    /// For this and the next two, see [`base_tags`] and [`log_tags`].
+    pub fn log_history(&self) -> Option<&str> {
+        self.values("log=").next()
+    }
+
+    pub fn log_start(&self) -> Option<u64> {
+        self.number("log-start=")
+    }
+
+    pub fn log_end(&self) -> Option<u64> {
+        self.number("log-end=")
+    }
+
+    /// Makes it stand for its data after a replay of the log up to `until`.
+    pub(super) fn set_replay(&mut self, until: WallTime, index: Option<u64>, revision: Option<u64>) {
+        self.time = until;
+        self.tags.retain(|tag| !tag.starts_with("index=") && !tag.starts_with("revision="));
+        self.tags.extend(index.map(|index| format!("index={index}")));
+        self.tags.extend(revision.map(|revision| format!("revision={revision}")));
+        self.tags.push(format!("replay={}", until.0));
+    }
+
+    pub fn replay_until(&self) -> Option<WallTime> {
+        self.number("replay=").map(WallTime)
     }
 
     pub fn is_of_new_copy(&self) -> bool {

@@ -113,7 +113,7 @@ impl Subject<'_> {
             }
         });
         let recreated = record.content.recreated.filter(|at| now.since(*at) < ALARM_TIME);
-        of_duties.or(recreated.map(|at| {
+        of_duties.or_else(|| self.log_problem(view, now)).or(recreated.map(|at| {
             let ago = rough_duration(now.since(at));
             format!(
                 "its repository on {target} was deleted, and created again {ago} ago; the earlier snapshots are gone"

@@ -498,6 +498,7 @@ fn each_automatic_promotion_is_announced() {
             copied: WallTime(0),
             is_automatic: true,
             loss: None,
+            stream: None,
         });
         let changes = vec![write(Volume { promoted, ..Volume::new("data", NodeId(2)) }.into())];
         world.harness.commit(&crate::store::Txn { changes, ..Default::default() });

@@ -12,6 +12,7 @@ pub(crate) mod round;
 mod shutdown;
 pub mod space;
 pub mod status;
+pub mod stream;
 mod survey;
 pub mod switch_over;
 mod target;

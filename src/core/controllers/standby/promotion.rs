@@ -97,6 +97,7 @@ fn check(view: &View, group: &Group, lost: WallTime, at: WallTime) -> Result<Sta
     let span = lost.since(copy.time);
     let limit = group.policy.every * (1 + MISSED_ROUNDS_MAX) + DETECTION_TIME;
     match group.policy.auto_promote_within {
+        _ if group.unit.records(view).all(|record| record.synchronous_stream().is_some()) => Ok(copy),
         Some(within) if age > within => Err(Obstacle::TooOld { age, within }),
         None if span > limit => Err(Obstacle::TooFarBehind { span, limit }),
         Some(_) | None => Ok(copy),
@@ -279,8 +280,16 @@ pub(crate) fn start(view: &View, group: &Group, copy: StandbyCopy, is_automatic:
     let loss = (feature::level(view) >= 5).then(|| loss_times(view, group, now));
     for old in group.unit.records(view) {
         let Some(own) = group.promotable_of(view, old) else { continue };
-        let promotion =
-            Promotion { started: now, from: from.clone(), lineage: own.lineage, copied: own.time, is_automatic, loss };
+        let stream = old.synchronous_stream().map(|stream| stream.epoch);
+        let promotion = Promotion {
+            started: now,
+            from: from.clone(),
+            lineage: own.lineage,
+            copied: own.time,
+            is_automatic,
+            loss,
+            stream,
+        };
         let source = RestoreSource { volume: old.name.clone(), standby: Some(promotion), ..RestoreSource::default() };
         let moving =
             VolumeMove { phase: MovePhase::Cutover, restore: Some(source), id, ..VolumeMove::new(copy.node, now) };

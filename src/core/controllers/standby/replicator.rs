@@ -7,7 +7,7 @@ use super::shutdown::Notices;
 use super::status::FAILURES;
 use super::survey::Survey;
 use super::target::{self, NoTarget, Targets};
-use super::{Group, Operation, Reply, Transfer, groups, promotion, switch_over, update};
+use super::{Group, Operation, Reply, Transfer, groups, promotion, stream, switch_over, update};
 use crate::controller::{CallError, CallErrorKind, Controller, Effects, Input, Now, OpId, WriteOutcome};
 use crate::image::copies::is_ready;
 use crate::model::{Standby, TaskStatus};
@@ -223,7 +223,7 @@ impl Job {
     fn due(&self, now: Now, view: &View) -> Mono {
         let copy = self.group.copy(view).filter(|copy| self.failures == 0 && !view.is_node_lost(copy.node));
         let Some(copy) = copy else { return self.not_before };
-        if target::is_outdated(view, &self.group, now.leader) {
+        if target::is_outdated(view, &self.group, now.leader) || stream::needs_round(view, &self.group) {
             return self.not_before;
         }
         // After a switch-over the old copy is still a volume, which a user could remove.

@@ -137,6 +137,7 @@ impl Round {
                 copy: self.copy_of(record),
                 image_error: image_error.map_or(old.image_error, str::to_owned),
                 switch_failed: old.switch_failed,
+                stream: old.stream,
                 ..Standby::default()
             })
         })

@@ -1,7 +1,7 @@
 //! What needs attention about standbys.
 
 use super::promotion::{self, Obstacle};
-use super::{Group, Loss, groups, target};
+use super::{Group, Loss, groups, stream, target};
 use crate::model::{Advice, Problem, ProblemKind, Promotion, Remedy, Volume, advise};
 use crate::store::View;
 use crate::units::{format_duration, rough_duration};
@@ -48,7 +48,9 @@ pub fn problem(view: &View, group: &Group, now: WallTime) -> Option<Problem> {
         return None;
     }
     let is_passing = group.is_switching(view) || target::is_absent_briefly(view, group, now);
-    let message = behind(view, group, now).or_else(|| unfit(view, group, now).filter(|_| !is_passing))?;
+    let message = behind(view, group, now)
+        .or_else(|| stream::problem(view, group, now))
+        .or_else(|| unfit(view, group, now).filter(|_| !is_passing))?;
     Some(new(message, advise!("see {}", Advice::volume_standbys())))
 }
 
@@ -136,6 +138,9 @@ fn promoted(record: &Volume, now: WallTime) -> Option<Problem> {
 
 /// The writes that a promotion gives up, as an interval that users can pass on to their customers.
 pub fn given_up(promotion: &Promotion) -> String {
+    if promotion.stream.is_some() {
+        return "no acknowledged write was given up".to_owned();
+    }
     // The times are shown in whole seconds, and the interval must contain every lost write.
     let end = |time: WallTime| (time + Duration::from_millis(999)).rfc3339();
     let copied = promotion.copied.rfc3339();

@@ -84,7 +84,15 @@ pub(crate) fn group(view: &View, node: NodeId, names: Vec<String>) -> Group {
 /// Names the copy of the last round to its node, which gives a ticket only for that copy or a later one.
 pub(crate) fn promotion(copy: StandbyCopy) -> Promotion {
     let StandbyCopy { lineage, time, .. } = copy;
-    Promotion { started: time, from: String::new(), lineage, copied: time, is_automatic: false, loss: None }
+    Promotion {
+        started: time,
+        from: String::new(),
+        lineage,
+        copied: time,
+        is_automatic: false,
+        loss: None,
+        stream: None,
+    }
 }
 
 /// Records `copy` as the standby of the volume that `txn` writes.

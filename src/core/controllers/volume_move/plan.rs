@@ -105,11 +105,17 @@ impl Move {
         let source = source.ok_or_else(|| Refusal::NotNow(format!("volume {name} is not being restored")))?;
         let access = crate::backup::find_target(view, &source.target)?.access.clone();
         let location = Location::of_volume(&access, &source.volume);
-        let mut services = view.services().filter(|service| !service.removing && service.spec.task.one_off.is_none());
-        let database = services.find_map(|service| {
-            Some((crate::backup::recipe_on(view, service, name)?, crate::backup::Server::of(service)))
+        let database = crate::backup::database_on(view, name);
+        let replay = source.replay_until.map(|until| {
+            // No service has a volume yet that is restored under another name.
+            let server_on = |volume: &str| Some((crate::backup::database_on(view, volume)?.1, volume.to_owned()));
+            let (server, volume) = server_on(name).or_else(|| server_on(&source.volume)).ok_or_else(|| {
+                Refusal::NotNow(format!("the log of volume {name} cannot be replayed, because its service was removed"))
+            })?;
+            Ok(crate::backup::Replay { until, server, volume })
         });
-        Ok(Stage { location, snapshot: source.snapshot.clone(), name: name.to_owned(), move_id: self.tag(), database })
+        let (snapshot, replay) = (source.snapshot.clone(), replay.transpose()?);
+        Ok(Stage { location, snapshot, name: name.to_owned(), move_id: self.tag(), database, replay })
     }
 
     /// The stamp of a restored copy: a new lineage that supersedes the recorded one. It is the same in every attempt.

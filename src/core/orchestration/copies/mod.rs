@@ -233,7 +233,8 @@ pub fn loss_remedy(name: &str) -> String {
 /// Whether the volume's standby is on a node that is up, and a promotion would lose fewer writes than a restore.
 pub fn has_newer_standby(view: &View, record: &Volume) -> bool {
     let backups = || view.repositories().filter(|it| it.volume == record.name).filter_map(|it| it.backup.succeeded);
-    record.standby_copy().is_some_and(|copy| !view.is_node_lost(copy.node) && backups().all(|time| time <= copy.time))
+    let is_newer = |copied| record.synchronous_stream().is_some() || backups().all(|time| time <= copied);
+    record.standby_copy().is_some_and(|copy| !view.is_node_lost(copy.node) && is_newer(copy.time))
 }
 
 /// [`loss_advice`], unless a promotion is better.
@@ -387,7 +388,9 @@ pub fn is_needed(view: &View, record: &Volume) -> bool {
 pub fn after_recovery(view: &View, record: &Volume, cause: &str) -> Volume {
     let to = record.moving.as_ref().map(|moving| view.node_name(moving.to));
     let error = to.map(|to| format!("the move to {to} was cancelled by {cause}")).unwrap_or_default();
-    Volume { moving: None, stale: Vec::new(), error, ..record.clone() }
+    // The stream may have been detached.
+    let standby = record.standby.clone().map(|old| crate::model::Standby { stream: None, ..old });
+    Volume { moving: None, stale: Vec::new(), standby, error, ..record.clone() }
 }
 
 /// The changes that make a recovered store wait for a new report from every node.

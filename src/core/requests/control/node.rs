@@ -81,7 +81,9 @@ pub fn only_manager(view: &View, id: NodeId, availability: Option<Availability>,
     let changed = changed.filter(|new| view.node(new.id).is_some_and(|old| old.spec != new.spec));
     let mut txn = super::maintenance::pause(view, "the cluster was recovered with --force-new-cluster", now);
     txn.changes.extend(changed.map(|node| Change::Replace(node.into())));
-    let records = view.volumes().filter(|volume| volume.moving.is_some() || !volume.stale.is_empty());
+    let records = view
+        .volumes()
+        .filter(|volume| volume.moving.is_some() || !volume.stale.is_empty() || volume.stream().is_some());
     txn.changes.extend(records.map(|old| Change::Replace(copies::after_recovery(view, old, "a recovery").into())));
     txn.changes.extend(copies::outdate_reports(view));
     if let Some(cluster) = view.cluster().filter(|_| crate::feature::level(view) >= 5) {

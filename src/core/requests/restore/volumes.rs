@@ -14,7 +14,10 @@ type Records = BTreeMap<VolumeId, Volume>;
 pub(super) fn update_records(backup: &View, survivors: &[Survivor]) -> Vec<Change> {
     let mut records = Records::new();
     // A move may have been completed since, also one back to an old copy: no copy may be overwritten on old knowledge.
-    for volume in backup.volumes().filter(|volume| volume.moving.is_some() || !volume.stale.is_empty()) {
+    for volume in backup
+        .volumes()
+        .filter(|volume| volume.moving.is_some() || !volume.stale.is_empty() || volume.stream().is_some())
+    {
         records.insert(volume.id, copies::after_recovery(backup, volume, "a restore"));
     }
     let known = survivors.iter().filter(|survivor| backup.node(survivor.node).is_some());

@@ -3,6 +3,8 @@
 
 mod databases;
 mod freeze;
+mod log;
+mod log_stream;
 mod restic;
 mod restore;
 mod save;
@@ -43,6 +45,10 @@ pub struct BoundBackups {
     /// Of the turns that are being taken.
     progress: Arc<Mutex<BTreeMap<String, Progress>>>,
     peers: Arc<standby_peer::Peers>,
+    /// By volume. Held while a database's settings for its log are read and changed.
+    setting_locks: NameLocks,
+    archives: Arc<log::Archives>,
+    streams: Arc<log_stream::Streams>,
     /// Whether the leader has allowed this host to shut down.
     shutdown: tokio::sync::watch::Sender<bool>,
 }
@@ -80,6 +86,9 @@ impl BoundBackups {
             checkpoint_lock: Arc::default(),
             progress: Arc::default(),
             peers: Arc::default(),
+            setting_locks: NameLocks::default(),
+            archives: Arc::default(),
+            streams: Arc::default(),
             shutdown: tokio::sync::watch::Sender::default(),
         }
     }
@@ -100,9 +109,13 @@ impl BoundBackups {
         Arc::new(Turn { backups: self.clone(), volume: volume.to_owned(), _guard: guard })
     }
 
-    /// A volume's name has no slash, so the path of a stack's repository differs from all of them.
+    /// A volume's name has no slash, so the path of a stack's or a log's repository differs from all of them.
     async fn turn_at(&self, location: &Location) -> Arc<Turn> {
-        if location.stack.is_empty() { self.turn(&location.volume).await } else { self.turn(&location.path()).await }
+        if location.stack.is_empty() && !location.is_log {
+            self.turn(&location.volume).await
+        } else {
+            self.turn(&location.path()).await
+        }
     }
 
     async fn on_disk<T: Send + 'static>(
@@ -168,6 +181,10 @@ impl BoundBackups {
             }
             Operation::Inspect(inspect) => return self.inspect_data(&inspect).await.map(Reply::Inspected),
             Operation::Convert(convert) => return self.convert(&convert).await.map(Reply::Staged),
+            Operation::Archive(archive) => return Box::pin(self.archive_log(&archive)).await.map(Reply::Archived),
+            Operation::ReleaseLog(database) => self.release_log(&database).await?,
+            Operation::Stream(stream) => return self.tend_stream(*stream).await,
+            Operation::Receive(receive) => self.receive_log(*receive).await?,
             Operation::Stage(stage) => return self.stage(&stage).await.map(Reply::Staged),
             Operation::Progress(volume) => {
                 return Ok(Reply::Progress(self.progress().get(&volume).cloned()));

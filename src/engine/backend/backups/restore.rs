@@ -39,8 +39,11 @@ impl BoundBackups {
     pub(super) async fn stage(&self, stage: &Stage) -> Result<Option<Pass>, Failure> {
         let download = async {
             let turn = self.turn(&stage.name).await;
-            let (copy, _) = self.download(stage.location.clone(), &stage.snapshot, &turn).await?;
+            let (copy, base) = self.download(stage.location.clone(), &stage.snapshot, &turn).await?;
             self.check_version(stage, &copy.data()).await?;
+            if let Some(replay) = &stage.replay {
+                Box::pin(self.replay_log(replay, (&stage.location, &base), &copy.data(), &turn)).await?;
+            }
             let (name, move_id) = (stage.name.clone(), stage.move_id.clone());
             self.on_disk(move |transfers| transfers.stage_restored(&name, &move_id, &copy)).await
         };

@@ -29,6 +29,17 @@ const SPOOL_BYTES: usize = 256 << 10;
 const ERROR_BYTES: usize = 512;
 const AFTER_TIMEOUT: Duration = Duration::from_secs(300);
 
+/// Of a command whose output is read as text.
+const TEXT_BYTES: u64 = 16 << 10;
+
+/// What becomes of a command's output.
+pub(super) enum Stdout<'a> {
+    Discarded,
+    /// It must not be empty.
+    Dump(&'a Path, &'a Turn),
+    Text(&'a mut String),
+}
+
 /// Directories to upload, in the order of the request's volumes.
 struct Captured {
     directories: Vec<PathBuf>,
@@ -57,7 +68,7 @@ impl BoundBackups {
         let after = After(Some((self.clone(), save.clone())));
         let captured = within(left(), async {
             for (task, command) in commands(save, |policy| &policy.before) {
-                self.execute(Some(task), "the before command", command, None).await?;
+                self.execute(Some(task), "the before command", command, Stdout::Discarded).await?;
             }
             self.capture(save, &turns, &shadow_turns).await
         });
@@ -102,7 +113,7 @@ impl BoundBackups {
                     save.task,
                     "the backup command",
                     &save.policy.command,
-                    turns.first().map(|turn| (&*file, &**turn)),
+                    turns.first().map_or(Stdout::Discarded, |turn| Stdout::Dump(&file, turn)),
                 )
                 .await?;
                 directories = vec![dump.insert(scratch).data()];
@@ -125,14 +136,15 @@ impl BoundBackups {
         Ok(Captured { directories, time, frozen, _dump: dump })
     }
 
-    /// Runs a command in the task's container, with its stdout in a file or discarded. Dropped, it is killed.
-    async fn execute(
+    /// Runs a command in the task's container. Dropped, it is killed.
+    pub(super) async fn execute(
         &self,
         task: Option<TaskId>,
         what: &str,
         command: &[String],
-        file: Option<(&Path, &Turn)>,
+        sink: Stdout<'_>,
     ) -> Result<(), Failure> {
+        let is_dump = matches!(sink, Stdout::Dump(..));
         let failed = |why: String| Failure::Internal(format!("{what} {why}"));
         let not_run = |error: runtime::container::Error| failed(format!("did not run to its end: {error}"));
         let (containers, id) = (&self.engine.containers, task.map(container_id).unwrap_or_default());
@@ -145,14 +157,20 @@ impl BoundBackups {
         drop(stdin.take());
         let (mut stdout, stderr) = stdout.take().zip(stderr.take()).ok_or_else(|| failed("has no pipes".to_owned()))?;
         let output = async {
-            match file {
-                Some((file, turn)) => self.spool(stdout, file, turn, "dumping").await,
-                None => tokio::io::copy(&mut stdout, &mut tokio::io::sink()).await.map_err(|error| internal(&error)),
+            match sink {
+                Stdout::Dump(file, turn) => self.spool(stdout, file, turn, "dumping").await,
+                Stdout::Discarded => {
+                    tokio::io::copy(&mut stdout, &mut tokio::io::sink()).await.map_err(|error| internal(&error))
+                }
+                Stdout::Text(text) => {
+                    let read = stdout.take(TEXT_BYTES).read_to_string(text).await;
+                    read.map(|count| count as u64).map_err(|error| internal(&error))
+                }
             }
         };
         let (bytes, said) = tokio::try_join!(output, async { Ok(tail(stderr).await) })?;
         match handle.wait().await.map_err(not_run)?.code {
-            0 if file.is_some() && bytes == 0 => Err(failed("wrote nothing to stdout".to_owned())),
+            0 if is_dump && bytes == 0 => Err(failed("wrote nothing to stdout".to_owned())),
             0 => Ok(()),
             code => Err(failed(format!("exited with {code}: {said}").trim_end_matches([':', ' ']).to_owned())),
         }
@@ -250,7 +268,7 @@ impl After {
             let mut result = Ok(());
             for (task, command) in commands(&save, |policy| &policy.after).into_iter().rev() {
                 let step = "the after command";
-                let run = backups.execute(Some(task), step, command, None);
+                let run = backups.execute(Some(task), step, command, Stdout::Discarded);
                 result = result.and(within_limit(step, AFTER_TIMEOUT, run).await);
             }
             result

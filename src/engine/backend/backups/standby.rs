@@ -106,6 +106,13 @@ impl BoundBackups {
 impl Standbys for BoundBackups {
     fn operate(&self, operation: Operation) -> Answer<'_, Reply> {
         Box::pin(async move {
+            match &operation {
+                Operation::Stage { name, promotion, .. } => self.stop_receiver(name, promotion.stream).await,
+                Operation::Discard { name, .. } | Operation::Reverse { name, .. } => {
+                    self.stop_receiver(name, None).await
+                }
+                _ => {}
+            }
             match operation {
                 Operation::List => self.on_disk(|it| it.list_standbys()).await.map(Reply::Listed),
                 Operation::Open { names, orphaned } => {

@@ -10,7 +10,7 @@ use api::executors::standbys::paced;
 use futures_util::future::select_ok;
 use futures_util::{FutureExt as _, StreamExt as _};
 use node::node::NodeStatus;
-use node::transport::{Endpoint, Expect, FrameReceiver, FrameSender, Peer, STANDBY, Stream};
+use node::transport::{Conversation, Endpoint, Expect, FrameReceiver, FrameSender, LOG_STREAM, Peer, STANDBY, Stream};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::io;
@@ -42,7 +42,7 @@ pub(super) struct Peers {
 }
 
 impl BoundLocal {
-    /// Serves the targets of this node's rounds until it is dropped.
+    /// Serves the targets of this node's rounds and streams until it is dropped.
     pub async fn serve_standbys(self, mut node: watch::Receiver<NodeStatus>) {
         let endpoint_of = |status: &NodeStatus| status.member.as_ref().map(|member| member.endpoint.clone());
         loop {
@@ -50,6 +50,9 @@ impl BoundLocal {
             let backups = self.backups.clone();
             let handler = move |peer, stream| serve(backups.clone(), peer, stream);
             let _serving = endpoint.as_ref().map(|endpoint| endpoint.serve(&STANDBY, handler));
+            let backups = self.backups.clone();
+            let log_handler = move |peer, stream| super::log_stream::serve(backups.clone(), peer, stream);
+            let _serving_logs = endpoint.as_ref().map(|endpoint| endpoint.serve(&LOG_STREAM, log_handler));
             crate::lock(&self.backups.peers.endpoint).clone_from(&endpoint);
             let is_other = |status: &NodeStatus| match (&endpoint, endpoint_of(status)) {
                 (Some(old), Some(new)) => !old.is_same(&new),
@@ -123,16 +126,27 @@ impl BoundBackups {
         Ok(Reply::Sent { bytes: bytes.load(Ordering::Relaxed) })
     }
 
+    pub(super) async fn open_stream(
+        &self,
+        node: NodeId,
+        addresses: &[SocketAddr],
+        conversation: &'static Conversation,
+    ) -> io::Result<Stream> {
+        let endpoint = crate::lock(&self.peers.endpoint).clone().filter(|_| !addresses.is_empty());
+        let endpoint = endpoint.ok_or(io::ErrorKind::AddrNotAvailable)?;
+        let attempts = addresses
+            .iter()
+            .map(|address| endpoint.open(*address, Expect::Node(node), conversation, DIAL_TIMEOUT).boxed());
+        select_ok(attempts).await.map(|((_, stream), _)| stream).map_err(io::Error::other)
+    }
+
     async fn dial(&self, node: NodeId, addresses: &[SocketAddr]) -> Option<Stream> {
-        let endpoint = crate::lock(&self.peers.endpoint).clone()?;
         crate::lock(&self.peers.unreachable).retain(|_, failed| failed.elapsed() < REDIAL_DELAY);
         if addresses.is_empty() || crate::lock(&self.peers.unreachable).contains_key(&node) {
             return None;
         }
-        let attempts =
-            addresses.iter().map(|address| endpoint.open(*address, Expect::Node(node), &STANDBY, DIAL_TIMEOUT).boxed());
-        match select_ok(attempts).await {
-            Ok(((_, stream), _)) => Some(stream),
+        match self.open_stream(node, addresses, &STANDBY).await {
+            Ok(stream) => Some(stream),
             Err(error) => {
                 tracing::info!(%node, %error, "cannot reach a volume's node, so its standby is sent through the leader");
                 crate::lock(&self.peers.unreachable).insert(node, Instant::now());

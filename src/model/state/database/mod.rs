@@ -3,10 +3,11 @@
 //! This is the only place that knows the images, paths and programs of database engines. An image that is built on top
 //! of an official one has another name, so the usual data directory alone is enough.
 
+pub mod log;
 mod recipe;
 mod version;
 
-pub use recipe::{Action, DumpMarks, EXPORTED, Recipe, STOP_GRACE, UNVERIFIABLE, is_ready};
+pub use recipe::{Action, DumpMarks, EXPORTED, LogAction, Recipe, STOP_GRACE, UNVERIFIABLE, is_ready};
 pub use version::{Fit, Product, Version, Versions, misses_data_directory, upgrades_itself};
 
 use crate::model::{ContainerSpec, Mount, MountSource, ServiceSpec, clean_path};
@@ -209,7 +210,12 @@ pub fn engine_in(container: &ContainerSpec, path: &str) -> Option<Engine> {
 
 /// Whether the container runs a database server. A script may well use a database's image, for its tools.
 pub fn is_database(container: &ContainerSpec) -> bool {
-    engine_of(container).is_some_and(|engine| engine.is_started_by(container))
+    server_of(container).is_some()
+}
+
+/// The engine whose server the container runs.
+pub fn server_of(container: &ContainerSpec) -> Option<Engine> {
+    engine_of(container).filter(|engine| engine.is_started_by(container))
 }
 
 fn engine_of(container: &ContainerSpec) -> Option<Engine> {

@@ -79,11 +79,9 @@ is_self_contained() {
     [ ! -L "$1/pg_wal" ] && [ -z "$(ls "$1/pg_tblspc")" ]
 }
 
-# start_private DATA OPTION...: starts a server on a copy, without passwords. The options are the service's. Those that follow
-# them take back what needs the service's other mounts, its network or its memory.
-start_private() {
+# prepare_private DATA: for a server on a copy, without passwords.
+prepare_private() {
     data=$1
-    shift
     owner=$(stat -c %u:%g "$data")
     run=$(mktemp -d)
     chmod 777 "$run"
@@ -91,21 +89,39 @@ start_private() {
     chmod 644 "$run/hba.conf"
     chmod 700 "$data"
     rm -f "$data/postmaster.pid" "$data/standby.signal"
-    set -- "$@" -D "$data" -c "data_directory=$data" -c "config_file=$data/postgresql.conf" -c "hba_file=$run/hba.conf" \
+}
+
+# run_private DATABASE OPTION...: the options are the service's. Those that follow them take back what needs the service's other
+# mounts, its network or its memory.
+run_private() {
+    last=$1
+    shift
+    as_owner postgres "$@" -D "$data" -c "data_directory=$data" -c "config_file=$data/postgresql.conf" -c "hba_file=$run/hba.conf" \
         -c "unix_socket_directories=$run" -c listen_addresses= -c port=5432 -c ssl=off \
         -c archive_mode=off -c synchronous_standby_names= -c logging_collector=off -c log_destination=stderr \
-        -c log_statement=none -c shared_buffers=64MB -c huge_pages=off -c fsync=off -c autovacuum=off
+        -c log_statement=none -c shared_buffers=64MB -c huge_pages=off -c fsync=off -c autovacuum=off \
+        ${last:+"$last"} > "$run/log" 2>&1
+}
+
+# run_single OPTION...: runs the statements on standard input, and needs no user's name.
+run_single() {
+    run_private template1 --single "$@"
+}
+
+# start_private DATA OPTION...
+start_private() {
+    prepare_private "$1"
+    shift
     # The superuser's name may be in a secret, which this container does not get.
     if [ -z "${superuser-}" ]; then
-        echo "COPY (SELECT rolname FROM pg_authid WHERE oid = 10) TO '$run/superuser'" \
-            | as_owner postgres --single "$@" template1 > "$run/log" 2>&1 || true
+        echo "COPY (SELECT rolname FROM pg_authid WHERE oid = 10) TO '$run/superuser'" | run_single "$@" || true
         [ -s "$run/superuser" ] || fail "the server does not start: $(tail -n 3 "$run/log")"
         superuser=$(cat "$run/superuser")
     fi
     unset PGSERVICE PGHOSTADDR
     export PGHOST="$run" PGPORT=5432 PGUSER="$superuser" PGDATABASE=template1 PGSSLMODE=disable
     export PGOPTIONS="-c statement_timeout=0 -c default_transaction_read_only=off"
-    as_owner postgres "$@" > "$run/log" 2>&1 &
+    run_private "" "$@" &
     server=$!
     until pg_isready --quiet; do
         [ -d "/proc/$server" ] || fail "the server does not start: $(tail -n 3 "$run/log")"

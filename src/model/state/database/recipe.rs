@@ -2,7 +2,9 @@
 //!
 //! Each recipe is a shell script beside this file. A recipe changes no task template, so a newer one restarts nothing.
 
-use super::{Engine, engine_of};
+use super::log::{self, StreamName};
+use super::{Engine, server_of};
+use crate::WallTime;
 use crate::model::{ContainerSpec, Probe, ProbeAction, Task};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -64,6 +66,45 @@ pub enum Action<'a> {
     },
 }
 
+/// A function of `postgresql-log.sh`.
+#[derive(Clone, Copy, Debug)]
+pub enum LogAction<'a> {
+    /// Has the server keep its log for the archive, and prints the [`log::LogExtent`].
+    Find {
+        limit_mb: u64,
+    },
+    /// Prints the same for a server that has shut down.
+    FindStopped,
+    /// The log is archived up to this offset.
+    Pass {
+        offset: u64,
+    },
+    /// The log is no longer archived.
+    Release,
+    /// Runs on a copy of the data. The directory `segments` has the log up to the offset `end`.
+    Replay {
+        segments: &'a str,
+        until: WallTime,
+        end: u64,
+        server: &'a ContainerSpec,
+    },
+    /// Has the server keep its log for the stream, and prints the [`log::StreamStatus`].
+    KeepStream {
+        name: StreamName,
+        limit_mb: u64,
+        waits: bool,
+    },
+    /// Ends every stream before this one.
+    EndStream(StreamName),
+    PrintLogin,
+    /// The directory `login` has the server's socket, and the files `user` and `password`.
+    Receive {
+        segments: &'a str,
+        login: &'a str,
+        name: StreamName,
+    },
+}
+
 /// How to tell a dump that was cut off, which the engine's client would load without an error.
 #[derive(Clone, Copy, Debug)]
 pub struct DumpMarks {
@@ -84,7 +125,7 @@ struct Entry {
 impl Recipe {
     /// `None` unless the container runs the server of an engine that has one.
     pub fn of(container: &ContainerSpec) -> Option<Self> {
-        match engine_of(container).filter(|engine| engine.is_started_by(container))? {
+        match server_of(container)? {
             Engine::PostgreSql => Some(Self::PostgreSql),
             Engine::MySql => Some(Self::MySql),
             _ => None,
@@ -133,6 +174,33 @@ impl Recipe {
         };
         let shell = ["sh", "-c", self.entry().script, "swarm-db"];
         shell.iter().chain(words).map(|word| (*word).to_owned()).chain(rest).collect()
+    }
+
+    /// As [`Self::command`], for PostgreSQL's log.
+    pub fn log_command(action: LogAction<'_>) -> Vec<String> {
+        let (function, arguments) = match action {
+            LogAction::Find { limit_mb } => ("find_log", vec![limit_mb.to_string()]),
+            LogAction::FindStopped => ("find_stopped_log", Vec::new()),
+            LogAction::Pass { offset } => ("pass_log", vec![offset.to_string()]),
+            LogAction::Release => ("drop_slot", vec!["swarm_archive".to_owned()]),
+            LogAction::Replay { segments, until, end, server } => {
+                // The server reads this setting before it knows the names of time zones.
+                let time = jiff::Timestamp::from_millisecond(until.0).unwrap_or_default().strftime("%F %T%.3f+00");
+                let own = vec![segments.to_owned(), time.to_string(), log::replay_end(end).to_string()];
+                ("replay_log", [own, options(server)].concat())
+            }
+            LogAction::KeepStream { name, limit_mb, waits } => {
+                ("keep_stream", vec![name.prefix(), name.epoch.to_string(), limit_mb.to_string(), waits.to_string()])
+            }
+            LogAction::EndStream(name) => ("end_stream", vec![name.prefix(), name.epoch.to_string()]),
+            LogAction::PrintLogin => ("print_login", Vec::new()),
+            LogAction::Receive { segments, login, name } => {
+                ("receive_log", vec![segments.to_owned(), login.to_owned(), format!("{}{}", name.prefix(), name.epoch)])
+            }
+        };
+        let script =
+            concat!(include_str!("common.sh"), include_str!("postgresql-log.sh"), include_str!("postgresql.sh"));
+        ["sh", "-c", script, "swarm-db", function].map(str::to_owned).into_iter().chain(arguments).collect()
     }
 
     /// The probe that a new task has to pass once. `None` if the service has its own check, or opens no port.

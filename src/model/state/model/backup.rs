@@ -117,6 +117,36 @@ pub struct Repository {
     /// Feature level 4.
     #[serde(default)]
     pub content: RepositoryContent,
+    /// Feature level 5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub log: Option<LogArchive>,
+}
+
+/// How far the log of the volume's PostgreSQL server is archived.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LogArchive {
+    /// Of the volume's copy.
+    pub lineage: u64,
+    /// Names one sequence of the log in one repository. Empty until a round has succeeded.
+    pub history: String,
+    /// The offsets between which it has no gap.
+    pub start: u64,
+    pub end: u64,
+    /// When the last good round began.
+    pub until: Option<WallTime>,
+    /// A backup has been made since `start`, so that there is something to replay the log on.
+    pub has_base: bool,
+    /// Of the rounds since the last good one.
+    pub failures: u32,
+    pub error: String,
+    /// Why the server's log cannot be archived. That is no failure.
+    pub obstacle: String,
+}
+
+impl LogArchive {
+    pub fn is_continued_by(&self, later: &Self) -> bool {
+        (&self.history, self.start) == (&later.history, later.start)
+    }
 }
 
 /// What the last good backup found, and what was alarming about it or an earlier one.
@@ -180,6 +210,9 @@ pub struct RestoreSource {
     /// The data is the volume's own, converted for a [new version](super::DataUpgrade) of its database. Feature level 5.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_upgrade: bool,
+    /// The database's archived log is replayed on the snapshot up to this time. Feature level 5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replay_until: Option<WallTime>,
 }
 
 impl TargetId {
@@ -325,6 +358,7 @@ impl Repository {
             snapshot: String::new(),
             frozen: Duration::ZERO,
             content: RepositoryContent::default(),
+            log: None,
         }
     }
 

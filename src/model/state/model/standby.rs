@@ -20,6 +20,9 @@ pub struct StandbyPolicy {
     /// The cluster promotes the copy this long after the loss of the volumes. Feature level 5.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failover_after: Option<Duration>,
+    /// The task is a PostgreSQL server whose commits wait for the standby's node. Feature level 5.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lossless: bool,
 }
 
 impl Default for StandbyPolicy {
@@ -30,6 +33,7 @@ impl Default for StandbyPolicy {
             max_freeze: Duration::from_secs(5),
             max_rate: 50 << 20,
             failover_after: None,
+            lossless: false,
         }
     }
 }
@@ -44,6 +48,7 @@ impl StandbyPolicy {
             max_freeze: self.max_freeze.max(other.max_freeze),
             max_rate: self.max_rate.max(other.max_rate),
             failover_after: self.failover_after.max(other.failover_after),
+            lossless: self.lossless || other.lossless,
         }
     }
 
@@ -71,7 +76,7 @@ pub struct Standby {
     pub error: String,
     /// Why the copy's node lacks an image of the volume's tasks.
     pub image_error: String,
-    /// When the leader found the volume out of reach, if it still is. This and the next two need feature level 5.
+    /// When the leader found the volume out of reach, if it still is. This and the rest need feature level 5.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lost: Option<WallTime>,
     /// When the last switch-over failed or was cancelled.
@@ -80,6 +85,54 @@ pub struct Standby {
     /// A restore has replaced the data that `copy` was made of, and no round has copied the result yet.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub predates_restore: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stream: Option<LogStream>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum StreamState {
+    /// Commits do not wait, or are about to stop waiting.
+    Detached,
+    CatchingUp,
+    /// The copy and the received log together have every acknowledged commit.
+    InSync,
+}
+
+/// The stream of a PostgreSQL server's log to the standby's node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LogStream {
+    pub state: StreamState,
+    /// It grows whenever a stream begins or is detached.
+    pub epoch: u64,
+    /// The volume's node, the standby's node and the volume's lineage. They are 0 while it is detached.
+    pub source: NodeId,
+    pub node: NodeId,
+    pub lineage: u64,
+    /// When the receiver was first seen streaming. The log continues a copy from a later time.
+    pub began: Option<WallTime>,
+    /// When it was last in sync, or else was asked for.
+    pub since: WallTime,
+    /// Why the last stream has failed.
+    pub error: String,
+}
+
+impl super::Volume {
+    pub fn stream(&self) -> Option<&LogStream> {
+        self.standby.as_ref()?.stream.as_ref()
+    }
+
+    /// Its stream, unless that is detached, or the volume or its standby has been moved or replaced since it began.
+    pub fn attached_stream(&self) -> Option<&LogStream> {
+        let copy = self.standby_copy()?;
+        let is_current =
+            |stream: &&LogStream| (stream.source, stream.node, stream.lineage) == (self.node, copy.node, copy.lineage);
+        self.stream().filter(|stream| stream.state != StreamState::Detached).filter(is_current)
+    }
+
+    /// The stream with which a promotion loses no commit.
+    pub fn synchronous_stream(&self) -> Option<&LogStream> {
+        self.attached_stream().filter(|stream| stream.state == StreamState::InSync)
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -113,6 +166,9 @@ pub struct Promotion {
     /// Feature level 5.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub loss: Option<LossTimes>,
+    /// The epoch of the stream whose log completes the copy, so that no commit is given up. Feature level 5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stream: Option<u64>,
 }
 
 /// The end of the writes that a promotion gives up. They begin at [`Promotion::copied`].

@@ -174,6 +174,9 @@ pub fn service(view: &View, spec: &ServiceSpec, id: ServiceId) -> Result<(), Ref
     if spec.task.standby.is_some_and(|policy| policy.failover_after.is_some()) {
         feature::require_level(view, 5, "\"failover_after\"")?;
     }
+    if spec.task.standby.is_some_and(|policy| policy.lossless) {
+        feature::require_level(view, 5, "\"lossless\"")?;
+    }
     if spec.deadline.is_some() {
         feature::require_level(view, 4, "Swarm.Deadline")?;
     }

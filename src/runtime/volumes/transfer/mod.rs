@@ -11,6 +11,7 @@
 mod archive;
 mod checkpoint;
 mod content;
+mod database_log;
 mod delta;
 mod error;
 mod extents;
@@ -35,6 +36,7 @@ mod walk;
 mod watcher;
 
 pub use checkpoint::Draft;
+pub use database_log::{LogDirectory, connect_within};
 pub use error::TransferError;
 pub use mirror::Stage as CopyStage;
 pub use restore::{Restored, Scratch};

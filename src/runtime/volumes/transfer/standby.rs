@@ -243,6 +243,13 @@ impl Transfers {
         stage.trashed = None;
         let published = self.published(name)?.filter(|published| published.suits(promotion));
         let published = published.ok_or_else(|| TransferError::NoStandby { name: name.to_owned() })?;
+        let data = self.generation(name, published.generation).join(DATA);
+        // A volume that stands for the generation has got the log from a promotion that was cancelled.
+        if let Some(epoch) = promotion.stream
+            && data.try_exists().map_err(failed("read", &data))?
+        {
+            self.merge_stream(name, epoch, &data)?;
+        }
         let (ticket, volume) = (rand::random(), Volume { labels: published.labels, ..self.new_volume(name) });
         stage
             .ready

@@ -81,6 +81,8 @@ pub fn advance(view: &View, run: &mut RestoreRun, stalls: &mut Stalls, now: Wall
             RestoreStep::Queued if run.order.is_rename && !rename::has_copies(view, step.stack) => {}
             // The data is converted as the old version has left it.
             RestoreStep::Queued if run.order.is_upgrade && !has_stopped(view, step.stack) => {}
+            // A replay runs in the database's own image.
+            RestoreStep::Queued if is_replayed(step.stack) && !has_images(step.stack, &run.images) => {}
             RestoreStep::Queued if downloads < DOWNLOADS_MAX || step.stack.volumes.is_empty() => {
                 downloads += usize::from(!step.stack.volumes.is_empty());
                 // Below feature level 5, only their times tell the moves of two stacks apart.
@@ -103,6 +105,14 @@ pub fn advance(view: &View, run: &mut RestoreRun, stalls: &mut Stalls, now: Wall
         }
     }
     txn
+}
+
+fn is_replayed(stack: &StackRestore) -> bool {
+    stack.volumes.iter().any(|volume| volume.source.replay_until.is_some())
+}
+
+fn has_images(stack: &StackRestore, images: &[ImageRestore]) -> bool {
+    images.iter().all(|image| image.has_ended || !stack.images.contains(&image.id))
 }
 
 fn has_stopped(view: &View, stack: &StackRestore) -> bool {
@@ -269,9 +279,10 @@ impl Step<'_> {
         if stack.checkpoint.is_some() && stack.step < RestoreStep::Installing {
             undo::hold_running(view, stack);
         }
-        let has_images = images.iter().all(|image| image.has_ended || !stack.images.contains(&image.id));
         match stack.step {
-            RestoreStep::Downloading if has_images && stack.volumes.iter().all(|it| it.is_downloaded) => {
+            RestoreStep::Downloading
+                if has_images(stack, images) && stack.volumes.iter().all(|it| it.is_downloaded) =>
+            {
                 (stack.step, stack.is_holding) = (RestoreStep::Stopping, true);
             }
             RestoreStep::Stopping if has_stopped(view, stack) => {

@@ -3,6 +3,7 @@
 use super::services::{affected, affected_by, is_updating, members};
 use super::{revision, undo};
 use crate::backup::choice::{Catalog, Choice, Wanted};
+use crate::backup::log::replay;
 use crate::backup::snapshot::Snapshot;
 use crate::backup::writer::Whose;
 use crate::backup::{Location, Subject, checkpoint, coverage, find_target, recovery, revision_of, subjects};
@@ -200,6 +201,7 @@ pub(super) fn volumes(
                 target: target.clone(),
                 volume: snapshot.repository(name).to_owned(),
                 snapshot: snapshot.id.clone(),
+                replay_until: snapshot.replay_until(),
                 ..RestoreSource::default()
             },
             time: snapshot.time,
@@ -281,7 +283,9 @@ impl<'a> Survey<'a> {
     ) -> Result<(Chosen, BTreeMap<String, String>), String> {
         let (mut chosen, mut left) = (Chosen::new(), BTreeMap::new());
         for (target, wanted) in self.wanted(stack) {
-            let Choice { mut snapshots, mut missing, warnings: notes, doubts, others } = wanted.choose(catalog)?;
+            let mut choice = wanted.choose(catalog)?;
+            replay::extend(self.view, &wanted, catalog, &mut choice)?;
+            let Choice { mut snapshots, mut missing, warnings: notes, doubts, others } = choice;
             if !self.order.scope.is_recovery() {
                 doubts.into_iter().next().map_or(Ok(()), Err)?;
                 warnings.extend(

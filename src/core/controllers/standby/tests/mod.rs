@@ -1,5 +1,6 @@
 mod failover;
 mod planned;
+mod stream;
 
 use super::promotion::{self, Obstacle};
 use super::*;

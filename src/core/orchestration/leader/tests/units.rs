@@ -128,6 +128,7 @@ fn after_the_promotion_for_a_failed_disk_the_database_starts_first() {
             copied: world.now,
             is_automatic: true,
             loss: None,
+            stream: None,
         };
         let source = RestoreSource { standby: Some(promotion), ..RestoreSource::default() };
         let moving =

@@ -23,6 +23,8 @@ impl Backups {
     /// The empty name stands for the cluster's state.
     pub fn of(view: &View, subjects: &BTreeMap<RepositoryId, Subject<'_>>, volume: &str) -> Self {
         let latest = view.repositories().filter(|it| it.volume == volume).filter_map(|it| it.backup.succeeded).max();
+        let logs = subjects.values().filter(|it| it.volume == volume).filter_map(|it| it.log(view));
+        let latest = latest.max(logs.filter(|log| log.has_base).filter_map(|log| log.until).max());
         let target = || subjects.values().find(|it| it.volume == volume).map(|it| it.target.name.clone());
         latest.map(Self::Latest).or_else(|| target().map(Self::Pending)).unwrap_or(Self::Absent)
     }
@@ -41,10 +43,16 @@ impl Backups {
 fn since_standby(view: &View, group: &Group, name: &str, now: WallTime) -> Option<Effect> {
     let copy = group.copy(view).filter(|copy| !view.is_node_lost(copy.node))?;
     let (node, age) = (view.node_name(copy.node), rough_duration(now.since(copy.time)));
+    let is_lossless = view.volume_by_name(name).is_some_and(|record| standby::stream::loses_nothing(view, record));
     let remedy = match promotion::forecast(view, group, now) {
+        Ok(_) if is_lossless => String::new(),
         Ok(_) => "shorten x-standby's every to lose less".to_owned(),
         Err(obstacle) => format!("you would have to run \"swarm volume promote {name}\", because {obstacle}"),
     };
+    if is_lossless {
+        let message = format!("it loses nothing, because its standby on {node} has every commit");
+        return Some(Kind::Volume.effect(name, Outcome::Survives, message, remedy));
+    }
     let message = format!("what was written since its standby on {node} was copied, {age} ago");
     Some(Kind::Volume.effect(name, Outcome::DataLost, message, remedy))
 }

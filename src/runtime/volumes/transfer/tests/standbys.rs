@@ -45,6 +45,7 @@ fn promote(target: &Host, name: &str, move_id: &str) -> Result<String> {
         copied: WallTime(5),
         is_automatic: true,
         loss: None,
+        stream: None,
     };
     let ticket = target.transfers.stage_standby(name, move_id, &promotion)?.unwrap();
     let stamp = Some(CopyStamp { is_restored: true, ..CopyStamp::new(8, CopyOrigin::Move) });
