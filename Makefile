@@ -135,7 +135,7 @@ test-all: ## run `make test`, then the kernel, cluster, dashboard and simulator 
 
 RELEASE_PARTS := test-all check-workflow test-upgrade test-lifecycle test-long test-log-drivers test-timers test-optimized \
   test-ageing test-fleet test-docker test-buildx test-compose test-proxy-comparison test-webapps test-projects test-move-in test-failover test-outages \
-  test-undo test-windows test-wan chaos fuzz test-vm-kernel test-vm-systemd test-vm-cluster test-vm-arm64
+  test-undo test-databases test-logs test-lossless test-windows test-wan chaos fuzz test-vm-kernel test-vm-systemd test-vm-cluster test-vm-arm64
 # Has a file for each part that has passed, with the commit that it tested.
 PASSED := target/test-release/$(shell sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)
 test-release: ## run `make check test-all` and every long target; takes hours, and resumes; AGAIN="chaos fuzz" repeats parts
@@ -303,6 +303,20 @@ test-databases: ## dump, verify and upgrade real PostgreSQL, MariaDB and MySQL s
 	tests/projects/setup.sh databases
 	$(if $(BINARY),,$(CARGO) build --locked --workspace --bin swarm)
 	$(AS_ROOT) scripts/isolate.sh python3 -B tests/projects/databases.py $(or $(BINARY),target/debug/swarm) $(ONLY)
+
+.PHONY: test-logs
+test-logs: ## restore a real PostgreSQL server from its archived log; ONLY="mistake stopped broken-target lost-host" selects some
+	scripts/setup.sh test-projects
+	tests/projects/setup.sh
+	$(if $(BINARY),,$(CARGO) build --locked --workspace --bin swarm)
+	$(AS_ROOT) scripts/isolate.sh python3 -B tests/projects/logs.py $(or $(BINARY),target/debug/swarm) $(ONLY)
+
+.PHONY: test-lossless
+test-lossless: ## cut the power 30 times under a lossless standby; ONLY="source-in-sync leader-detached link" selects some
+	scripts/setup.sh test-projects test-failover
+	tests/projects/setup.sh
+	$(if $(BINARY),,$(CARGO) build --locked --workspace --bin swarm)
+	$(AS_ROOT) scripts/isolate.sh python3 -B tests/projects/lossless.py $(or $(BINARY),target/debug/swarm) $(ONLY)
 
 .PHONY: test-windows
 test-windows: ## build the Windows client, and use it under Wine against a daemon

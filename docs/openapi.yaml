@@ -2135,6 +2135,8 @@ definitions:
           FrozenMs: {type: integer, format: int64}
           SentBytes: {type: integer, format: int64}
           SizeBytes: {type: integer, format: int64}
+      Lossless: {type: array, items: {type: string}, description: The volumes whose standby has every commit of their database}
+      NotInSync: {type: array, items: {type: string}, description: Those that ask for that and do not have it now}
       IsAutomatic: {type: boolean}
       IsMoving: {type: boolean}
       MayHaveWriters: {type: boolean, description: A task on the volumes' node may still be writing}
@@ -3046,6 +3048,8 @@ definitions:
       Verification: {$ref: "#/definitions/BackupAttempts"}
       Retention: {$ref: "#/definitions/BackupAttempts"}
       Check: {$ref: "#/definitions/BackupAttempts"}
+      LogUntil: {type: string, description: The time up to which PostgreSQL's log is archived}
+      LogObstacle: {type: string, description: Why it is not archived}
       Progress: {$ref: "#/definitions/BackupProgress"}
   BackupAttempts:
     type: object
@@ -3092,6 +3096,7 @@ definitions:
       IsOwn: {type: boolean, description: Whether a restore takes it without `FromCluster`}
       Volumes: {type: array, items: {type: string}}
       Missing: {type: array, items: {type: string}, description: The volumes whose snapshot or copy has been deleted}
+      LogUntil: {type: string, description: Its databases can be restored to any second up to this time}
       Unreachable: {type: array, items: {type: string}, description: The volumes of a checkpoint whose node does not respond}
       Checkpoint: {type: string, enum: [release, restore, request], description: "Why it was taken, if it is a checkpoint. `ID` is then its number."}
   TakenCheckpoint:
@@ -3166,6 +3171,7 @@ definitions:
       Downloaded: {type: integer, format: int64}
       IsInstalled: {type: boolean}
       IsFromTrash: {type: boolean}
+      IsReplayed: {type: boolean, description: "The database's log is replayed on the snapshot, and the time is that of the result"}
       KeptAs: {type: string, description: The ID that the replaced copy gets in the trash}
       KeptOn: {type: string, description: The node that keeps the previous copy}
   Unprotected:
@@ -3183,6 +3189,7 @@ definitions:
       Node: {type: string}
       Snapshot: {$ref: "#/definitions/Snapshot"}
       IsFromTrash: {type: boolean}
+      IsReplayed: {type: boolean, description: "The database's log is replayed on the snapshot, and the time is that of the result"}
       KeptAs: {type: string, x-nullable: true, description: The ID that the replaced copy gets in the trash}
       KeptOn: {type: string, x-nullable: true, description: The node that keeps the previous copy}
       Restore: {type: integer, x-nullable: true, description: The restore that also runs newer migrations again}
@@ -3466,6 +3473,7 @@ definitions:
         properties:
           Every: {type: integer, format: int64}
           FailoverAfter: {type: integer, format: int64}
+          Lossless: {type: boolean}
           AutoPromoteWithin: {type: integer, format: int64}
           MaxFreeze: {type: integer, format: int64}
           MaxRate: {type: integer, format: int64, description: In bytes per second}

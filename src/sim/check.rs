@@ -86,6 +86,7 @@ pub struct Checks {
     pub target: crate::controllers::backups::Target,
     pub trash: crate::controllers::checkpoints::Trash,
     pub standbys: crate::controllers::standbys::Standbys,
+    pub streams: crate::controllers::streams::Streams,
     pub releases: crate::controllers::releases::Seen,
     pub recovery: crate::recovery::Recovery,
     pub exemptions: crate::exemptions::Exemptions,

@@ -4,7 +4,7 @@
 //! nothing of it is in the product.
 
 use crate::check;
-use crate::controllers::{alerts, backups, canaries, certificates, images, releases, standbys, volumes};
+use crate::controllers::{alerts, backups, canaries, certificates, images, releases, standbys, streams, volumes};
 use std::fmt;
 
 /// One thing broken.
@@ -80,6 +80,8 @@ pub enum Mutation {
     HideFailedWrite,
     /// A standby is promoted without waiting for the old task's lease.
     PromoteEarly,
+    /// A database stops waiting for its standby on a request of an earlier stream.
+    IgnoreEpoch,
     /// The judge of releases sees each task as if it had been watched already.
     SkipWatch,
     /// The rollback of a release leaves the worker on the failed revision.
@@ -87,7 +89,7 @@ pub enum Mutation {
 }
 
 impl Mutation {
-    pub const ALL: [Self; 37] = [
+    pub const ALL: [Self; 38] = [
         Self::VoteTwice,
         Self::SkipFsync,
         Self::IgnoreParallelism,
@@ -123,6 +125,7 @@ impl Mutation {
         Self::IgnoreRefusal,
         Self::HideFailedWrite,
         Self::PromoteEarly,
+        Self::IgnoreEpoch,
         Self::SkipWatch,
         Self::HalfRollback,
     ];
@@ -164,6 +167,7 @@ impl Mutation {
             Self::IgnoreRefusal => "ignore-refusal",
             Self::HideFailedWrite => "hide-failed-write",
             Self::PromoteEarly => "promote-early",
+            Self::IgnoreEpoch => "ignore-epoch",
             Self::SkipWatch => "skip-watch",
             Self::HalfRollback => "half-rollback",
         }
@@ -200,6 +204,7 @@ impl Mutation {
             Self::KeepNewCode => &[crate::controllers::checkpoints::UNDONE_WHOLE],
             Self::UnreadableIsAbsent => &[backups::LOST_ONLY, volumes::LIVE_KEPT],
             Self::PromoteEarly => &[standbys::ALONE],
+            Self::IgnoreEpoch => &[streams::NO_COMMIT_LOST],
             Self::SkipWatch => &[releases::GOOD_RIGHTLY],
             Self::HalfRollback => &[releases::RETURNS_WHOLE],
             Self::IgnoreRefusal => &[alerts::TOLD],

@@ -114,6 +114,8 @@ pub struct Asks {
     pub shuttle: bool,
     /// Standby volumes, whose hosts are often lost for longer than a lease. Only in runs about data.
     pub standbys: bool,
+    /// With `standbys`: one is lossless. Only a script asks for that.
+    pub streams: bool,
     /// With `standbys`: the services are a project that has `failover_after`.
     pub failover: bool,
 }
@@ -154,6 +156,7 @@ impl Asks {
             backups: false,
             shuttle: false,
             standbys: false,
+            streams: false,
             failover: false,
         };
         // Without records a volume does not outlive its service.
@@ -259,6 +262,7 @@ impl Settings {
     /// A quiet cluster for a script.
     pub fn scripted(scenario: &'static Scenario) -> Self {
         let fails_over = crate::scenarios::failover::ALL.contains(scenario);
+        let streams = *scenario == crate::scenarios::streams::LOSSES;
         Self {
             managers: scenario.managers,
             workers: scenario.workers,
@@ -281,7 +285,8 @@ impl Settings {
                 volumes: true,
                 images: true,
                 certificates: true,
-                standbys: fails_over,
+                standbys: fails_over || streams,
+                streams,
                 failover: fails_over,
                 backups: fails_over || *scenario == crate::scenarios::disks::UNREADABLE_DISK,
                 ..Asks::draw(1)
@@ -315,6 +320,7 @@ impl Settings {
             ) => data(true, false),
             Some(Mutation::SkipReadAfterTickets) => data(false, false).shuttle(),
             Some(Mutation::PromoteEarly) => Self { mutation, ..Self::about_standbys(seed) },
+            Some(Mutation::IgnoreEpoch) => scripted(&crate::scenarios::streams::LOSSES),
             Some(Mutation::IgnoreHolders) => scripted(&controllers::LOST_HOLDER),
             Some(Mutation::SkipWatch | Mutation::HalfRollback) => scripted(&crate::scenarios::releases::LEADER_LOST),
             Some(Mutation::ForgetOrder) => scripted(&controllers::OPEN_ORDER),

@@ -11,6 +11,7 @@ pub mod checkpoints;
 pub mod images;
 pub mod releases;
 pub mod standbys;
+pub mod streams;
 pub mod volumes;
 
 use crate::manager::{ManagerWake, Waiter};
@@ -287,6 +288,9 @@ impl World {
         }
         if asks.standbys {
             self.start_controller::<standbys::Rounds>(leader);
+        }
+        if asks.streams {
+            self.start_controller::<streams::Polls>(leader);
         }
         if asks.backups {
             self.start_controller::<backups::Backups>(leader);

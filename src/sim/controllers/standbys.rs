@@ -63,6 +63,15 @@ struct Content {
     /// How many volumes that freeze had.
     volumes: usize,
     write: u64,
+    /// See [`super::streams`].
+    commits: u64,
+}
+
+impl Standbys {
+    /// Those of the volume's published copy on the host.
+    pub fn commits(&self, host: HostId, name: &str) -> u64 {
+        self.hosts.get(&host).and_then(|host| host.published(name)).map_or(0, |content| content.commits)
+    }
 }
 
 impl Host {
@@ -219,8 +228,13 @@ impl World {
                 let copies = (!self.check.disks.is_unreadable(at)).then(|| self.check.disks.copies(at))?;
                 for (name, current) in &volumes {
                     current.check(copies.get(name).map(|copy| &copy.stamp)).ok()?;
-                    let content =
-                        Content { freeze: number, volumes: volumes.len(), write: self.check.read_volume(name, at) };
+                    let commits = self.commit(name, current.lineage);
+                    let content = Content {
+                        freeze: number,
+                        volumes: volumes.len(),
+                        commits,
+                        write: self.check.read_volume(name, at),
+                    };
                     self.standbys(at).shadows.insert(name.clone(), (round, content));
                     self.check.trash.capture_standby(at, name, number);
                 }
@@ -253,7 +267,8 @@ impl World {
             Operation::Reverse { name, move_id, lineage, time } => {
                 let handover = self.check.disks.copies(at).remove(&name)?.stamp.handover?;
                 (handover.move_id == move_id && !self.check.disks.is_unreadable(at)).then_some(())?;
-                let content = Content { freeze: number, volumes: 1, write: self.check.read_volume(&name, at) };
+                let content =
+                    Content { freeze: number, volumes: 1, commits: 0, write: self.check.read_volume(&name, at) };
                 self.check.trash.capture_standby(at, &name, number);
                 let host = self.standbys(at);
                 host.rounds.close(&name);
@@ -271,6 +286,7 @@ impl World {
 
     /// The write that the promotion `move_id` gets.
     pub fn stage_standby(&mut self, at: HostId, name: &str, move_id: &str, promotion: &Promotion) -> Option<u64> {
+        promotion.stream.into_iter().for_each(|epoch| self.close_stream(name, epoch));
         let host = self.standbys(at);
         host.rounds.close(name);
         host.manifest.get(name).filter(|it| it.suits(promotion))?;

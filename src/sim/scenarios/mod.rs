@@ -12,6 +12,7 @@ mod pods;
 pub(crate) mod releases;
 pub(crate) mod schedules;
 pub(crate) mod secrets;
+pub(crate) mod streams;
 mod updates;
 
 use crate::script::Step;
@@ -80,6 +81,7 @@ pub const ALL: &[Scenario] = &[
     failover::MOVE,
     failover::RESTORE,
     failover::UNDO,
+    streams::LOSSES,
     disks::UNREADABLE_DISK,
 ];
 

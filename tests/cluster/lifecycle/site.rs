@@ -9,7 +9,7 @@ use std::process::Command;
 use serde_json::{Value, json};
 
 use super::journal::Journal;
-use super::traits::PROGRAM;
+use super::traits::{AS_POSTGRESQL, PROGRAM};
 use crate::harness::images::script;
 use crate::harness::power::Disks;
 use crate::harness::server::Server;
@@ -172,8 +172,11 @@ impl Site {
         // Not hard links: a new one changes the file for the `tar` of another project, which then fails.
         assert_success("cp", &Command::new("cp").args(["-a", &self.path("base"), &root]).output().expect("cp runs"));
         let version = format!("{}\n", local.rsplit(':').next().unwrap_or_default());
+        let program = include_str!("app.sh");
         // With its full name inside, a pushed image differs from those that run, and so can be removed again.
-        for (path, text) in [(PROGRAM, include_str!("app.sh")), ("/version", &version), ("/www/index.html", image)] {
+        for (path, text) in
+            [(PROGRAM, program), (AS_POSTGRESQL, program), ("/version", &version), ("/www/index.html", image)]
+        {
             write(Path::new(&format!("{root}{path}")), text, 0o755);
         }
         let volume = if local.contains("-with-volume") { &["--volume", "/state"][..] } else { &[] };

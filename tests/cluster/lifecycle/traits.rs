@@ -39,6 +39,14 @@ pub const TRAITS: &[Trait] = &[
         it.volume("right");
         it.facts.insert("db lockstep".into(), "yes".into());
     }),
+    // The recipe knows it by its program and its directory. The image has none of PostgreSQL's tools.
+    of("database", Some("volume"), |it, _| {
+        it.compose["services"]["db"]["entrypoint"] = json!([AS_POSTGRESQL]);
+        it.compose["services"]["db"]["command"] = json!(["serve"]);
+        it.compose["volumes"]["postgres"] = json!({});
+        it.push("db", "volumes", "postgres:/var/lib/postgresql/data");
+        it.store("/var/lib/postgresql/data", Some("postgres"), true);
+    }),
     of("image-volume", None, |it, _| {
         it.compose["services"]["db"]["image"] = json!(format!("{}-with-volume:0", it.name));
         it.store("/state", Some("db.1-state"), false);
@@ -176,6 +184,8 @@ pub const TRAITS: &[Trait] = &[
 ];
 
 pub const PROGRAM: &str = "/www/cgi-bin/app";
+/// The same program under another name.
+pub const AS_POSTGRESQL: &str = "/www/postgres";
 
 /// What a developer edits. Each number is part of the content that it stands for.
 #[derive(Clone, Copy, Default)]

@@ -105,14 +105,15 @@ fn add<'a>(view: &View, all: &mut BTreeMap<RepositoryId, Subject<'a>>, mut subje
 
 /// The recipe of a project's service, if `volume` has its database.
 pub(crate) fn recipe_on(view: &View, service: &Service, volume: &str) -> Option<Recipe> {
-    let is_possible = service.spec.compose.is_some() && crate::feature::level(view) >= 5;
-    let recipe = Recipe::of(&service.spec.task.container).filter(|_| is_possible)?;
-    (data_volume(service).as_deref() == Some(volume)).then_some(recipe)
+    let recipe = service.spec.recipe().filter(|_| crate::feature::level(view) >= 5)?;
+    (data_volume_of(&Server::of(service).task).as_deref() == Some(volume)).then_some(recipe)
 }
 
-/// The volume that has the data directory of a service with one replica.
-pub(crate) fn data_volume(service: &Service) -> Option<String> {
-    data_volume_of(&Server::of(service).task)
+/// Whether the volume has the data directory of one of the service's replicas.
+pub(crate) fn has_data_on(view: &View, service: &Service, volume: &str) -> bool {
+    let is_its = |task: &Task| data_volume_of(task).as_deref() == Some(volume);
+    let mut tasks = view.tasks_of_volume(crate::VolumeId::of(volume));
+    is_its(&Server::of(service).task) || tasks.any(|task| task.service == service.id && is_its(task))
 }
 
 fn data_volume_of(task: &Task) -> Option<String> {
@@ -124,7 +125,7 @@ fn data_volume_of(task: &Task) -> Option<String> {
 
 /// The database that runs on the volume.
 pub(crate) fn database_on(view: &View, volume: &str) -> Option<(Recipe, Server)> {
-    let mut services = view.services().filter(|service| !service.removing && service.spec.task.one_off.is_none());
+    let mut services = view.services().filter(|service| !service.removing);
     services.find_map(|service| Some((recipe_on(view, service, volume)?, Server::of(service))))
 }
 

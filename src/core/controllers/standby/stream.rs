@@ -110,7 +110,7 @@ impl Controller for Streamer {
 fn is_wanted(view: &View, record: &Volume) -> bool {
     let asks = |service: &Service| service.spec.task.standby.is_some_and(|policy| policy.lossless);
     let mut services = crate::unit::services(view, record).into_iter();
-    services.any(|service| asks(service) && crate::backup::data_volume(service).as_ref() == Some(&record.name))
+    services.any(|service| asks(service) && crate::backup::has_data_on(view, service, &record.name))
 }
 
 fn next_epoch(old: Option<&LogStream>, now: WallTime) -> u64 {

@@ -2,7 +2,7 @@
 
 use super::{Harm, Hazard, Proposal, outcome, written_services};
 use crate::backup::{Inspect, Server};
-use crate::database::{self, Fit, Recipe, Versions};
+use crate::database::{self, Fit, Versions};
 use crate::model::{Service, ServiceSpec};
 use crate::store::{Txn, View};
 use crate::{NodeId, feature, spec};
@@ -23,7 +23,7 @@ pub struct Inspection {
 pub fn inspections(view: &View, txns: &[Txn]) -> Vec<Inspection> {
     let has_new_image = |new: &&Service| {
         let image = &new.spec.task.container.image;
-        recipe(&new.spec).is_some() && view.service(new.id).is_none_or(|old| old.spec.task.container.image != *image)
+        new.spec.recipe().is_some() && view.service(new.id).is_none_or(|old| old.spec.task.container.image != *image)
     };
     let changed: Vec<&Service> = written_services(txns).filter(has_new_image).collect();
     if changed.is_empty() || feature::level(view) < 5 {
@@ -33,10 +33,6 @@ pub fn inspections(view: &View, txns: &[Txn]) -> Vec<Inspection> {
     let Some(after) = outcome(view, txns) else { return Vec::new() };
     let stored = changed.iter().filter_map(|new| after.service(new.id)).filter(|new| !new.removing);
     stored.filter_map(|new| inspection(view, new)).collect()
-}
-
-fn recipe(spec: &ServiceSpec) -> Option<Recipe> {
-    Recipe::of(&spec.task.container).filter(|_| spec.compose.is_some() && spec.task.one_off.is_none())
 }
 
 fn inspection(view: &View, new: &Service) -> Option<Inspection> {
@@ -52,7 +48,7 @@ fn inspection(view: &View, new: &Service) -> Option<Inspection> {
         return None;
     }
     let previous = view.service(new.id).map(|old| Server::of(old).image);
-    let request = Inspect { recipe: recipe(&new.spec)?, server, previous, volumes };
+    let request = Inspect { recipe: new.spec.recipe()?, server, previous, volumes };
     Some(Inspection { service: new.spec.name.clone(), node, request })
 }
 
@@ -70,7 +66,7 @@ pub(super) fn hazards(proposal: &Proposal<'_>, found: &DatabaseVersions, upgrade
         let is_fine = fit == Fit::Opens || fit == Fit::NeedsUpgrade && upgraded == Some(&spec.name);
         (!is_fine).then_some(Harm::DatabaseVersion { data, image, fit, key })
     };
-    let databases = proposal.written.iter().filter(|new| recipe(&new.spec).is_some());
+    let databases = proposal.written.iter().filter(|new| new.spec.recipe().is_some());
     let hazard = |new: &std::sync::Arc<Service>| {
         let old = proposal.before.service(new.id).map(|old| &*old.spec);
         Some(Hazard::of(&new.spec, harm(&new.spec, old)?))

@@ -87,7 +87,10 @@ start_private() {
     # Its recovery may take long. The socket appears shortly before it is done.
     tries=0
     until sql "SELECT 1" >/dev/null 2> "$run/refused"; do
-        [ -d "/proc/$server" ] || fail "the server does not start: $(cat "$run/output" "$run/error.log" | grep -F ERROR | head -n 3)"
+        if [ ! -d "/proc/$server" ]; then
+            [ -z "${may_be_refused-}" ] || unverifiable "the snapshot is of another major version"
+            fail "the server does not start: $(cat "$run/output" "$run/error.log" | grep -F ERROR | head -n 3)"
+        fi
         [ ! -S "$run/socket" ] || tries=$((tries + 1))
         [ "$tries" -lt 150 ] || fail "cannot connect to the server: $(cat "$run/refused")"
         sleep 0.2
@@ -133,6 +136,10 @@ count_rows() {
 # verify OPTION...: reads every table and every index.
 verify() {
     [ -d "$DATA/mysql" ] || fail "the snapshot has no database in $DATA"
+    # A snapshot needs a crash recovery, which a server may refuse for the log of an earlier version.
+    of_data=$(version | cut -d ' ' -f 2 | cut -d . -f 1,2)
+    of_image=${MARIADB_VERSION:-${MYSQL_VERSION-}}
+    case ${of_image#*:} in "$of_data".*) ;; *) may_be_refused=$of_data ;; esac
     start_private "$@"
     check_tables MEDIUM
     # Only this reads the long values that are stored outside their rows. It gives NULL for a table that it cannot read.

@@ -5,7 +5,7 @@
 use super::log::{self, StreamName};
 use super::{Engine, server_of};
 use crate::WallTime;
-use crate::model::{ContainerSpec, Probe, ProbeAction, Task};
+use crate::model::{ContainerSpec, Probe, ProbeAction, ServiceSpec, Task};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -210,6 +210,13 @@ impl Recipe {
             return None;
         }
         Some(Probe { timeout: PROBE_TIMEOUT, ..Probe::of(ProbeAction::Exec { command: self.command(Action::Ready) }) })
+    }
+}
+
+impl ServiceSpec {
+    /// The recipe that verifies and upgrades its data.
+    pub fn recipe(&self) -> Option<Recipe> {
+        Recipe::of(&self.task.container).filter(|_| self.compose.is_some() && self.task.one_off.is_none())
     }
 }
 

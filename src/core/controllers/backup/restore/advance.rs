@@ -321,17 +321,15 @@ impl Step<'_> {
     }
 
     fn wait(&mut self, services: &[&Service], stalls: &mut Stalls, now: WallTime) {
-        let unready: Vec<_> = services
-            .iter()
-            .filter_map(|it| Some((&it.spec.name, readiness(self.view, self.stack, it, now)?)))
-            .collect();
+        // An upgrade's release judges the services, and may roll some back.
+        let judged = if self.order.is_upgrade { &[] } else { services };
+        let unready: Vec<_> =
+            judged.iter().filter_map(|it| Some((&it.spec.name, readiness(self.view, self.stack, it, now)?))).collect();
         let old_copies: Vec<String> = rename::old_copies(self.view, self.stack)
             .filter(|_| self.order.is_rename)
             .map(|(volume, _)| volume.source.volume.clone())
             .collect();
         let of_copies = old_copies.iter().map(|_| Readiness::Failing);
-        // The release judges the services, and may roll some back.
-        let unready = if self.order.is_upgrade { Vec::new() } else { unready };
         if let Some(best) = unready.iter().map(|(_, (readiness, _))| *readiness).chain(of_copies).max() {
             let (last, since) = stalls.entry(self.stack.name.clone()).or_insert((best, now));
             if *last != best && (best == Readiness::Starting || *last == Readiness::Starting) {

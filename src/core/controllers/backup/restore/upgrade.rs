@@ -7,7 +7,7 @@
 use super::{fill, new_run, store, undo};
 use crate::backup::{Convert, Server};
 use crate::control::{Deployment, Refusal, RollbackGuards};
-use crate::database::{self, Recipe};
+use crate::database;
 use crate::model::*;
 use crate::store::{Change, Object, Txn, View};
 use crate::{Cause, WallTime, copies, feature, spec};
@@ -80,7 +80,7 @@ pub fn conversion(view: &View, name: &str, move_id: String) -> Result<Convert, R
         let old_spec = view.stack_by_name(&stack.name)?.revision(*revision)?.service(service)?;
         let old = Service { spec: old_spec.clone(), ..Service::clone(new) };
         Some(Convert {
-            recipe: Recipe::of(&new.spec.task.container)?,
+            recipe: new.spec.recipe()?,
             old: Server::of(&old),
             new: Server::of(new),
             name: name.to_owned(),

@@ -148,13 +148,11 @@ fn reason_to_stay(
         return Some("its data was upgraded; \"swarm undo\" returns to the old version");
     }
     // An upgrade that has not replaced the data yet has let none of the new versions start.
-    if view.holder(service.id).is_some_and(|(run, stack)| run.order.is_upgrade && !stack.is_incomplete) {
+    let upgrade = view.holder(service.id).and_then(|(_, stack)| Some((stack.upgrade.as_ref()?, stack.is_incomplete)));
+    if upgrade.is_some_and(|(_, may_have_replaced)| !may_have_replaced) {
         return None;
     }
-    if view
-        .holder(service.id)
-        .is_some_and(|(_, stack)| stack.upgrade.as_ref().is_some_and(|it| it.service == service.spec.name))
-    {
+    if upgrade.is_some_and(|(upgrade, _)| upgrade.service == service.spec.name) {
         return Some("its data may have been upgraded");
     }
     let earlier = good.service(&service.spec.name);
