@@ -133,7 +133,9 @@ impl Standbys {
         }
         for spec in specs.iter().filter(|spec| spec.task.standby.is_some()) {
             let (service, container) = (&spec.name, &spec.task.container);
-            spec::standby(spec).map_err(|why| format!("service {service}: {why}"))?;
+            spec::standby(spec)
+                .and_then(|()| database::check_lossless(spec))
+                .map_err(|why| format!("service {service}: {why}"))?;
             warnings.extend(spec::placed_sources(container).filter(|name| self.except.contains(*name)).map(|name| {
                 WarningCode::SettingIgnored.with(format!("volume {name} is copied despite except, because {service} needs all its volumes; if it is a cache, give it x-placement: any"))
             }));
@@ -146,7 +148,7 @@ impl Standbys {
         Ok(warnings)
     }
 
-    /// Leaves `lossless` on the servers that it is meant for. [`spec::standby`] then refuses those of other engines.
+    /// Leaves `lossless` on the servers that it is meant for. [`database::check_lossless`] then refuses those of other engines.
     fn choose_lossless(&self, specs: &mut [&mut ServiceSpec]) -> Result<(), String> {
         let is_for_project = self.project.is_some_and(|policy| policy.lossless);
         let mut named: BTreeSet<String> = BTreeSet::new();

@@ -10,6 +10,7 @@ const EXPECTED: &[(&str, u32)] = &[
     ("a new volume's node must suit several services", 0),
     ("a pod's data is on several nodes", 1),
     ("a record has left a copy that is not sealed", 1),
+    ("a recovery has forgotten a restore that was being installed", 0),
     ("a recovery has forgotten a volume", 110),
     ("a recovery has forgotten that a move was cancelled", 0),
     ("a recovery has left no quorum", 1),

@@ -202,6 +202,7 @@ impl Checks {
             }
             self.disks.applied(before, after);
             self.standbys_promoted(events);
+            self.restores_found(events);
             if self.volumes.applied(events, entry.source == Source::User, &self.hosts) {
                 self.recovery.checkpoints.clear();
             }

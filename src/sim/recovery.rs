@@ -293,3 +293,29 @@ impl World {
         found
     }
 }
+
+impl Checks {
+    /// Follows a committed entry in which a record takes the restored copy that it finds on its own node.
+    ///
+    /// A restore on another host counts only once it has finished. But a recovery may forget both the restore and the move
+    /// that had taken the volume away from its target. The copy then looks like one that was restored in place.
+    pub fn restores_found(&mut self, events: &[Event]) {
+        for event in events {
+            let Event::Updated { old: Object::Volume(old), new: Object::Volume(new) } = event else { continue };
+            let Some((before, after)) = old.current.as_ref().zip(new.current.as_ref()) else { continue };
+            let is_replaced = old.node == new.node && old.moving.is_none() && after.parent == before.lineage;
+            if !self.recovery.has_happened || !is_replaced {
+                continue;
+            }
+            let host = self.hosts[&new.node];
+            let is_restored = |copy: &HeldCopy| copy.stamp.is_restored && copy.stamp.lineage == after.lineage;
+            let has_older_data = self.disks.copies(host).get(&new.name).is_some_and(is_restored)
+                && !self.volumes.newest_holders(&new.name).contains(&host);
+            if self.exemptions.excuse([("a recovery has forgotten a restore that was being installed", has_older_data)])
+            {
+                self.volumes.adopt(&new.name, host);
+                self.recovery.checkpoints.clear();
+            }
+        }
+    }
+}

@@ -90,7 +90,8 @@ class Site:
         eventually(lambda: check_equal("the old source's given-up copies", given_up_copies(cluster, node), VOLUMES))
         eventually(lambda: check_equal("servers", len(processes(cluster, b"postgres\0-c")), 1))
         for volume in VOLUMES:
-            cluster.swarm("volume", "rm", "--node", node, volume)
+            # The old containers of a host that was only cut off may still be stopping.
+            eventually(partial(cluster.swarm, "volume", "rm", "--node", node, volume))
 
     def load(self) -> None:
         if "pgbench" not in self.cluster.swarm("top", DB):

@@ -521,6 +521,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
             "control",
             "controller",
             "copies",
+            "database",
             "feature",
             "image",
             "lease",

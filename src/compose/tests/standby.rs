@@ -100,7 +100,7 @@ fn lossless_is_for_postgresql_and_is_refused_for_any_other_engine() {
     for (top, of_data) in [(lossless, ""), (other, lossless), (lossless, other)] {
         let stack = loaded(&[&project(top, "postgres", directory, of_data, "")]).stack;
         let marked = stack.services.iter().filter(|it| it.spec.task.standby.is_some_and(|policy| policy.lossless));
-        assert_eq!(marked.map(|it| it.spec.task.container.image.as_str()).collect::<Vec<_>>(), ["postgres"]);
+        assert_eq!(marked.map(|it| it.spec.task.container.image.as_str()).collect::<Vec<_>>(), ["postgres:latest"]);
     }
     for (file, expected) in [
         (project(lossless, "mariadb", "/var/lib/mysql", "", ""), "this is MySQL"),

@@ -261,6 +261,18 @@ pub fn engine_on(container: &ContainerSpec, port: u16) -> Option<Engine> {
     Engine::of_image(&container.image).or_else(by_directory)
 }
 
+/// Fails if the service asks for a lossless standby, and cannot have one.
+pub fn check_lossless(spec: &ServiceSpec) -> Result<(), String> {
+    let engine = server_of(&spec.task.container);
+    if engine == Some(Engine::PostgreSql) || !spec.task.standby.is_some_and(|policy| policy.lossless) {
+        return Ok(());
+    }
+    let found = engine.map_or("no database that swarm knows".to_owned(), |engine| engine.to_string());
+    Err(format!(
+        "lossless works only for PostgreSQL, and this is {found}; set it only in the x-standby of PostgreSQL's volume"
+    ))
+}
+
 /// A warning if the spec lets a new task start on a volume while the old one still uses it.
 pub fn start_first_warning(spec: &ServiceSpec) -> Option<Warning> {
     if let Some((place, (_, engine))) = spec::start_first(spec).zip(directories(&spec.task.container).next()) {

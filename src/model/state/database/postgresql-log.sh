@@ -133,7 +133,8 @@ replay_log() {
     segments=$1 until=$2 end=$3
     shift 3
     prepare_private "$PGDATA"
-    rm -rf "$PGDATA"/pg_replslot/swarm_*
+    # The copy has the original's slots, which must not keep all that is replayed.
+    set -- "$@" -c max_slot_wal_keep_size=0
     set -- "$@" -c "restore_command=cp $segments/%f %p" -c recovery_target_timeline=current -c hot_standby=off
     recover "$@" -c "recovery_target_time=$until" -c recovery_target_action=promote && return
     # The server takes it for a failure if nothing was committed after that time. Then all of the log is wanted.

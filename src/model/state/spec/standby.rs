@@ -18,16 +18,6 @@ pub fn standby(spec: &ServiceSpec) -> Result<(), String> {
     if spec.mode.is_global() {
         return Err("a global service has a copy of its volumes on each node, so they cannot have a standby".to_owned());
     }
-    match crate::database::server_of(&spec.task.container) {
-        _ if !policy.lossless => {}
-        Some(crate::database::Engine::PostgreSql) => {}
-        engine => {
-            let found = engine.map_or("no database that swarm knows".to_owned(), |engine| engine.to_string());
-            return Err(format!(
-                "lossless works only for PostgreSQL, and this is {found}; set it only in the x-standby of PostgreSQL's volume"
-            ));
-        }
-    }
     if !policy.is_automatic() {
         return Ok(());
     }

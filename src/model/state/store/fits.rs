@@ -176,6 +176,7 @@ pub fn service(view: &View, spec: &ServiceSpec, id: ServiceId) -> Result<(), Ref
     }
     if spec.task.standby.is_some_and(|policy| policy.lossless) {
         feature::require_level(view, 5, "\"lossless\"")?;
+        crate::database::check_lossless(spec).map_err(Refusal::Invalid)?;
     }
     if spec.deadline.is_some() {
         feature::require_level(view, 4, "Swarm.Deadline")?;

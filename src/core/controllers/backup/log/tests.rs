@@ -160,7 +160,7 @@ fn a_gap_in_the_archive_asks_for_a_new_backup() {
     assert_eq!(scene.record().log.map(|log| (log.start, log.end)), Some((0, 9)));
     scene.archive(16, 20);
     assert!(scene.is_backup_due_soon());
-    assert_eq!(scene.requests, ["round"; 3]);
+    assert_eq!(scene.requests, ["round"; 4], "one at the start, and one every half minute");
 }
 
 #[test]
@@ -188,7 +188,7 @@ fn a_server_that_is_no_longer_backed_up_keeps_no_log() {
     let target = BackupTarget::clone(scene.harness.store.view().backup_targets().next().unwrap());
     scene.replace(BackupTarget { paused: true, ..target }.into());
     scene.run(120);
-    assert_eq!((scene.record().log, scene.requests), (None, vec!["round", "release"]));
+    assert_eq!((scene.record().log, scene.requests), (None, vec!["round", "round", "release"]));
 }
 
 #[test]

@@ -389,6 +389,7 @@ fn a_main_task_does_not_wait_for_the_volume_of_a_slot_that_its_single_companion_
 fn the_update_of_a_task_that_borrows_a_pod_s_network_does_not_wait_for_its_sidecars() {
     let borrower = |image: &str| {
         let mut spec = replicated("tool", image, 1);
+        spec.update = Some(UpdateConfig { monitor: LONG / 3, ..UpdateConfig::default() });
         spec.task.network_of = "web".to_owned();
         spec
     };
@@ -396,13 +397,14 @@ fn the_update_of_a_task_that_borrows_a_pod_s_network_does_not_wait_for_its_sidec
     deploy(&mut world, pod(StopFirst, 2, [1, 1]));
     let tool = world.create(borrower("tool:1"));
     world.pass(LONG);
+    world.update(tool, |spec| *spec = borrower("tool:2"));
+    world.pass(LONG / 9);
     world.fate("proxy:2", Fate::ReadyAfter(100 * LONG));
     let proxy = world.view().service_by_name("proxy").unwrap().id;
     world.update(proxy, |spec| {
         spec.task.container.image = "proxy:2".to_owned();
         spec.update = Some(UpdateConfig { parallelism: 0, ..UpdateConfig::default() });
     });
-    world.update(tool, |spec| *spec = borrower("tool:2"));
     world.pass(LONG);
     assert_eq!(world.service(tool).update_status.as_ref().map(|status| status.state), Some(UpdateState::Completed));
 }
