@@ -1,4 +1,4 @@
-"""Restores a real PostgreSQL server on a single host from its archived log: to a chosen second, and after the host's loss.
+"""Restores PostgreSQL on a single host from its archived log: to a chosen second, and after the host's loss.
 
 usage: scripts/isolate.sh python3 -B tests/projects/logs.py SWARM_BINARY [STEP]...
 Run it as root, after tests/projects/setup.sh.

@@ -1,13 +1,12 @@
-"""Cuts the power of each party in each state of a lossless standby's stream, then promotes and counts PostgreSQL's rows.
+"""Cuts the power of each party in each state of a lossless standby's stream, then promotes and counts the rows.
 
-usage: scripts/isolate.sh python3 -B tests/projects/lossless.py SWARM_BINARY [PARTY-STATE | standby-alone | link | move]...
+usage: scripts/isolate.sh python3 -B tests/projects/lossless.py SWARM_BINARY [CASE]...
 Run it as root, after tests/projects/setup.sh. Without a case it runs them all, with 30 power cuts.
 """
 
 import math
 import os
 import random
-import re
 import signal
 import sys
 import time
@@ -23,9 +22,9 @@ from harness.process import check, check_equal, run, wait_for
 from harness.standby import Writer, standby_of, test_cluster
 from power_cuts import BALANCES, DB, PARTIES, VOLUMES, Databases, given_up_copies
 
-# Each with its name in the leader's log, and about how long it lasts.
-STATES = {"in-sync": ("InSync", 3.0), "catching-up": ("CatchingUp", 4.0), "detached": ("Detached", 1.0)}
-STATE_LINE = re.compile(r"the stream of a log changes its state.* state=Some\((\w+)\)")
+STATES = ("in-sync", "catching-up", "detached")
+# About as long as the shortest of them lasts.
+STATE_SECONDS = 3
 
 
 class Lossless(Databases):
@@ -55,21 +54,16 @@ class Site:
     def wait_until_in_sync(self) -> None:
         eventually(lambda: check("loses nothing" in self.status(), f"the status is {self.status()!r}"))
 
-    def enter(self, state: str, leader: str, target: str) -> None:
-        """Stalls the receiver, so that its stream is detached and another begins. Returns at a random point of the state."""
-        log, (name, seconds) = self.cluster.machines[leader].log, STATES[state]
-
-        def count(wanted: str) -> int:
-            return STATE_LINE.findall(log.read_text()).count(wanted)
-
+    def enter(self, state: str, target: str) -> None:
+        """Stalls the receiver, so that its stream is detached and another begins. Returns within the state."""
         if state != "in-sync":
-            detached, entered = count("Detached"), count(name)
-            receiver = receiver_on(self.cluster, target)
-            os.kill(receiver, signal.SIGSTOP)
-            wait_for("the stream to be detached", lambda: count("Detached") > detached)
-            os.kill(receiver, signal.SIGCONT)
-            wait_for(f"the state {name}", lambda: count(name) > entered)
-        time.sleep(random.uniform(0, seconds))
+            (stalled,) = processes(self.cluster, b"pg_receivewal", target)
+            os.kill(stalled, signal.SIGSTOP)
+            wait_for("the stream to be detached", lambda: "loses nothing" not in self.status())
+            os.kill(stalled, signal.SIGCONT)
+        if state == "catching-up":
+            wait_for("the next receiver", lambda: set(processes(self.cluster, b"pg_receivewal", target)) - {stalled})
+        time.sleep(random.uniform(0, STATE_SECONDS))
 
     def promote(self) -> str:
         """Checks the rows against what the product has said."""
@@ -78,11 +72,15 @@ class Site:
         command = (cluster.binary, "-H", f"unix://{cluster.socket}", "volume", "promote", "--force", VOLUMES[0])
         is_lossless = "has every commit" in run(*command).stderr
         eventually(lambda: self.writer.project.request(host, "GET", "/"))
-        given_up = self.writer.verify(self.writer.project.read(host), math.inf if is_lossless else old.time, time.time())
+        given_up = self.writer.verify(
+            self.writer.project.read(host), math.inf if is_lossless else old.time, time.time()
+        )
         cluster.swarm("exec", DB, "pg_amcheck", "--install-missing", "--heapallindexed", "--parent-check")
         balances = cluster.swarm("exec", DB, "psql", "-Atc", BALANCES).splitlines()
         check(len(balances) == 1, f"pgbench's tables disagree: {balances}")
-        return f"{'lossless' if is_lossless else 'not in sync'}, {len(self.writer.writes)} rows kept, {given_up} given up"
+        return (
+            f"{'lossless' if is_lossless else 'not in sync'}, {len(self.writer.writes)} rows kept, {given_up} given up"
+        )
 
     def take_back(self, node: str) -> None:
         cluster = self.cluster
@@ -95,7 +93,9 @@ class Site:
 
     def load(self) -> None:
         if "pgbench" not in self.cluster.swarm("top", DB):
-            self.cluster.swarm("exec", "--detach", DB, "pgbench", "--no-vacuum", "--client=2", "--rate=50", "--time=3600")
+            self.cluster.swarm(
+                "exec", "--detach", DB, "pgbench", "--no-vacuum", "--client=2", "--rate=50", "--time=3600"
+            )
 
 
 def processes(cluster: PoweredCluster, command: bytes, node: str | None = None) -> list[int]:
@@ -108,19 +108,13 @@ def processes(cluster: PoweredCluster, command: bytes, node: str | None = None) 
     return found
 
 
-def receiver_on(cluster: PoweredCluster, node: str) -> int:
-    receivers = processes(cluster, b"pg_receivewal", node)
-    check_equal(f"receivers on {node}", len(receivers), 1)
-    return receivers[0]
-
-
 def cut(site: Site, party: str, state: str) -> str:
     cluster = site.cluster
     old, leader = standby_of(cluster, VOLUMES[0]), site.leader()
     victim = {"source": old.source, "target": old.target, "leader": leader}[party]
     with site.writer.running(cluster.addresses[0]):
         site.writer.wait_for_write(time.time())
-        site.enter(state, leader, old.target)
+        site.enter(state, old.target)
         cluster.power_off(*dict.fromkeys([victim, old.source]))
     if victim != old.source:
         cluster.power_on(victim)
@@ -161,7 +155,11 @@ def link(site: Site) -> str:
     (old_server,) = processes(cluster, b"postgres\0-c", source)
     insert = ("psql", "-U", "postgres", "-c", "INSERT INTO records VALUES ('late')")
     entered = ("nsenter", f"--target={old_server}", "--mount", "--root", "timeout", "-s", "KILL", "5")
-    check_equal("the end of a commit on the old server", run("sh", "-c", '"$@"; echo $?', "-", *entered, *insert).stdout, "137\n")
+    check_equal(
+        "the end of a commit on the old server",
+        run("sh", "-c", '"$@"; echo $?', "-", *entered, *insert).stdout,
+        "137\n",
+    )
     cluster.live.append(cluster.host(source))
     cluster.dev("heal")
     site.take_back(source)

@@ -123,7 +123,7 @@ pass_log() {
 # recover OPTION...: succeeds if the recovery has ended, and notes where.
 recover() {
     as_owner touch "$PGDATA/recovery.signal"
-    echo "COPY (SELECT pg_last_xact_replay_timestamp() > '$until', pg_last_wal_replay_lsn() - '0/0') TO '$run/recovered'" \
+    echo "COPY (SELECT pg_last_xact_replay_timestamp() > '$until', pg_last_wal_replay_lsn() - '0/0') TO '${run:?}/recovered'" \
         | run_single "$@" || true
     [ -s "$run/recovered" ]
 }
