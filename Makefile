@@ -17,7 +17,7 @@ PREFIX ?= /usr/local
 ARCH := $(shell uname -m)
 # The clients that `make dist` also builds.
 CLIENTS := linux-x86_64 linux-aarch64 macos-aarch64 macos-x86_64 windows-x86_64
-# A prebuilt binary for `install`, `dist`, `test-docker`, `test-compose`, `test-proxy-comparison`, `test-windows`, `bench`, `bench-proxy`, `bench-metrics`, `bench-backup`, `bench-restore`, `bench-standby`, `bench-undo`, `bench-scale`, `test-vm-systemd`, `test-vm-cluster` and `test-vm-arm64` to use instead of building one.
+# A prebuilt binary for `install`, `dist`, `test-docker`, `test-compose`, `test-proxy-comparison`, `test-windows`, `bench`, `bench-proxy`, `bench-metrics`, `bench-backup`, `bench-restore`, `bench-standby`, `bench-logs`, `bench-undo`, `bench-scale`, `test-vm-systemd`, `test-vm-cluster` and `test-vm-arm64` to use instead of building one.
 BINARY :=
 # $(call with_binary,ARCH,PROFILE): sets the shell variable `binary`.
 with_binary = binary=$(or $(BINARY),$$(scripts/cross-build.sh $(1) $(2)));
@@ -489,6 +489,12 @@ bench-backup: $(if $(BINARY),,build) ## measure how long a backup freezes a busy
 bench-standby: $(if $(BINARY),,build) ## measure what the rounds of a standby cost, on XFS and ext4; ONLY="sqlite files pgbench" selects some
 	scripts/setup.sh test
 	$(AS_ROOT) scripts/isolate.sh python3 -B tests/bench/standby.py $(or $(BINARY),$(SWARM)) $(SCALE:%=--scale=%) $(if $(ONLY),--only $(ONLY))
+
+.PHONY: bench-logs
+bench-logs: $(if $(BINARY),,build) ## measure pgbench with a lossless standby beside a synchronous replica, and with the log's archive
+	scripts/setup.sh test-projects test-failover
+	tests/projects/setup.sh
+	$(AS_ROOT) scripts/isolate.sh python3 -B tests/projects/log_benchmark.py $(or $(BINARY),$(SWARM))
 
 .PHONY: bench-undo
 bench-undo: $(if $(BINARY),,build) ## measure a checkpoint of a 1 GB database and its undo beside pg_restore, on XFS and ext4; SCALE=680 for 10 GB

@@ -1,5 +1,6 @@
 //! Takes each stack of a planned restore from one [`RestoreStep`] to the next.
 
+use super::upgrade::FailedInstallation;
 use super::{find, is_installed, is_moving, members, rename, store, undo, upgrade};
 use crate::control::backup::{set_paused, start_held_restore};
 use crate::control::volume::cancel_move;
@@ -138,7 +139,10 @@ pub(super) fn abort(view: &View, run: &mut RestoreRun, error: &str, txn: &mut Tx
 /// Ends a run before it replaces more data. For one that has ended, starts the services that it has left stopped.
 pub fn cancel(view: &View, id: u64, now: WallTime) -> Result<Txn, Refusal> {
     let (mut run, mut txn) = (find(view, id)?.clone(), Txn { wall: now, ..Txn::default() });
-    if let Some(stack) = run.stacks.iter().find(|stack| stack.step == RestoreStep::Installing) {
+    let is_installing = |stack: &&StackRestore| {
+        stack.step == RestoreStep::Installing && upgrade::failed_installation(view, stack, now).is_none()
+    };
+    if let Some(stack) = run.stacks.iter().find(is_installing) {
         return Err(Refusal::NotNow(format!(
             "restore {id} is putting the volumes of {} in place, which cannot be undone halfway; try again in a moment",
             stack.name
@@ -258,6 +262,16 @@ impl Step<'_> {
 
     fn replace_data(&mut self, images: &[ImageRestore]) {
         let view = self.view;
+        match upgrade::failed_installation(view, self.stack, self.txn.wall) {
+            Some(FailedInstallation::Undecided) => return,
+            // The deploy is taken back once the store shows that the data is unchanged.
+            Some(FailedInstallation::NotInstalled) => {
+                self.stack.step = RestoreStep::Stopping;
+                self.stack.is_incomplete = false;
+                return;
+            }
+            None => {}
+        }
         let has_failed = |it: &mut VolumeRestore| !is_moving(view, it) && !is_installed(view, it);
         for failed in self.stack.volumes.extract_if(.., has_failed).collect::<Vec<_>>() {
             let record = view.volume_by_name(&failed.name);
@@ -292,7 +306,7 @@ impl Step<'_> {
                 }
                 // A rename leaves the volumes that the services mount as they are.
                 stack.is_incomplete |= stack.volumes.len() > 1 && !self.order.is_rename;
-                // If the installation fails, nobody knows which version the data has.
+                // If the installation fails, only the node knows which version the data has.
                 stack.is_incomplete |= self.order.is_upgrade;
                 stack.step = RestoreStep::Installing;
                 // A lost node that is back before this is committed has its tasks and its data.

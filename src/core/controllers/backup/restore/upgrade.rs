@@ -13,6 +13,10 @@ use crate::store::{Change, Object, Txn, View};
 use crate::{Cause, WallTime, copies, feature, spec};
 use rand::{RngExt as _, SeedableRng as _};
 use std::sync::Arc;
+use std::time::Duration;
+
+/// A node that is up has reported a change of its volumes by then.
+const REPORT_TIME: Duration = Duration::from_secs(15);
 
 /// Adds the upgrade of the service `name` to the transactions `deploy`.
 pub fn start(view: &View, stack: &str, name: &str, deploy: &mut Vec<Txn>, now: WallTime) -> Result<(), Refusal> {
@@ -90,6 +94,26 @@ pub fn conversion(view: &View, name: &str, move_id: String) -> Result<Convert, R
     };
     build()
         .ok_or_else(|| Refusal::NotNow(format!("the upgrade of volume {name} has ended, or its service was removed")))
+}
+
+/// What has become of an installation whose move has failed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum FailedInstallation {
+    /// The copy may have been installed all the same, which only its node can tell.
+    Undecided,
+    NotInstalled,
+}
+
+/// `None` unless the stack is an upgrade whose installation has failed.
+pub(super) fn failed_installation(view: &View, stack: &StackRestore, now: WallTime) -> Option<FailedInstallation> {
+    let volume = stack.volumes.first().filter(|_| stack.upgrade.is_some() && stack.step == RestoreStep::Installing)?;
+    let record = view.volume_by_name(&volume.name).filter(|record| record.moving.is_none())?;
+    let failed = record.restore_failed.filter(|_| !super::is_installed(view, volume))?;
+    let has_reported = view.node(record.node).is_some_and(|node| {
+        node.status.state == NodeState::Ready && now.since(failed.max(node.status.since)) >= REPORT_TIME
+    });
+    let is_known = has_reported && copies::is_intact(view, record);
+    Some(if is_known { FailedInstallation::NotInstalled } else { FailedInstallation::Undecided })
 }
 
 /// Takes the deploy back and records it as a failed release. None of its versions has run, and the data is unchanged.

@@ -135,7 +135,7 @@ fn an_upgrade_starts_the_new_version_only_on_the_converted_data() {
 #[test]
 fn an_upgrade_that_fails_or_is_cancelled_leaves_the_old_version_serving() {
     use RestoreStep::*;
-    let failures = [Downloading, Stopping].map(|step| (step, fail_conversion as fn(&World) -> Txn));
+    let failures = [Downloading, Stopping, Installing].map(|step| (step, fail_conversion as fn(&World) -> Txn));
     let cancellations = [Queued, Downloading, Stopping].map(|step| (step, cancel as fn(&World) -> Txn));
     for (step, disturb) in failures.into_iter().chain(cancellations) {
         let mut shop = Shop::new();
@@ -148,9 +148,17 @@ fn an_upgrade_that_fails_or_is_cancelled_leaves_the_old_version_serving() {
 }
 
 #[test]
-fn an_installation_that_fails_starts_neither_version() {
+fn an_installation_that_fails_starts_neither_version_until_its_node_can_tell() {
     let mut shop = Shop::new();
-    assert!(shop.upgrade(17, Some(RestoreStep::Installing), fail_conversion).stacks[0].is_holding);
+    let fail_and_lose_report = |world: &World| {
+        let mut txn = fail_conversion(world);
+        txn.changes.extend(crate::copies::outdate_reports(&world.view()));
+        txn
+    };
+    assert_eq!(shop.upgrade(17, Some(RestoreStep::Installing), fail_and_lose_report).ended, None);
+    shop.world.apply(&cancel(&shop.world));
+    shop.world.pass(60 * SECOND);
+    assert!(shop.world.view().restores()[0].stacks[0].is_holding);
     assert_eq!(shop.live(), BTreeSet::new());
 }
 
