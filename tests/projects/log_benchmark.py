@@ -39,7 +39,9 @@ class Database:
         cluster.load_restic()
         self.deploy()
         cluster.swarm("exec", "bench-db-1", "pgbench", "--initialize", f"--scale={SCALE}")
-        cluster.swarm("exec", "bench-db-1", "sh", "-c", f"echo host replication all all trust >> {DIRECTORY}/pg_hba.conf")
+        cluster.swarm(
+            "exec", "bench-db-1", "sh", "-c", f"echo host replication all all trust >> {DIRECTORY}/pg_hba.conf"
+        )
         target = cluster.work / "target"
         target.mkdir()
         cluster.swarm("backup", "target", "create", "--restic-image=restic:test", "offsite", target)
