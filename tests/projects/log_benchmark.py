@@ -1,4 +1,4 @@
-"""Measures what a lossless standby and the archive of the log cost pgbench, beside PostgreSQL's own synchronous replica.
+"""Measures what a lossless standby and the archive of the log cost pgbench, beside a synchronous replica.
 
 usage: scripts/isolate.sh python3 -B tests/projects/log_benchmark.py SWARM_BINARY
 Run it as root, after tests/projects/setup.sh. docs/internals/benchmarks.md has the method.
