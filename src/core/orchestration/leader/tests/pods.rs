@@ -389,6 +389,7 @@ fn a_main_task_does_not_wait_for_the_volume_of_a_slot_that_its_single_companion_
 fn the_update_of_a_task_that_borrows_a_pod_s_network_does_not_wait_for_its_sidecars() {
     let borrower = |image: &str| {
         let mut spec = replicated("tool", image, 1);
+        spec.labels.insert(LABEL_NAMESPACE.to_owned(), "shop".to_owned());
         spec.update = Some(UpdateConfig { monitor: LONG / 3, ..UpdateConfig::default() });
         spec.task.network_of = "web".to_owned();
         spec
