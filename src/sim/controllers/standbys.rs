@@ -32,8 +32,8 @@ pub struct Standbys {
     hosts: BTreeMap<HostId, Host>,
     /// The tasks that had a volume when its standby was promoted unattended.
     fenced: BTreeSet<TaskId>,
-    /// What each move has taken first of the one group that has several volumes.
-    taken: BTreeMap<String, Content>,
+    /// What each move has taken first, by its tag and its ID. Moves that start in the same millisecond have the same tag.
+    taken: BTreeMap<(String, u64), Content>,
 }
 
 #[derive(Debug, Default)]
@@ -294,9 +294,9 @@ impl World {
             self.check.fail(WHOLE, format!("{name} on h{at} is half written"));
             return None;
         };
-        let is_under_way = self.check.newest().volume_by_name(name).is_some_and(|it| it.promotion() == Some(promotion));
-        if is_under_way && content.volumes > 1 {
-            let first = *self.check.standbys.taken.entry(move_id.to_owned()).or_insert(content);
+        let record = self.check.newest().volume_by_name(name).filter(|it| it.promotion() == Some(promotion));
+        if let Some(id) = record.and_then(|record| Some(record.moving.as_ref()?.id)).filter(|_| content.volumes > 1) {
+            let first = *self.check.standbys.taken.entry((move_id.to_owned(), id)).or_insert(content);
             if first.freeze != content.freeze {
                 self.check
                     .fail(WHOLE, format!("{name} on h{at} is of freeze {}, not {}", content.freeze, first.freeze));
