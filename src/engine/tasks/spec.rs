@@ -40,7 +40,7 @@ pub fn container(task: &Task, image: &Image, rootfs: &Path) -> Result<ContainerS
         cap_drop: spec.cap_drop.clone(),
         privileged: spec.privileged,
         read_only_rootfs: spec.read_only,
-        init: spec.init.unwrap_or(false),
+        init: spec.init.unwrap_or_else(|| needs_init(task, image)),
         open_stdin: spec.open_stdin,
         sysctls: spec.sysctls.clone(),
         ulimits: spec
@@ -69,20 +69,27 @@ pub(super) fn entrypoint<'a>(task: &'a Task, image: &'a Image) -> &'a [String] {
 
 /// The task's recipe, if its image is built on an official one. Any other may run the server under a script that ignores the
 /// recipe's signal, and would then take the whole of the long grace period.
-fn recipe_for_stop(task: &Task, image: &Image) -> Option<swarm_core::database::Recipe> {
+fn official_recipe(task: &Task, image: &Image) -> Option<swarm_core::database::Recipe> {
     task.recipe().filter(|_| swarm_core::database::Version::of_image(&image.config.env).is_some())
+}
+
+/// As process 1, PostgreSQL takes the end of any orphan for a crash of its own, and restarts. A health check that is killed at
+/// its timeout leaves such an orphan.
+fn needs_init(task: &Task, image: &Image) -> bool {
+    official_recipe(task, image) == Some(swarm_core::database::Recipe::PostgreSql)
+        && swarm_core::model::is_built_in_runtime(&task.spec.container.runtime)
 }
 
 /// `None` if the default applies.
 pub fn own_stop_grace(task: &Task, image: &Image) -> Option<std::time::Duration> {
-    task.spec.container.stop_grace_period.or_else(|| recipe_for_stop(task, image).map(|_| task.stop_grace()))
+    task.spec.container.stop_grace_period.or_else(|| official_recipe(task, image).map(|_| task.stop_grace()))
 }
 
 /// The signal that stops the program: the task's, else the image's; empty is SIGTERM.
 pub fn stop_signal(task: &Task, image: &Image) -> Result<String, EngineError> {
     match task.spec.container.stop_signal.as_str() {
         "" => {
-            let of_recipe = || recipe_for_stop(task, image).map(|recipe| recipe.stop_signal().to_owned());
+            let of_recipe = || official_recipe(task, image).map(|recipe| recipe.stop_signal().to_owned());
             Ok(image.config.stop_signal.clone().or_else(of_recipe).unwrap_or_default())
         }
         given if runtime::signals::signal_number(given).is_none() => {

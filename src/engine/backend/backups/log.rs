@@ -5,6 +5,7 @@ use super::save::Stdout;
 use super::trial::{Trial, mounts_of};
 use super::{BoundBackups, Turn, within_limit};
 use crate::backend::{helper, internal};
+use crate::tasks::container_id;
 use api::backend::Failure;
 use runtime::spec::MountKind;
 use runtime::volumes::transfer::{LogDirectory, Scratch};
@@ -58,15 +59,28 @@ pub(super) fn unreadable_answer() -> Failure {
 
 impl BoundBackups {
     /// Runs the action in the database's container, and returns its output.
+    ///
+    /// An action that has begun runs to its end. Killing it would leave an orphan, which a server that is process 1 takes for a
+    /// crash of its own.
     pub(super) async fn ask(&self, database: &Database, action: LogAction<'_>) -> Result<String, Failure> {
-        // Each action reads the server's settings before it changes them.
-        let _alone = self.setting_locks.of(&database.volume).lock_owned().await;
+        const WHAT: &str = "a query about the log";
         let command = Recipe::log_command(action);
-        let mut output = String::new();
-        let what = "a query about the log";
-        within_limit(what, SCRIPT_TIMEOUT, self.execute(database.task, what, &command, Stdout::Text(&mut output)))
-            .await?;
-        Ok(output)
+        let backups = self.clone();
+        let task = database.task;
+        // With an init process, it can end with the daemon, which forgets the lock.
+        let has_init = task.is_some_and(|id| self.engine.containers.spec(&container_id(id)).is_ok_and(|it| it.init));
+        let asked = async {
+            // Each action reads the server's settings before it changes them.
+            let alone = self.setting_locks.of(&database.volume).lock_owned().await;
+            let running = tokio::spawn(async move {
+                let _alone = alone;
+                let mut output = String::new();
+                backups.run_command(task, WHAT, &command, Stdout::Text(&mut output), has_init).await?;
+                Ok(output)
+            });
+            running.await.map_err(|error| internal(&error))?
+        };
+        within_limit(WHAT, SCRIPT_TIMEOUT, asked).await
     }
 
     pub(super) async fn log_limit_mb(&self) -> Result<u64, Failure> {

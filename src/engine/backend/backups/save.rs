@@ -137,19 +137,30 @@ impl BoundBackups {
     }
 
     /// Runs a command in the task's container. Dropped, it is killed.
-    pub(super) async fn execute(
+    async fn execute(
         &self,
         task: Option<TaskId>,
         what: &str,
         command: &[String],
         sink: Stdout<'_>,
     ) -> Result<(), Failure> {
+        self.run_command(task, what, command, sink, true).await
+    }
+
+    pub(super) async fn run_command(
+        &self,
+        task: Option<TaskId>,
+        what: &str,
+        command: &[String],
+        sink: Stdout<'_>,
+        ends_with_caller: bool,
+    ) -> Result<(), Failure> {
         let is_dump = matches!(sink, Stdout::Dump(..));
         let failed = |why: String| Failure::Internal(format!("{what} {why}"));
         let not_run = |error: runtime::container::Error| failed(format!("did not run to its end: {error}"));
         let (containers, id) = (&self.engine.containers, task.map(container_id).unwrap_or_default());
         let process = containers.spec(&id).map_err(not_run)?.process;
-        let process = ProcessSpec { args: command.to_vec(), tty: false, ends_with_caller: true, ..process };
+        let process = ProcessSpec { args: command.to_vec(), tty: false, ends_with_caller, ..process };
         let mut handle = containers.exec(&id, &process).await.map_err(not_run)?;
         let ExecStreams::Pipes { stdin, stdout, stderr } = &mut handle.streams else {
             return Err(failed("has no pipes".to_owned()));

@@ -4,6 +4,9 @@
 # A replication slot keeps the log until swarm has it, and max_slot_wal_keep_size bounds that. The server cannot record who
 # has changed a setting, so swarm's limits are a power of two less 1 MB. Any other limit is the user's, and stays.
 
+# No action is killed, and the next one waits for it.
+export PGCONNECT_TIMEOUT=10
+
 READ_LIMIT="SELECT setting::int AS present_limit, source = 'command line' AS is_limit_fixed,
     coalesce(sourcefile LIKE '%/postgresql.auto.conf', false) AND setting::int > 0 AND setting::int & (setting::int + 1) = 0
         AS is_limit_own
@@ -59,8 +62,8 @@ SELECT count(pg_create_physical_replication_slot(:'slot', true))
 \\endif
 $statements
 SQL
-        # psql exits with 2 if it cannot connect. That is a failure only where it has worked before.
-        if [ $? != 2 ] || has_own_slot; then exit 1; fi
+        # psql exits with 2 if it cannot connect. That is a failure where it has worked before, or while the server starts.
+        if [ $? != 2 ] || has_own_slot || ! pg_isready --quiet || sql --command=SELECT >/dev/null 2>&1; then exit 1; fi
         echo "unsupported its POSTGRES_USER cannot log in on the server's socket"
     fi
 }
