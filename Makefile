@@ -305,7 +305,7 @@ test-databases: ## dump, verify and upgrade real PostgreSQL, MariaDB and MySQL s
 	$(AS_ROOT) scripts/isolate.sh python3 -B tests/projects/databases.py $(or $(BINARY),target/debug/swarm) $(ONLY)
 
 .PHONY: test-logs
-test-logs: ## restore a real PostgreSQL server from its archived log; ONLY="mistake stopped broken-target lost-host" selects some
+test-logs: ## restore a real PostgreSQL server from its archived log; ONLY="mistake second-thoughts lost-host" selects some
 	scripts/setup.sh test-projects
 	tests/projects/setup.sh
 	$(if $(BINARY),,$(CARGO) build --locked --workspace --bin swarm)

@@ -97,6 +97,30 @@ def mistake(site: Site) -> None:
     site.check_is_at(second, site.records())
 
 
+def second_thoughts(site: Site) -> None:
+    """Each restore is followed by a backup, and those must not push the log of the earlier ones out."""
+    cluster = site.cluster
+
+    def restore(second: float) -> None:
+        cluster.swarm("stack", "restore", "--yes", at(second), "databases")
+        ended = time.time()
+
+        def is_continued() -> None:
+            rows = cluster.rows("stack", "snapshots", "databases")
+            times = [datetime.fromisoformat(row["Time"]).timestamp() for row in rows if row["LogUntil"]]
+            check(max(times) >= int(ended) - 5, "the log continues no backup of the restored data")
+
+        eventually(is_continued)
+
+    site.back_up()
+    restore(time.time())
+    second = site.write_and_delete(3)
+    for _ in range(4):
+        restore(time.time())
+    restore(second)
+    site.check_is_at(second, site.records())
+
+
 def stopped(site: Site) -> None:
     """The user stops the project first, before a round has archived the last rows."""
     site.back_up()
@@ -161,6 +185,7 @@ def lost_host(site: Site) -> None:
 def main() -> None:
     steps: dict[str, Callable[[Site], None]] = {
         "mistake": mistake,
+        "second-thoughts": second_thoughts,
         "stopped": stopped,
         "broken-target": broken_target,
         "lost-host": lost_host,

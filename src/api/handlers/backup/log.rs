@@ -15,7 +15,9 @@ pub(super) async fn archive_up_to(
     is_restored: impl Fn(&Subject<'_>) -> bool,
 ) -> Result<(), ApiError> {
     let Some(at) = at else { return Ok(()) };
-    let rounds = replay::last_rounds(&call.view().await?, at, is_restored);
+    let view = call.view().await?;
+    replay::check_time(&view, at, call.ports.cluster.now(), &is_restored).map_err(ApiError::bad)?;
+    let rounds = replay::last_rounds(&view, at, is_restored);
     for LastRound { node, archive, ends_early } in rounds {
         let volume = archive.database.volume.clone();
         let result = run_backup(&call.ports, Some(node), Operation::Archive(Box::new(archive))).await;

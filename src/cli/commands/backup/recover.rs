@@ -24,7 +24,7 @@ use time::OffsetDateTime;
 
 #[derive(Debug, Args)]
 pub struct VolumeArgs {
-    /// Restore the last snapshot up to this time, such as 2h or 2026-01-02T13:00:00Z [default: the latest]
+    /// Return to this time, such as 2h or 2026-01-02T13:00:00Z: PostgreSQL by its log, other data by its last snapshot before it [default: the latest snapshot]
     #[arg(long, value_name = "TIME")]
     at: Option<String>,
     /// Restore the snapshot with this ID

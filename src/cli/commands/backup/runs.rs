@@ -44,7 +44,7 @@ const SNAPSHOTS: Table = Table {
 
 #[derive(Debug, Args)]
 pub struct Options {
-    /// Restore the last backup up to this time, such as 2h or 2026-01-02T13:00:00Z [default: the latest]
+    /// Return to this time, such as 2h or 2026-01-02T13:00:00Z: PostgreSQL by its log, other data by its last backup before it [default: the latest backup]
     #[arg(long, value_name = "TIME")]
     at: Option<String>,
     /// Restore a backup that this other cluster wrote, as "swarm stack snapshots" names it

@@ -2,7 +2,7 @@
 
 use super::lock::Owner;
 use super::manifest::{Draft, Expiry};
-use super::snapshot::{INCIDENTAL, Snapshot, base_tags, copy_tags, stack_tags};
+use super::snapshot::{BEGINS_CHAIN, INCIDENTAL, Snapshot, base_tags, copy_tags, stack_tags};
 use super::writer::Ancestry;
 use super::{Location, Operation, Save, Subject, Verify, pipeline, revision_of, subjects};
 use crate::database::Action;
@@ -108,7 +108,7 @@ impl Subject<'_> {
         let delay = RETRY_DELAY.saturating_mul(1 << attempts.failures.saturating_sub(1).min(16)).min(RETRY_DELAY_MAX);
         let again = match attempts.failures {
             // The log after a gap is of no use without a snapshot to replay it on.
-            0 if duty == Duty::Backup && self.log(view).is_some_and(|log| !log.has_base) => Some(FIRST_DELAY),
+            0 if duty == Duty::Backup && self.log(view).is_some_and(|log| !log.has_base) => Some(Duration::ZERO),
             0 => (duty == Duty::Backup && self.is_outdated(view)).then(|| {
                 // Otherwise a restore of everything would give the newer data to the older code.
                 let has_newer_data =
@@ -197,8 +197,10 @@ impl Subject<'_> {
                     let incidental = (of_stack.is_some() && !is_due(one)).then(|| INCIDENTAL.to_owned());
                     let copy = node.and_then(|node| view.disk(node)?.copies.get(&one.volume)).map(copy_tags);
                     let own = of_stack.into_iter().flatten().chain(incidental).chain(copy.unwrap_or_default());
-                    let of_log = one.log(view).map(|log| base_tags(&log.history, log.end));
-                    tags.iter().cloned().chain(own).chain(of_log.into_iter().flatten()).collect()
+                    let log = one.log(view);
+                    let of_log = log.into_iter().flat_map(|log| base_tags(&log.history, log.end));
+                    let begins_chain = log.filter(|log| !log.has_base).map(|_| BEGINS_CHAIN.to_owned());
+                    tags.iter().cloned().chain(own).chain(of_log).chain(begins_chain).collect()
                 };
                 let others = together.iter().filter(|one| one.id() != self.id());
                 let companions =

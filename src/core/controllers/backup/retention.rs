@@ -3,6 +3,7 @@
 //! A policy's `keep` takes the last snapshot of each period, as restic's `forget` does. The last one is the worst when
 //! data has just been lost, so some others are [protected].
 
+use super::log::chain;
 use super::snapshot::Snapshot;
 use crate::WallTime;
 use crate::model::Retention;
@@ -25,6 +26,8 @@ pub enum Protection {
     BeforeShrink,
     /// Without it, the shrink would no longer show once the volume has grown again.
     AfterShrink,
+    /// The log up to the next one can be replayed on no other.
+    BeginsChain,
 }
 
 /// The IDs of those among a cluster's snapshots in one repository that are not [`kept`].
@@ -51,7 +54,7 @@ pub fn spared<'a>(
     removed: &[String],
     now: WallTime,
 ) -> Vec<(&'a str, Option<Protection>)> {
-    let (selected, protected) = (selected(snapshots, keep), protected(snapshots.iter().copied(), now));
+    let (selected, protected) = (selected(snapshots, keep), protected(snapshots, keep, now));
     let left = snapshots.iter().filter(|one| !selected.contains(&*one.id) && !removed.contains(&one.id));
     left.map(|one| (one.id.as_str(), protected.get(&*one.id).copied())).collect()
 }
@@ -59,7 +62,7 @@ pub fn spared<'a>(
 /// The IDs of the snapshots that `keep` selects, of the protected ones, and of the newest.
 pub fn kept<'a>(snapshots: &[&'a Snapshot], keep: Retention, now: WallTime) -> BTreeSet<&'a str> {
     let mut kept = selected(snapshots, keep);
-    kept.extend(protected(snapshots.iter().copied(), now).into_keys());
+    kept.extend(protected(snapshots, keep, now).into_keys());
     kept
 }
 
@@ -88,8 +91,8 @@ fn periods(place: i64, time: WallTime) -> [i64; 6] {
 }
 
 /// The IDs of the protected ones among a cluster's snapshots in one repository.
-pub fn protected<'a>(snapshots: impl Iterator<Item = &'a Snapshot>, now: WallTime) -> BTreeMap<&'a str, Protection> {
-    let mut all: Vec<&Snapshot> = snapshots.collect();
+fn protected<'a>(snapshots: &[&'a Snapshot], keep: Retention, now: WallTime) -> BTreeMap<&'a str, Protection> {
+    let mut all = snapshots.to_vec();
     all.sort_by_key(|one| one.time);
     let pairs = all.windows(2).map(|pair| (pair[0], pair[1])).filter(|(_, after)| now.since(after.time) <= SHRINK_TIME);
     let mut shrinks: Vec<_> =
@@ -100,13 +103,23 @@ pub fn protected<'a>(snapshots: impl Iterator<Item = &'a Snapshot>, now: WallTim
     let around =
         shrinks.flat_map(|(before, after)| [(before, Protection::BeforeShrink), (after, Protection::AfterShrink)]);
     let manual = all.into_iter().filter(|one| !one.is_scheduled() && now.since(one.time) <= MANUAL_TIME);
-    manual.map(|one| (one, Protection::Manual)).chain(around).map(|(one, why)| (one.id.as_str(), why)).collect()
+    let bases = chain_bases(snapshots, keep, now).into_iter().map(|one| (one, Protection::BeginsChain));
+    let found = bases.chain(manual.map(|one| (one, Protection::Manual))).chain(around);
+    found.map(|(one, why)| (one.id.as_str(), why)).collect()
+}
+
+/// The first snapshot of each chain of a database's log. None is older than all that `keep` selects.
+fn chain_bases<'a>(snapshots: &[&'a Snapshot], keep: Retention, now: WallTime) -> Vec<&'a Snapshot> {
+    let selected = selected(snapshots, keep);
+    let times = snapshots.iter().filter(|one| selected.contains(&*one.id)).map(|one| one.time);
+    let start = chain::window_start(times, now);
+    snapshots.iter().copied().filter(|one| one.begins_chain() && Some(one.time) >= start).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::backup::snapshot::SCHEDULED;
+    use crate::backup::snapshot::{BEGINS_CHAIN, SCHEDULED};
 
     /// The hours of the snapshots that are left after hourly backups of these sizes, with `keep: {last: 1}`.
     fn left(sizes: &[u64], manual: &[i64]) -> Vec<i64> {
@@ -115,8 +128,8 @@ mod tests {
             let time = WallTime(hour * 3_600_000);
             let tags = Vec::from_iter((!manual.contains(&hour)).then(|| SCHEDULED.to_owned()));
             all.push(Snapshot { id: hour.to_string(), time, size_bytes, tags });
-            let kept = protected(all.iter(), time);
-            all = all.iter().filter(|one| one.time == time || kept.contains_key(&*one.id)).cloned().collect();
+            let expired = expired(all.iter(), Retention::of([1, 0, 0, 0, 0, 0]), time);
+            all.retain(|one| !expired.contains(&one.id));
         }
         all.iter().map(|one| one.id.parse().unwrap()).collect()
     }
@@ -150,6 +163,28 @@ mod tests {
         assert_eq!(removed("4"), ["1", "2", "3"]);
         let keep = Retention::of([1, 0, 0, 0, 0, 0]);
         assert_eq!(spared(&all.each_ref(), keep, &removed("2"), WallTime(5)), [("2", None), ("3", None)]);
+    }
+
+    #[test]
+    fn the_first_snapshot_after_each_restore_stays_while_its_log_is_within_the_window() {
+        // The volume is restored in hour 5, and again in hour 6.
+        let left_after = |hours: i64, counts| {
+            let mut all: Vec<Snapshot> = Vec::new();
+            for hour in 0..=hours {
+                let time = WallTime(hour * 3_600_000);
+                let begins = [0, 5, 6].contains(&hour).then_some(BEGINS_CHAIN);
+                let tags = begins.into_iter().chain([SCHEDULED]).map(str::to_owned).collect();
+                all.push(Snapshot { id: hour.to_string(), time, size_bytes: 1, tags });
+                let expired = expired(all.iter(), Retention::of(counts), time);
+                all.retain(|one| !expired.contains(&one.id));
+            }
+            Vec::from_iter(all.iter().map(|one| one.id.parse::<i64>().unwrap()))
+        };
+        let daily = [1, 0, 30, 0, 0, 0];
+        assert_eq!(left_after(8, daily), [0, 5, 6, 8]);
+        assert_eq!(left_after(22 + 7 * 24, daily)[..4], [0, 5, 6, 23]);
+        assert_eq!(left_after(23 + 7 * 24, daily)[..2], [0, 23]);
+        assert_eq!(left_after(8, [2, 0, 0, 0, 0, 0]), [7, 8], "the user keeps no older data");
     }
 
     #[test]

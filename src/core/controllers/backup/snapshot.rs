@@ -15,6 +15,8 @@ pub const DUMP_FILE: &str = "dump";
 pub const SCHEDULED: &str = "scheduled";
 /// The volume was not due, and was only frozen together with one that was. Its own retention ignores the snapshot.
 pub const INCIDENTAL: &str = "incidental";
+/// No earlier snapshot is continued by the same log, because the volume was new or restored, or the archive has a gap.
+pub const BEGINS_CHAIN: &str = "begins-chain";
 /// In place of a state, its [`STATE_FILE`] has the target's [earlier passphrases](super::passphrase), one on each line.
 pub const PASSPHRASES: &str = "passphrases";
 /// The files of the cluster's snapshots.
@@ -98,6 +100,10 @@ impl Snapshot {
 
     pub fn is_incidental(&self) -> bool {
         self.tags.iter().any(|tag| tag == INCIDENTAL)
+    }
+
+    pub fn begins_chain(&self) -> bool {
+        self.tags.iter().any(|tag| tag == BEGINS_CHAIN)
     }
 
     /// The stack whose manifests name it, if its backup was completed.

@@ -43,10 +43,14 @@ pub fn follow<'a>(base: &Snapshot, logs: &'a [Snapshot], until: Option<WallTime>
     (chain.reached > base.time).then_some(chain)
 }
 
+/// The time of the first of these snapshots that a restore within the [`WINDOW`] needs.
+pub fn window_start(times: impl Iterator<Item = WallTime> + Clone, now: WallTime) -> Option<WallTime> {
+    times.clone().filter(|time| now.since(*time) >= WINDOW).max().or(times.min())
+}
+
 /// The IDs of the snapshots among `logs` that no restore within the [`WINDOW`] needs. Both lists are of one cluster.
 pub fn expired(bases: &[Snapshot], logs: &[Snapshot], now: WallTime) -> Vec<String> {
-    let times = || bases.iter().map(|base| base.time);
-    let first = times().filter(|time| now.since(*time) >= WINDOW).max().or(times().min());
+    let first = window_start(bases.iter().map(|base| base.time), now);
     let chains = bases.iter().filter(|base| Some(base.time) >= first).filter_map(|base| follow(base, logs, None));
     let needed: BTreeSet<&String> = chains.flat_map(|chain| chain.parts).map(|part| &part.id).collect();
 

@@ -16,17 +16,25 @@ use std::time::Duration;
 
 /// The node makes a snapshot of an idle server's log once an hour.
 const IDLE_TIME_MAX: Duration = Duration::from_secs(2 * 3600);
+/// By which a client's clock may be ahead.
+const CLOCK_SKEW_MAX: Duration = Duration::from_secs(60);
 
 /// Gives the chosen snapshots the time that their log is replayed to. Fails if a log that is wanted could not be listed.
 pub fn extend(view: &View, wanted: &Wanted<'_>, catalog: &Catalog, choice: &mut Choice) -> Result<(), String> {
     for (name, base) in &mut choice.snapshots {
         let is_early = wanted.at.is_some_and(|at| at <= base.time);
-        if is_early || base.log_history().is_none() || database_on(view, name).is_none() {
+        if is_early || database_on(view, name).is_none() {
             continue;
         }
         let is_lost = view.volume_by_name(name).is_some_and(|record| recovery::is_lost(view, record));
         // A client names a backup that its user has confirmed by the exact time of the newest snapshot.
         let is_chosen = wanted.at.is_some_and(|at| !catalog.has_backup_at(at));
+        if base.log_history().is_none() {
+            if is_chosen && super::archived(view).iter().any(|subject| subject.volume == *name) {
+                choice.warnings.push(format!("volume {name}: no archived log leads from its backup to that time"));
+            }
+            continue;
+        }
         let is_wanted = is_chosen || is_lost || matches!(wanted.whose, Whose::Named(_));
         let logs = match catalog.get(&Location::of_log(wanted.access, name)) {
             Ok(logs) => logs,
@@ -64,6 +72,20 @@ fn advance(view: &View, wanted: &Wanted<'_>, base: &mut Snapshot, chain: &Chain<
         base.stack().and_then(|stack| view.stack_by_name(stack)).filter(|_| matches!(wanted.whose, Whose::Own(_)));
     let revision = stack.and_then(|stack| stack.revisions.iter().find(|revision| revision.written <= until));
     base.set_replay(until, index, revision.map(|revision| revision.number));
+}
+
+/// Refuses a time in the future, as from the wrong time zone. It would replay the very mistake that is to be taken back.
+pub fn check_time(
+    view: &View,
+    at: WallTime,
+    now: WallTime,
+    is_restored: impl Fn(&Subject<'_>) -> bool,
+) -> Result<(), String> {
+    let has_log = |subject: &Subject<'_>| is_restored(subject) && subject.log(view).is_some();
+    if at.since(now) <= CLOCK_SKEW_MAX || !super::archived(view).iter().any(has_log) {
+        return Ok(());
+    }
+    Err(format!("{} is in the future, because it is now {}; check the time and its zone", at.rfc3339(), now.rfc3339()))
 }
 
 /// A round that goes before a restore.

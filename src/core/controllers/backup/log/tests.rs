@@ -123,9 +123,9 @@ impl Scene {
         self.replace(record.into());
     }
 
-    fn is_backup_due_soon(&self) -> bool {
+    fn is_backup_due(&self) -> bool {
         let (view, now) = (self.harness.store.view(), self.harness.now.leader);
-        archived(&view)[0].due(&view, Duty::Backup, now).unwrap().since(now) <= Duration::from_secs(60)
+        archived(&view)[0].due(&view, Duty::Backup, now).unwrap() <= now
     }
 
     fn problem(&self) -> Option<String> {
@@ -156,11 +156,19 @@ fn a_gap_in_the_archive_asks_for_a_new_backup() {
     let mut scene = Scene::new();
     scene.back_up();
     scene.archive(4, 9);
-    assert!(!scene.is_backup_due_soon());
+    assert!(!scene.is_backup_due());
     assert_eq!(scene.record().log.map(|log| (log.start, log.end)), Some((0, 9)));
     scene.archive(16, 20);
-    assert!(scene.is_backup_due_soon());
+    assert!(scene.is_backup_due());
     assert_eq!(scene.requests, ["round"; 4], "one at the start, and one every half minute");
+}
+
+#[test]
+fn a_time_in_the_future_is_refused_where_a_log_would_be_replayed() {
+    let view = Scene::new().harness.store.view();
+    let check = |at: i64, volume: &str| replay::check_time(&view, time(at), time(100), |it| it.volume == volume);
+    assert_eq!((check(130, "data"), check(HOUR, "uploads")), (Ok(()), Ok(())));
+    assert!(check(HOUR, "data").unwrap_err().contains("in the future"));
 }
 
 #[test]
