@@ -207,6 +207,10 @@ fn parse_moment_in(text: &str, now: OffsetDateTime, offset_at: impl Fn(i64) -> U
     let clock = match clock.matches(':').count() {
         0 if clock.is_empty() => "00:00:00".to_owned(),
         1 if !has_zone => format!("{clock}:00"),
+        // PostgreSQL prints an offset without its minutes.
+        2 if has_zone && !clock.ends_with('Z') && clock.rsplit(['+', '-']).next().is_some_and(|it| it.len() == 2) => {
+            format!("{clock}:00")
+        }
         _ => clock.to_owned(),
     };
     match OffsetDateTime::parse(&format!("{date}T{clock}{zone}"), &Rfc3339) {
@@ -324,6 +328,7 @@ mod tests {
         assert_eq!(parse_moment("10s", now).ok().as_deref(), Some("990.000000000"));
         assert_eq!(parse_moment("1970-01-01T00:01:00Z", now).ok().as_deref(), Some("60.000000000"));
         assert_eq!(parse_moment("2d", now + time::Duration::days(2)).ok().as_deref(), Some("1000.000000000"));
+        assert_eq!(parse_moment("1970-01-01 01:01:00.25+01", now).ok().as_deref(), Some("60.250000000"));
         assert!(parse_moment("yesterday", now).is_err());
     }
 

@@ -164,6 +164,18 @@ def dump_and_load(site: Site) -> None:
     site.check_serves(site.tags[0])
 
 
+def load_crlf(site: Site) -> None:
+    site.run("db", "load", given="CREATE TABLE notes AS\r\nSELECT 'a\r\nb' AS note;\r\n")
+    check_equal("the length of a text with one line break", site.query("SELECT length(note) FROM notes"), "3")
+
+
+def orphan(site: Site) -> None:
+    """A process that outlives its parent and is killed, like one of a health check, is no crash of the server."""
+    site.run("compose", "exec", "db", "sh", "-c", "sh -c 'sleep 0.2; kill -9 $$' & sleep 0.1")
+    time.sleep(1)
+    check("terminated by signal" not in site.run("compose", "logs", "db"), "the server has restarted")
+
+
 def verify(site: Site) -> None:
     """The damage is done while the server is stopped, so that neither its cache nor its log repairs it."""
     volume, cluster = f"{site.name}_data", site.cluster
@@ -257,7 +269,7 @@ def interrupted_upgrade(site: Site, party: str, step: str) -> None:
 
 def main() -> None:
     steps: dict[str, tuple[Engine, list[Callable[[Site], None]]]] = {
-        "postgres": (POSTGRES, [dump_and_load, failed_upgrade, upgrade]),
+        "postgres": (POSTGRES, [dump_and_load, load_crlf, orphan, failed_upgrade, upgrade]),
         "mariadb": (MARIADB, [dump_and_load, upgrade]),
         "mysql": (MYSQL, [dump_and_load]),
     }

@@ -267,9 +267,13 @@ pub fn check_lossless(spec: &ServiceSpec) -> Result<(), String> {
     if engine == Some(Engine::PostgreSql) || !spec.task.standby.is_some_and(|policy| policy.lossless) {
         return Ok(());
     }
-    let found = engine.map_or("no database that swarm knows".to_owned(), |engine| engine.to_string());
+    let found = match engine {
+        Some(Engine::MySql) => "MySQL or MariaDB".to_owned(),
+        Some(engine) => engine.to_string(),
+        None => "no database that swarm knows".to_owned(),
+    };
     Err(format!(
-        "lossless works only for PostgreSQL, and this is {found}; set it only in the x-standby of PostgreSQL's volume"
+        "lossless works only for PostgreSQL, and this is {found}; remove it, or move it to the x-standby of a PostgreSQL volume"
     ))
 }
 

@@ -45,9 +45,14 @@ load() {
     receive "$input" "$2"
     if [ "$(head -c 5 "$input")" = PGDMP ]; then
         pg_restore --no-password --single-transaction --clean --if-exists --dbname="$PGDATABASE" "$input"
-    else
-        sql --single-transaction --file=- < "$input" >/dev/null
+        return
     fi
+    # Of a file that was saved with CRLF, psql would keep that within texts and function bodies.
+    carriage_return=$(printf '\r')
+    if [ "$(head -n 1 "$input" | tail -c 2)" = "$carriage_return" ]; then
+        LC_ALL=C sed -i "s/$carriage_return\$//" "$input"
+    fi
+    sql --single-transaction --file=- < "$input" >/dev/null
 }
 
 sql() {

@@ -124,7 +124,7 @@ fn standbys(stack: &Stack, deployed: &Deployed) -> Vec<String> {
             by_terms.entry(terms).or_default().push(key(spec));
         }
     }
-    by_terms.into_iter().map(|(terms, names)| format!("any volumes of {} ({terms})", names.join(", "))).collect()
+    by_terms.into_iter().map(|(terms, names)| format!("the volumes of {} ({terms})", names.join(", "))).collect()
 }
 
 fn standby_terms(spec: &ServiceSpec, deployed: &Deployed) -> Option<String> {
@@ -138,7 +138,11 @@ fn standby_terms(spec: &ServiceSpec, deployed: &Deployed) -> Option<String> {
         Some(lease) => ("an automatic", format!("; their writers stop after {lease} without a quorum")),
         None => ("a manual", String::new()),
     };
-    Some(format!("copied every {every}; {how} promotion gives up the writes since the last copy{price}"))
+    let loss = match spec.task.standby?.lossless {
+        true => "keeps every commit while the log's stream is in sync",
+        false => "gives up the writes since the last copy",
+    };
+    Some(format!("copied every {every}; {how} promotion {loss}{price}"))
 }
 
 /// As [`public`], for a service that keeps running although it has left the files.
