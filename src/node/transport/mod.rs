@@ -21,6 +21,7 @@ mod endpoint;
 mod error;
 mod pool;
 mod probe;
+mod relay;
 mod runtime;
 mod socket;
 mod stream;

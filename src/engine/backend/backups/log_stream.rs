@@ -12,15 +12,14 @@ use crate::backend::internal;
 use crate::tasks::container_id;
 use crate::tasks::spec::environment;
 use api::backend::Failure;
-use bytes::BytesMut;
 use node::transport::{LOG_STREAM, Peer, Stream};
 use runtime::container::Status;
 use runtime::spec::{ContainerSpec, ProcessSpec};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::io;
 use std::os::fd::AsRawFd as _;
+use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -28,8 +27,7 @@ use swarm_core::backup::{self, Database, Receive, Reply};
 use swarm_core::database::log::{StreamName, StreamStatus};
 use swarm_core::database::{LogAction, Recipe};
 use swarm_core::{NodeId, Sensitive};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::{UnixListener, UnixStream};
+use tokio::net::UnixListener;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
@@ -39,7 +37,6 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 const RECONNECT_DELAY: Duration = Duration::from_millis(500);
 /// A receiver that has no connection ends this long after the leader last asked for it.
 const RENEWAL_TIMEOUT: Duration = Duration::from_secs(30);
-const FRAME_BYTES: usize = 128 << 10;
 /// In the receiver's container.
 const SEGMENTS_DIR: &str = "/.swarm-log";
 const LOGIN_DIR: &str = "/.swarm-login";
@@ -90,33 +87,6 @@ fn broken(error: impl std::fmt::Display) -> Failure {
     Failure::Unavailable(format!("the connection between the nodes broke: {error}"))
 }
 
-/// Passes bytes both ways until one side ends.
-async fn relay(mut socket: UnixStream, stream: Stream) -> io::Result<()> {
-    let (mut reader, mut writer) = socket.split();
-    let (mut sender, mut receiver) = stream.split();
-    let outward = async {
-        let mut buffer = BytesMut::with_capacity(FRAME_BYTES);
-        while (&mut reader).take(FRAME_BYTES as u64).read_buf(&mut buffer).await? > 0 {
-            sender.send(buffer.split().freeze()).await.map_err(io::Error::other)?;
-            buffer.reserve(FRAME_BYTES / 2);
-        }
-        // The last frame may be the server's reason for a refusal.
-        sender.finish();
-        sender.delivered().await;
-        Ok(())
-    };
-    let inward = async {
-        while let Some(frame) = receiver.receive().await.map_err(io::Error::other)? {
-            writer.write_all(&frame).await?;
-        }
-        Ok(())
-    };
-    tokio::select! {
-        ended = outward => ended,
-        ended = inward => ended,
-    }
-}
-
 pub(super) async fn serve(backups: BoundBackups, peer: Peer, mut stream: Stream) {
     let Ok(Ok(Some(frame))) = timeout(HANDSHAKE_TIMEOUT, stream.receive()).await else { return };
     let Ok(Request { volume, name }) = serde_json::from_slice(&frame) else { return };
@@ -126,7 +96,7 @@ pub(super) async fn serve(backups: BoundBackups, peer: Peer, mut stream: Stream)
     let served = async {
         let (socket, login) = backups.connect_to(&database).await?;
         stream.send(serde_json::to_vec(&login).map_err(|error| internal(&error))?).await.map_err(broken)?;
-        relay(socket, stream).await.map_err(broken)
+        stream.relay(socket).await.map_err(broken)
     };
     if let Err(error) = served.await {
         tracing::debug!(volume, %error, "the stream of a log has ended");
@@ -160,12 +130,8 @@ impl BoundBackups {
             return Err(Failure::Unavailable("the database has stopped".to_owned()));
         };
         let path = socket.to_owned();
-        let connect = move || {
-            let socket = runtime::volumes::transfer::connect_within(pid, &path);
-            socket.and_then(|socket| socket.set_nonblocking(true).map(|()| socket)).map_err(|error| internal(&error))
-        };
-        let socket =
-            UnixStream::from_std(crate::backend::blocking(connect).await?).map_err(|error| internal(&error))?;
+        let connect = move || runtime::volumes::transfer::connect_within(pid, &path).map_err(|error| internal(&error));
+        let socket = crate::backend::blocking(connect).await?;
         Ok((socket, Login { place, user: user.to_owned(), password: Sensitive::new(password.to_owned()) }))
     }
 
@@ -263,9 +229,9 @@ impl BoundBackups {
         helper.start_as_specified(spec, &image, &request.image.name).await?;
 
         let relayed = async {
-            if let Ok((socket, _)) = listener.accept().await {
+            if let Ok(socket) = listener.accept().await.and_then(|(socket, _)| socket.into_std()) {
                 *crate::lock(last_error) = None;
-                drop(relay(socket, stream).await);
+                drop(stream.relay(socket).await);
             }
             // Its socket is closed, so the program says why and exits.
             std::future::pending().await
