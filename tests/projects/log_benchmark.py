@@ -9,6 +9,7 @@ import os
 import re
 import statistics
 import sys
+import time
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 
@@ -21,11 +22,15 @@ ROUNDS = 5
 SCALE = 10
 # Each run has one round of the archive.
 RUN_SECONDS = 30
+# A backup is followed by a check of its repository, and that is no part of the archive.
+SETTLE_SECONDS = 10
 VOLUME = "bench_data"
 DIRECTORY = "/var/lib/postgresql/data"
-REPLICA = """set -e
-pg_basebackup --host=db --checkpoint=fast --write-recovery-conf --pgdata=/var/lib/postgresql/replica
-exec postgres -D /var/lib/postgresql/replica -c cluster_name=replica"""
+# Its data is in a volume, because a container's own files are never synced.
+REPLICA = f"""set -e
+rm -rf {DIRECTORY}/*
+pg_basebackup --host=db --checkpoint=fast --write-recovery-conf --pgdata={DIRECTORY}
+exec /usr/local/bin/entrypoint.sh postgres -c cluster_name=replica"""
 
 
 class Database:
@@ -51,8 +56,7 @@ class Database:
         common = {"image": "projects/postgres:1", "environment": {"POSTGRES_PASSWORD": "example", "PGUSER": "postgres"}}
         replica = {
             "command": ["sh", "-c", REPLICA],
-            "user": "postgres",
-            "tmpfs": [DIRECTORY],
+            "volumes": [f"replica:{DIRECTORY}"],
             "stop_signal": "SIGQUIT",
             "deploy": {"replicas": replicas, "placement": {"constraints": [f"node.hostname == {self.other}"]}},
         }
@@ -62,7 +66,8 @@ class Database:
         }
         services = {"db": common | {"volumes": [f"data:{DIRECTORY}"]}, "replica": common | replica}
         file = self.cluster.work / "compose.yaml"
-        file.write_text(json.dumps({"name": "bench", "services": services, "volumes": {"data": data}}))
+        volumes = {"data": data, "replica": {"x-backup": False}}
+        file.write_text(json.dumps({"name": "bench", "services": services, "volumes": volumes}))
         # The first deploy puts the data on the first host.
         is_first = not self.cluster.rows("service", "ls")
         self.cluster.swarm("node", "update", f"--availability={'pause' if is_first else 'active'}", self.other)
@@ -105,6 +110,7 @@ class Database:
         self.wait_for_status(("backup", "ls"), "its log was archived")
         self.cluster.swarm("volume", "backup", VOLUME)
         self.cluster.swarm("volume", "verify", VOLUME)
+        time.sleep(SETTLE_SECONDS)
         yield
         self.cluster.swarm("backup", "target", "update", "--pause", "offsite")
 
@@ -112,6 +118,7 @@ class Database:
         self.wait_until("SELECT count(*) FROM pg_replication_slots", "0")
         with mode():
             self.query("VACUUM", "CHECKPOINT")
+            os.sync()
             command = ("pgbench", "--no-vacuum", "--client=2", f"--time={RUN_SECONDS}")
             return float(re.findall(r"tps = ([\d.]+)", self.cluster.swarm("exec", "bench-db-1", *command))[0])
 
@@ -127,6 +134,7 @@ def main() -> None:
     with test_cluster(sys.argv[1], hosts=2) as cluster:
         database = Database(cluster)
         database.deploy()
+        database.wait_for_status(("volume", "standbys"), "ok")
         modes: dict[str, Callable[[], AbstractContextManager[None]]] = {
             "Archive": database.archive,
             "Plain": nullcontext,
