@@ -80,6 +80,15 @@ export async function logInReadOnly(tab: Tab, manager: Host) {
   await tab.go("Overview");
 }
 
+/** The tab is behind `swarm ui`, whose token is "admin". */
+export async function revokeBehindLink(tab: Tab) {
+  tab.expected = /^Failed to load resource/;
+  await swarm("token", "rm", "admin");
+  await tab.heading("Log in");
+  await tab.page.getByText("The manager has refused swarm ui").waitFor();
+  await assert.rejects(tab.page.waitForRequest(/./, { timeout: 1000 }), "the page asks no more");
+}
+
 export async function revoke(tab: Tab) {
   tab.expected = /^Failed to load resource/;
   await swarm("token", "rm", "viewer");

@@ -38,6 +38,12 @@ export async function backUpAndRestore(tab: Tab) {
   await tab.get("button", "Restore", backup).click();
   await dialog.getByText(/wiki_data goes back to/).waitFor();
   await tab.check();
+  const copy = tab.get("textbox", "Restore as a new stack instead", dialog);
+  await copy.press("Enter");
+  await copy.fill("spare");
+  await dialog.getByText(/spare_data gets the data of/).waitFor();
+  assert.equal(await swarm("backup", "restores", "--quiet"), "", "Enter in the empty field replaces nothing");
+  await copy.clear();
   await tab.get("button", "Replace the data", dialog).click();
   await tab.page.getByText("The data is back and the services run.").waitFor();
   await tab.check();

@@ -1,6 +1,6 @@
 // Uses the dashboard in Chromium against a real cluster. Run it with: cargo nextest run --profile cluster dashboard::
 import { launch } from "../bench/browser.ts";
-import { logInReadOnly, logOut, openLink, revoke } from "./access.ts";
+import { logInReadOnly, logOut, openLink, revoke, revokeBehindLink } from "./access.ts";
 import { backUpAndRestore } from "./backups.ts";
 import { host, hosts, startUi } from "./cluster.ts";
 import { killManager, managerOf, partition } from "./faults.ts";
@@ -42,6 +42,7 @@ try {
     await logOut(admin);
     await openLink(admin, await ui.nextLink());
   });
+  await step("removing the token of swarm ui ends its session", admin, revokeBehindLink);
 } finally {
   ui.stop();
   await browser.close();

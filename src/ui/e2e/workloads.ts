@@ -41,6 +41,9 @@ export async function deploy(tab: Tab) {
     .getByText(/replics/)
     .first()
     .waitFor();
+  await tab.go("Secrets");
+  await tab.page.goBack();
+  assert.match(await tab.get("textbox", "Stack file").inputValue(), /replics/, "the edits outlive another page");
   await (await plan(STACK)).getByText("shop_web", { exact: true }).first().waitFor();
   assert.equal(await swarm("service", "ls", "--quiet"), "", "a plan changes nothing");
   await tab.act("Deploy", "swarm deploy -p shop");
@@ -52,6 +55,9 @@ export async function deploy(tab: Tab) {
     .click();
   await tab.get("button", "Plan").click({ trial: true });
   assert.equal(await tab.get("textbox", "Stack file").inputValue(), STACK, "the file opens again");
+  await tab.get("combobox", "Stack name").fill("other");
+  assert.equal(await tab.get("textbox", "Stack file").inputValue(), STACK, "it stays under another name");
+  await tab.get("textbox", "Stack file").clear();
   await tab.go("Services", "shop_web");
   await tab.count(running(tab), 2);
 }
@@ -62,6 +68,8 @@ export async function scale(tab: Tab) {
   );
   await tab.count(running(tab), 3);
   assert.equal(await swarm("service", "ls", "--format", "{{.Replicas}}"), "3/3");
+  const names = await tab.get("table", "Tasks").getByRole("columnheader").first().boundingBox();
+  assert(names && names.width >= 150, `the tasks' names have ${names?.width} px`);
 }
 
 export async function logs(tab: Tab) {
@@ -104,7 +112,7 @@ export async function shell(tab: Tab, manager: string) {
   await tab.go("Services", "shop_web", `Shell in ${task}`);
   const terminal = tab.get("region", "Shell");
   const connect = async () => {
-    await tab.get("button", "Connect").click();
+    await tab.get("button", "Connect").dblclick({ delay: 100 });
     await terminal.getByText("Connected", { exact: true }).waitFor();
     await terminal.getByText("/ #").first().waitFor();
   };
@@ -116,6 +124,9 @@ export async function shell(tab: Tab, manager: string) {
   await connect();
   await type("printf '\\033[38;2;200;200;0m%s\\033[0m\\n' \"$(cat /www/index.html)\"");
   await terminal.getByText("app 2").waitFor();
+  await tab.get("link", "Logs", tab.get("navigation", "Sections")).click();
+  await terminal.waitFor({ state: "hidden" });
+  await tab.get("link", "Shell", tab.get("navigation", "Sections")).click();
   await tab.check();
   await type('a=$(stty size); echo wait$((1 + 1)); while [ "$(stty size)" = "$a" ]; do sleep 0.1; done; exit 7');
   await terminal.getByText("wait2").waitFor();
@@ -125,6 +136,7 @@ export async function shell(tab: Tab, manager: string) {
   await terminal.getByText("Exited with code 7").waitFor();
 
   await tab.page.reload();
+  await tab.get("textbox", "Command").fill('sh -c "exec sh"');
   await connect();
   await type("exec sleep 12345");
   const isLeft = async () => (await swarm("task", "exec", id, "ps")).includes("sleep 12345");
@@ -139,6 +151,7 @@ export async function drain(tab: Tab) {
   await tab.page.getByText(/service shop_web: on /).waitFor();
   await tab.act("Drain", `swarm node update --availability drain ${name}`);
   await tab.page.getByText("Drained.").waitFor();
+  await tab.count(tab.page.getByText(/service shop_web: on /), 0);
   await tab.go("Services", "shop_web");
   await tab.count(tab.rows("Tasks", name), 0);
   await tab.count(running(tab), 3);

@@ -20,7 +20,9 @@ export const KEY_NAME = "swarm.session";
 export const sessionKey = () => load(KEY_NAME);
 export const setSessionKey = (key: string | undefined) => save(KEY_NAME, key);
 
-/** Counts the responses that said that the session is over. */
+export const SESSION_ROUTE = "/ui/session";
+
+/** Counts the responses that said that the session is over. Each causes a check of it, which must not count again. */
 export const rejections = signal(0);
 
 export interface Options {
@@ -74,7 +76,7 @@ export async function request(method: string, path: string, options: Options = {
     throw new ApiError(`no response from the manager${outcome}`, 0);
   }
   if (response.ok) return response;
-  if (response.status === 401 && !headers.has("Authorization")) rejections.value++;
+  if (response.status === 401 && path !== SESSION_ROUTE) rejections.value++;
   const failure = (await response.json().catch(() => null)) as { message?: string; Hazards?: Hazard[] } | null;
   if (failure?.Hazards && accepts(failure.Hazards, options)) {
     const accepted = [...(options.accepted ?? []), ...failure.Hazards.map((hazard) => hazard.Code)];

@@ -97,6 +97,10 @@ export function ActionDialog(props: ActionDialogProps) {
           event.preventDefault();
           if (!busy && !disabled) void submit();
         }}
+        onKeyDown={(event) => {
+          // Enter in a field would press the button, and only a deliberate press may destroy something.
+          if (destructive && event.key === "Enter" && event.target instanceof HTMLInputElement) event.preventDefault();
+        }}
       >
         <h2>{title}</h2>
         <div class="dialog-body column">

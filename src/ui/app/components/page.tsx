@@ -140,15 +140,18 @@ interface SelectFilterProps {
   /** The label of the choice that does not filter. */
   all: string;
   options: readonly string[];
+  /** The parameter that holds the position in the list, which a new choice takes back to the start. */
+  position?: string;
 }
 
 /** A choice that is kept in the query parameter `name`. */
-export function SelectFilter({ label, name, all, options }: SelectFilterProps) {
+export function SelectFilter({ label, name, all, options, position }: SelectFilterProps) {
   const value = param(name);
   // A link may name a value that no longer occurs. It still filters, so it is shown.
   const shown = value && !options.includes(value) ? [...options, value] : options;
+  const choose = (choice: string) => setParams({ [name]: choice, ...(position && { [position]: "" }) });
   return (
-    <select aria-label={label} value={value} onChange={(event) => setParams({ [name]: event.currentTarget.value })}>
+    <select aria-label={label} value={value} onChange={(event) => choose(event.currentTarget.value)}>
       <option value="">{all}</option>
       {shown.map((option) => (
         <option key={option} value={option}>

@@ -2,21 +2,18 @@
 import { ArrowDown, ArrowUp } from "lucide-preact";
 import { Component, type ComponentChildren, type RefObject } from "preact";
 import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
+import { fitting, type Sized } from "../lib/columns";
 import { sortBy, visibleRange } from "../lib/list";
 import { isNarrow, isPhone } from "../state/display";
 import { param, setParams } from "../state/router";
 import { NoMatches } from "./states";
 
-export interface Column<T> {
+export interface Column<T> extends Sized {
   title: string;
   cell: (row: T) => ComponentChildren;
   /** Makes the column sortable. */
   sort?: (row: T) => string | number;
-  /** A CSS width. Columns without one share the rest. */
-  width?: string;
   align?: "right";
-  /** Leaves the column out on phones, or on all screens up to 1,100 px. */
-  hide?: "phone" | "narrow";
   /** Long text wraps instead of being cut off, except in a virtualised table. */
   wrap?: boolean;
 }
@@ -49,10 +46,12 @@ export function Table<T>(props: TableProps<T>) {
     [rows, sorted, descending],
   );
   const [phone, narrow] = [isPhone.value, isNarrow.value];
-  const shown = useMemo(
-    () => columns.filter(({ hide }) => !(hide === "phone" && phone) && !(hide === "narrow" && narrow)),
-    [columns, phone, narrow],
-  );
+  const [table, setTable] = useState<HTMLTableElement | null>(null);
+  const width = useWidth(table?.parentElement);
+  const shown = useMemo(() => {
+    const allowed = columns.filter(({ hide }) => !(hide === "phone" && phone) && !(hide === "narrow" && narrow));
+    return width ? fitting(allowed, width) : allowed;
+  }, [columns, phone, narrow, width]);
   if (rows.length === 0) return <>{empty ?? <NoMatches />}</>;
 
   const toggle = (column: Column<T>) => {
@@ -62,7 +61,12 @@ export function Table<T>(props: TableProps<T>) {
   const Arrow = descending ? ArrowDown : ArrowUp;
   const virtual = rows.length > VIRTUALISE_ABOVE;
   return (
-    <table class={virtual ? "table virtual" : "table"} aria-label={label} aria-rowcount={rows.length + 1}>
+    <table
+      ref={setTable}
+      class={virtual ? "table virtual" : "table"}
+      aria-label={label}
+      aria-rowcount={rows.length + 1}
+    >
       <thead>
         <tr aria-rowindex={1}>
           {shown.map((column) => (
@@ -88,6 +92,20 @@ export function Table<T>(props: TableProps<T>) {
       <Body columns={shown} rows={ordered} rowKey={rowKey} rowHeight={rowHeight} virtual={virtual} />
     </table>
   );
+}
+
+/** In pixels, and 0 until it is known. */
+function useWidth(element: HTMLElement | null | undefined): number {
+  const [width, setWidth] = useState(0);
+  useLayoutEffect(() => {
+    if (!element) return undefined;
+    const measure = () => setWidth(element.clientWidth);
+    measure();
+    const observer = new ResizeObserver(measure);
+    observer.observe(element);
+    return () => observer.disconnect();
+  }, [element]);
+  return width;
 }
 
 type BodyProps<T> = Required<Pick<TableProps<T>, "columns" | "rows" | "rowKey" | "rowHeight">> & { virtual: boolean };

@@ -1,8 +1,10 @@
 // Jumps to any page or object by name.
 import { Search } from "lucide-preact";
 import { useEffect, useState } from "preact/hooks";
+import type { Task } from "../api/types";
 import { closeDialog, Dialog } from "../components";
-import { rank } from "../lib/list";
+import { rank, sortBy } from "../lib/list";
+import { hasEnded } from "../lib/status";
 import { href } from "../lib/url";
 import { navigate } from "../state/router";
 import * as store from "../state/store";
@@ -21,6 +23,7 @@ const MIN_ID_LENGTH = 4;
 function search(query: string): Hit[] {
   const pages: Hit[] = [
     ...SECTIONS.flatMap(([, sections]) => sections),
+    { label: "Problems", path: "problems" },
     { label: "Deploy a stack", path: "deploy" },
   ].map(({ label, path }) => ({ kind: "page", name: label, url: () => href([path]) }));
   if (query === "") return pages;
@@ -41,10 +44,19 @@ function search(query: string): Hit[] {
       url: () => href(["routes"], { q: Host }),
     })),
   ];
-  const tasks = query.length < MIN_ID_LENGTH ? [] : store.tasks.all.filter(({ ID }) => ID.startsWith(query));
+  const nodes = store.nodes.all.filter(({ Addr }) => Addr?.startsWith(query));
+  // A service's name alone would list all its tasks.
+  const isNamed = (task: Task) => query.includes(".") && !hasEnded(task) && store.taskName(task).startsWith(query);
+  const hasId = ({ ID }: Task) => query.length >= MIN_ID_LENGTH && ID.startsWith(query);
+  const tasks = store.tasks.all.filter((task) => hasId(task) || isNamed(task));
   return [
     ...rank(hits, query, ({ name }) => name),
-    ...tasks.map((task) => ({ kind: "task", name: store.taskName(task), url: () => href(["tasks", task.ID]) })),
+    ...named("node", nodes, ({ ID }) => href(["nodes", ID])),
+    ...sortBy(tasks, store.taskName).map((task) => ({
+      kind: "task",
+      name: store.taskName(task),
+      url: () => href(["tasks", task.ID]),
+    })),
   ].slice(0, MAX_HITS);
 }
 

@@ -18,7 +18,7 @@ import {
   Table,
   type Column,
 } from "../components";
-import { clockTime, dateTime } from "../lib/format";
+import { dateTime } from "../lib/format";
 import { href, withQuery } from "../lib/url";
 import { isNarrow, isPhone } from "../state/display";
 import { useResource } from "../state/resource";
@@ -84,7 +84,7 @@ function Time({ record }: { record: AuditRecord }) {
       aria-haspopup="dialog"
       onClick={() => openDialog(<RecordDialog record={record} />)}
     >
-      {(isNarrow.value ? clockTime : dateTime)(record.Time)}
+      {dateTime(record.Time)}
     </button>
   );
 }
@@ -100,7 +100,7 @@ function Action({ record }: { record: AuditRecord }) {
 }
 
 const columns = (narrow: boolean): Column<AuditRecord>[] => [
-  { title: "Time", width: narrow ? "92px" : "178px", cell: (record) => <Time record={record} /> },
+  { title: "Time", width: narrow ? "108px" : "178px", wrap: true, cell: (record) => <Time record={record} /> },
   { title: "User", width: "12%", hide: "phone", cell: userName },
   { title: "Action", wrap: true, cell: (record) => <Action record={record} /> },
   { title: "Object", hide: "phone", cell: ({ Object }) => Object || <None /> },
@@ -149,6 +149,7 @@ export function AuditPage() {
           label="Result"
           name="result"
           all="Any result"
+          position="before"
           options={["success", "failure", "denied", "unknown"]}
         />
       </div>

@@ -1,9 +1,10 @@
-// What the loss of a node would mean. It is a dry run on the manager, so it is not polled.
+// What the loss of a node would mean. It is a dry run on the manager, so it is repeated only after a change.
 import { RotateCw } from "lucide-preact";
 import { Badge, Button, Card, Loading, Notice } from "../components";
 import { errorMessage } from "../lib/format";
 import { withQuery } from "../lib/url";
 import { useResource } from "../state/resource";
+import { nodes, tasksOfNode } from "../state/store";
 
 const OUTCOMES = {
   "no-quorum": ["No quorum", "bad"],
@@ -25,7 +26,10 @@ interface Effect {
 }
 
 export function LossCard({ node }: { node: string }) {
-  const { data, error, reload } = useResource<{ Effects: Effect[] }[]>(withQuery("/loss-plan", { node }));
+  const states = nodes.all.map(({ State, Availability }) => `${State} ${Availability}`);
+  const running = tasksOfNode(node).filter(({ Up }) => Up);
+  const version = [...states, ...running.map(({ ID }) => ID)].join();
+  const { data, error, reload } = useResource<{ Effects: Effect[] }[]>(withQuery("/loss-plan", { node }), { version });
   const effects = error ? undefined : data?.[0]?.Effects;
   return (
     <Card

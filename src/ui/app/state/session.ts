@@ -1,13 +1,12 @@
 // Who is logged in, and what they may do.
 import { signal } from "@preact/signals";
-import { api, KEY_NAME, rejections, setSessionKey } from "../api/client";
+import { api, ApiError, KEY_NAME, rejections, SESSION_ROUTE, setSessionKey } from "../api/client";
 import type { Session } from "../api/types";
 import { refusal, type Need } from "../lib/access";
 import { errorMessage } from "../lib/format";
 
 export type { Need };
 
-const ROUTE = "/ui/session";
 const LINK_PREFIX = "#login=";
 const RETRY_MS = 3000;
 const TIMEOUT_MS = 15_000;
@@ -31,7 +30,7 @@ export async function checkSession() {
   clearTimeout(retry);
   const check = ++latestCheck;
   try {
-    const current = await api.get<Session>(ROUTE, { signal: AbortSignal.timeout(TIMEOUT_MS) });
+    const current = await api.get<Session>(SESSION_ROUTE, { signal: AbortSignal.timeout(TIMEOUT_MS) });
     if (check !== latestCheck) return;
     if (current.Authenticated) loginNotice.value = "";
     else if (session.value?.Authenticated) loginNotice.value = "Your session has ended.";
@@ -39,6 +38,13 @@ export async function checkSession() {
     sessionError.value = "";
   } catch (error) {
     if (check !== latestCheck) return;
+    // Only `swarm ui` passes on such a refusal, when the manager no longer accepts its token.
+    if (error instanceof ApiError && error.status === 401) {
+      loginNotice.value = `The manager has refused swarm ui: ${error.message}`;
+      session.value = { Authenticated: false, Login: "link" };
+      sessionError.value = "";
+      return;
+    }
     sessionError.value = errorMessage(error);
     retry = setTimeout(() => void checkSession(), RETRY_MS);
   }
@@ -47,7 +53,7 @@ export async function checkSession() {
 /** `secret` is an access token or the code of a link. It is not stored. */
 export async function logIn(secret: string) {
   if (!/^[!-~]+$/.test(secret)) throw new Error("this is not a token: a token has no spaces or non-ASCII characters");
-  const { Key } = await api.post<{ Key: string }>(ROUTE, { headers: { Authorization: `Bearer ${secret}` } });
+  const { Key } = await api.post<{ Key: string }>(SESSION_ROUTE, { headers: { Authorization: `Bearer ${secret}` } });
   setSessionKey(Key);
   await checkSession();
   if (session.value?.Authenticated) return;
@@ -55,7 +61,7 @@ export async function logIn(secret: string) {
 }
 
 export async function logOut() {
-  await api.delete(ROUTE);
+  await api.delete(SESSION_ROUTE);
   setSessionKey(undefined);
   await checkSession();
   loginNotice.value = "You have logged out.";

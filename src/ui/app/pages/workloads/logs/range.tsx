@@ -5,11 +5,14 @@ import { param, setParams } from "../../../state/router";
 import { isFiltered, TAILS, type Selection } from "./selection";
 
 /** Shown in the browser's time zone, and kept in the URL as Unix seconds, so that a link means the same everywhere. */
-function TimeFilter({ label, name, value }: { label: string; name: string; value: number | undefined }) {
+function TimeFilter({ label, name, value }: { label: string; name: "since" | "until"; value: number | undefined }) {
   const apply = ({ currentTarget }: { currentTarget: HTMLInputElement }) => {
     const seconds = Date.parse(currentTarget.value) / 1000;
-    setParams({ [name]: seconds > 0 ? String(seconds) : "" });
+    // The field has no seconds, and a range includes its last minute.
+    const bound = name === "until" ? seconds + 60 : seconds;
+    setParams({ [name]: seconds > 0 ? String(bound) : "" });
   };
+  const shown = value ? dateTime(value * 1000 - (name === "until" ? 1 : 0)).slice(0, 16) : "";
   return (
     <label class="check">
       {label}
@@ -17,7 +20,7 @@ function TimeFilter({ label, name, value }: { label: string; name: string; value
       <input
         type="datetime-local"
         ref={(input) => {
-          if (input && input !== document.activeElement) input.value = value ? dateTime(value * 1000).slice(0, 16) : "";
+          if (input && input !== document.activeElement) input.value = shown;
         }}
         onChange={apply}
       />

@@ -1,5 +1,5 @@
 // The log viewer: filters, lines and status.
-import { ArrowDown, Download, ScrollText } from "lucide-preact";
+import { ArrowDown, Download, ScrollText, SearchX } from "lucide-preact";
 import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import {
   Badge,
@@ -122,7 +122,8 @@ export function LogView({ source }: { source: LogSource }) {
           />
         ) : (
           <div class="logs-lines logs-empty">
-            {buffer.rows.length > 0 ? <NoMatches /> : <NoLines state={status.state} />}
+            {buffer.rows.length === 0 && <NoLines state={status.state} />}
+            {buffer.rows.length > 0 && (query && selection.tail !== "all" ? NOT_LOADED : <NoMatches />)}
           </div>
         )}
         <div class="logs-bar logs-status">
@@ -145,6 +146,12 @@ export function LogView({ source }: { source: LogSource }) {
     </>
   );
 }
+
+const NOT_LOADED = (
+  <Empty icon={SearchX} title="None of the last lines matches">
+    "Search all lines" also looks at the earlier ones.
+  </Empty>
+);
 
 const STATES = {
   loading: ["Loading", "neutral"],

@@ -1,6 +1,7 @@
 // A shell in a task. It starts only when the user asks: a link alone must not run anything in a container.
 import { Lock, SquareTerminal } from "lucide-preact";
 import { useEffect, useId, useRef, useState } from "preact/hooks";
+import { split } from "shlex";
 import { api, path } from "../../../api/client";
 import type { Task } from "../../../api/types";
 import { Badge, Button, Card, CommandLine, Empty, Notice } from "../../../components";
@@ -44,6 +45,15 @@ function Status({ state }: { state: State }) {
   return <Badge tone={state.ExitCode === 0 ? "neutral" : "warn"}>Exited with code {state.ExitCode}</Badge>;
 }
 
+/** As a shell splits them. There are none while a quote is open. */
+function wordsOf(command: string): string[] {
+  try {
+    return split(command);
+  } catch {
+    return [];
+  }
+}
+
 export function Shell({ task, container }: { task: Task; container: string | undefined }) {
   const { screen, hint, state, connect, disconnect } = useShell(container);
   const [command, setCommand] = useState("sh");
@@ -60,7 +70,7 @@ export function Shell({ task, container }: { task: Task; container: string | und
       </Card>
     );
   }
-  const words = command.split(/\s+/).filter(Boolean);
+  const words = wordsOf(command);
   const busy = state === "connected" || state === "connecting";
   const submit = (event: Event) => {
     event.preventDefault();
@@ -87,7 +97,15 @@ export function Shell({ task, container }: { task: Task; container: string | und
             />
             Screen reader mode
           </label>
-          <Button type="submit" variant={busy ? "default" : "primary"} disabled={!busy && (!container || !isRunning)}>
+          <Button
+            type="submit"
+            variant={busy ? "default" : "primary"}
+            disabled={!busy && (!container || !isRunning || words.length === 0)}
+            onClick={(event) => {
+              // The second click of a double click would land on "Disconnect".
+              if (event.detail > 1) event.preventDefault();
+            }}
+          >
             {busy ? "Disconnect" : "Connect"}
           </Button>
         </form>

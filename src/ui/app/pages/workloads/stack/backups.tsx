@@ -34,17 +34,55 @@ interface Snapshot {
 }
 
 const POLL_MS = 2000;
+const TYPING_MS = 300;
+
+/** The plan for this request, or why there is none. Undefined while it is being made. */
+function useRestorePlan(body: object): Restore | string | undefined {
+  const [answer, setAnswer] = useState<{ body: object; plan: Restore | string }>();
+  useEffect(() => {
+    const request = new AbortController();
+    const ask = async () => {
+      const plan = await api
+        .post<Restore>("/restores/plan", { body, signal: request.signal, isPlan: true })
+        .catch(errorMessage);
+      if (!request.signal.aborted) setAnswer({ body, plan });
+    };
+    // A plan lists the target, so it waits until the user has stopped typing.
+    const timer = setTimeout(() => void ask(), TYPING_MS);
+    return () => {
+      clearTimeout(timer);
+      request.abort();
+    };
+  }, [body]);
+  return answer?.body === body ? answer.plan : undefined;
+}
+
+function RestorePlan({ plan, isCopy }: { plan: Restore; isCopy: boolean }) {
+  const reruns = plan.Stacks.flatMap((part) => part.Reruns);
+  const title = isCopy
+    ? "The copy runs beside the original, and uses its secrets."
+    : "The services stop, and start again on the older data.";
+  return (
+    <Notice tone={isCopy ? "info" : "warn"} title={title}>
+      {plan.Stacks.flatMap((part) => part.Volumes).map((volume) => (
+        <div key={volume.Name}>
+          {volume.Name} {isCopy ? "gets the data of" : "goes back to"} {dateTime(volume.Time)}.
+        </div>
+      ))}
+      {reruns.length > 0 && <div>These run again: {reruns.join(", ")}.</div>}
+      {plan.Warnings.map((warning) => (
+        <div key={warning}>Warning: {warning}.</div>
+      ))}
+      {!isCopy && "The replaced copies stay in the trash for seven days."}
+    </Notice>
+  );
+}
 
 function RestoreDialog({ stack, snapshot: { Time, Cluster, IsOwn } }: { stack: string; snapshot: Snapshot }) {
   const [copy, setCopy] = useState("");
-  const [plan, setPlan] = useState<Restore | string>();
   const from = IsOwn ? "" : Cluster;
-  const body = useMemo(() => ({ Stack: stack, At: Time, FromCluster: from }), [stack, Time, from]);
-  useEffect(() => {
-    api.post<Restore>("/restores/plan", { body }).then(setPlan, (error: unknown) => setPlan(errorMessage(error)));
-  }, [body]);
-  const planned = typeof plan === "object" ? plan : undefined;
-  const reruns = planned?.Stacks.flatMap((part) => part.Reruns) ?? [];
+  const body = useMemo(() => ({ Stack: stack, At: Time, FromCluster: from, As: copy }), [stack, Time, from, copy]);
+  const plan = useRestorePlan(body);
   const options = [...(from ? ["--from-cluster", from] : []), ...(copy ? ["--as", copy] : [])];
   return (
     <ActionDialog
@@ -52,30 +90,17 @@ function RestoreDialog({ stack, snapshot: { Time, Cluster, IsOwn } }: { stack: s
       command={["swarm", "stack", "restore", "--at", Time, ...options, stack]}
       confirm={copy ? "Restore as a copy" : "Replace the data"}
       destructive={!copy}
-      disabled={!planned && !copy}
-      run={() => api.post("/restores", { body: { ...body, As: copy } })}
+      disabled={typeof plan !== "object"}
+      run={() => api.post("/restores", { body })}
       done={`Restoring ${copy || stack}`}
     >
-      {plan === undefined && <p>Reading the backup…</p>}
-      {typeof plan === "string" && <Notice tone="bad">{plan}</Notice>}
-      {planned && !copy && (
-        <Notice tone="warn" title="The services stop, and start again on the older data.">
-          {planned.Stacks.flatMap((part) => part.Volumes).map((volume) => (
-            <div key={volume.Name}>
-              {volume.Name} goes back to {dateTime(volume.Time)}.
-            </div>
-          ))}
-          {reruns.length > 0 && <div>These run again: {reruns.join(", ")}.</div>}
-          {planned.Warnings.map((warning) => (
-            <div key={warning}>Warning: {warning}.</div>
-          ))}
-          The replaced copies stay in the trash for seven days.
-        </Notice>
-      )}
       <label class="field">
         <span>Restore as a new stack instead</span>
         <input {...VERBATIM} value={copy} onInput={(event) => setCopy(event.currentTarget.value.trim())} />
       </label>
+      {plan === undefined && <p>Reading the backup…</p>}
+      {typeof plan === "string" && <Notice tone="bad">{plan}</Notice>}
+      {typeof plan === "object" && <RestorePlan plan={plan} isCopy={copy !== ""} />}
     </ActionDialog>
   );
 }

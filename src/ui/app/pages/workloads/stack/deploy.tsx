@@ -8,6 +8,7 @@ import {
   ActionDialog,
   Button,
   Card,
+  closeDialog,
   CommandLine,
   Empty,
   Loading,
@@ -26,18 +27,9 @@ import { Plan } from "../diff/plan";
 import { networkName } from "../diff/view";
 import type { DryRun } from "../types";
 import { author } from "./actions";
+import { editsOf, setEdits, type Draft, type Edits } from "./drafts";
 import { Editor, selectLine } from "./editor";
 import "./deploy.css";
-
-/** Never stored in the browser or put in the URL: the file and the variables may hold secrets. */
-interface Draft {
-  File: string;
-  EnvFile: string;
-  Prune: boolean;
-  ResolveImage: string;
-  Dialect: string;
-  Keep: boolean;
-}
 
 /** What the cluster has for editing a stack. */
 interface Stored {
@@ -48,7 +40,7 @@ interface Stored {
 }
 
 /** The user's edits, on top of what suits the stack. */
-function draftOf(stored: Stored | undefined, edits: Partial<Draft>): Draft {
+function draftOf(stored: Stored | undefined, edits: Edits = {}): Draft {
   const Dialect = edits.Dialect ?? stored?.Dialect ?? "compose";
   const ResolveImage = Dialect === "compose" ? "changed" : "always";
   return {
@@ -129,9 +121,16 @@ function Deploy() {
   const panel = useRef<HTMLElement>(null);
   const isAllowed = /^[a-zA-Z0-9][\w.-]*$/.test(name) && !whyNot({ stack: name });
   const { data: stored, error: unread } = useResource<Stored>(isAllowed ? path`/stacks/${name}/file` : undefined);
-  const [edits, setEdits] = useState<Partial<Draft>>({});
-  const edit = (change: Partial<Draft>) => setEdits((old) => ({ ...old, ...change }));
+  const edits = editsOf(name);
+  const edit = (change: Edits) => setEdits(name, { ...editsOf(name), ...change });
   const draft = draftOf(stored, edits);
+  const rename = (to: string) => {
+    // The text on screen stays, also if it is the stored file of the last name.
+    const carried = draft.File ? { ...edits, File: draft.File, Dialect: draft.Dialect } : edits;
+    setEdits(name, undefined);
+    if (carried) setEdits(to, carried);
+    setParams({ stack: to });
+  };
   const [attempt, setAttempt] = useState<Attempt>();
   const plan = async () => {
     const started = { name, draft };
@@ -158,9 +157,16 @@ function Deploy() {
             void plan();
           }}
         >
-          <Fields name={name} draft={draft} area={area} onChange={edit} />
+          <Fields
+            name={name}
+            draft={draft}
+            area={area}
+            needsVariables={Boolean(stored?.Variables?.length)}
+            onChange={edit}
+            onRename={rename}
+          />
           {unread && !stored && <Notice tone="bad">{errorMessage(unread)}</Notice>}
-          {stored && <StoredNotes stored={stored} draft={draft} />}
+          {stored && <StoredNotes name={name} stored={stored} draft={draft} />}
           <div class="deploy-submit">
             <CommandLine command={command("plan", name, draft)} />
             <Button
@@ -199,15 +205,31 @@ function Deploy() {
   );
 }
 
-function StoredNotes({ stored: { Changed, Variables = [] }, draft }: { stored: Stored; draft: Draft }) {
+function StoredNotes({ name, stored, draft }: { name: string; stored: Stored; draft: Draft }) {
+  const { File, Changed, Variables = [] } = stored;
+  const discard = (
+    <Button small onClick={() => setEdits(name, undefined)}>
+      Discard the edits
+    </Button>
+  );
   return (
     <>
+      {File === undefined && stacks.find(name) && (
+        <Notice tone="info" title={`${name} exists, and the cluster does not have its file.`}>
+          A deploy from here updates that stack. Open the file that it was deployed from, or choose another name.
+        </Notice>
+      )}
+      {File !== undefined && File !== draft.File && (
+        <Notice tone="info" actions={discard}>
+          This differs from the stored file of {name}.
+        </Notice>
+      )}
       {Changed && (
         <Notice tone="warn">
           The stack has changed since its stored file was deployed. Check what the plan would undo.
         </Notice>
       )}
-      {Variables.length > 0 && !draft.EnvFile && (
+      {Variables.length > 0 && (
         <Notice tone="info">Variables are not stored. Set these again: {Variables.join(", ")}.</Notice>
       )}
     </>
@@ -218,10 +240,12 @@ interface FieldsProps {
   name: string;
   draft: Draft;
   area: RefObject<HTMLTextAreaElement | null>;
-  onChange: (change: Partial<Draft>) => void;
+  needsVariables: boolean;
+  onChange: (change: Edits) => void;
+  onRename: (name: string) => void;
 }
 
-function Fields({ name, draft, area, onChange }: FieldsProps) {
+function Fields({ name, draft, area, needsVariables, onChange, onRename }: FieldsProps) {
   const known = session.value?.Stacks ?? stacks.all.map((stack) => stack.Name);
   return (
     <>
@@ -236,7 +260,7 @@ function Fields({ name, draft, area, onChange }: FieldsProps) {
           autocomplete="off"
           spellcheck={false}
           value={name}
-          onInput={(event) => setParams({ stack: event.currentTarget.value })}
+          onInput={(event) => onRename(event.currentTarget.value)}
         />
       </label>
       <datalist id="stack-names">
@@ -256,7 +280,7 @@ function Fields({ name, draft, area, onChange }: FieldsProps) {
         <input type="checkbox" checked={draft.Keep} onChange={() => onChange({ Keep: !draft.Keep })} />
         Store the file in the cluster, to edit it later
       </label>
-      <details>
+      <details open={needsVariables || undefined}>
         <summary>Variables and options</summary>
         <div class="column">
           <label class="field">
@@ -366,9 +390,14 @@ function Apply({ name, draft, plan, ticket, replan }: ApplyProps) {
     try {
       await api.post(path`/stacks/${name}/apply`, { body: { ...draft, Ticket: ticket, Author: author() } });
     } catch (error) {
-      if (error instanceof ApiError && error.status === 409) void replan();
+      // The ticket is of the old plan, so the dialog could only fail again.
+      if (error instanceof ApiError && error.status === 409) {
+        closeDialog();
+        void replan();
+      }
       throw error;
     }
+    setEdits(name, undefined);
     navigate(href(["stacks", name]));
   };
   return (

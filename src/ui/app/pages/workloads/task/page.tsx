@@ -1,4 +1,5 @@
 // One task: its state, logs, shell and spec.
+import { useRef } from "preact/hooks";
 import { path } from "../../../api/client";
 import type { Task } from "../../../api/types";
 import {
@@ -25,7 +26,9 @@ import { Shell } from "../shell/view";
 import type { TaskDetails } from "../types";
 
 export function TaskPage({ id, tab }: { id: string; tab?: string }) {
-  const task = tasks.get(id);
+  // A crash loop soon pushes a task out of the cluster's history, and the user may still be reading its log.
+  const lastKnown = useRef<Task>(undefined);
+  const task = (lastKnown.current = tasks.get(id) ?? lastKnown.current);
   return task ? <TaskView task={task} tab={tab} /> : <NotFound kind="task" name={shortId(id)} list="services" />;
 }
 
@@ -45,7 +48,7 @@ function TaskView({ task, tab }: { task: Task; tab?: string }) {
       </>
     ),
     Logs: () => <Loaded resource={details}>{({ Spec }) => <TaskLogs task={task} spec={Spec} />}</Loaded>,
-    Shell: () => <Shell task={task} container={container} />,
+    Shell: () => null,
     Spec: () => <Loaded resource={details}>{({ Spec }) => <SpecCard spec={Spec} />}</Loaded>,
   };
   return (
@@ -59,7 +62,16 @@ function TaskView({ task, tab }: { task: Task; tab?: string }) {
       subtitle={`Task ${shortId(task.ID)}${task.NodeID ? ` on ${nodeName(task.NodeID)}` : ""}`}
     >
       {reason && <Notice tone={hasFailed(task) ? "bad" : hasEnded(task) ? "neutral" : "warn"}>{reason}</Notice>}
+      {!tasks.get(task.ID) && (
+        <Notice tone="neutral" actions={<a href={href(["services", name, "logs"])}>Logs of {name}</a>}>
+          The cluster has removed this task.
+        </Notice>
+      )}
       <Sections base={["tasks", task.ID]} current={tab} sections={sections} />
+      {/* It stays mounted, so that a look at the logs does not end the shell. */}
+      <div class="column" hidden={tab !== "shell"}>
+        <Shell task={task} container={container} />
+      </div>
     </Page>
   );
 }
