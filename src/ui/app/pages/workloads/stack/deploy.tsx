@@ -124,11 +124,14 @@ function Deploy() {
   const edits = editsOf(name);
   const edit = (change: Edits) => setEdits(name, { ...editsOf(name), ...change });
   const draft = draftOf(stored, edits);
+  // A name that is being typed may pass through that of another stack, whose edits must outlast that.
+  const displaced = useRef<Edits>(undefined);
   const rename = (to: string) => {
     // The text on screen stays, also if it is the stored file of the last name.
     const carried = draft.File ? { ...edits, File: draft.File, Dialect: draft.Dialect } : edits;
-    setEdits(name, undefined);
-    if (carried) setEdits(to, carried);
+    setEdits(name, displaced.current);
+    displaced.current = editsOf(to);
+    setEdits(to, carried ?? displaced.current);
     setParams({ stack: to });
   };
   const [attempt, setAttempt] = useState<Attempt>();
