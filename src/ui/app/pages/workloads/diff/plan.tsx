@@ -1,7 +1,7 @@
 // The result of a dry run: which objects change, what happens to tasks, and how the services end up.
-import { useEffect, useRef, useState } from "preact/hooks";
 import { Badge, Loading, Notice } from "../../../components";
-import { count, errorMessage, plural } from "../../../lib/format";
+import { count, plural } from "../../../lib/format";
+import { useDryRun } from "../../../state/dry-run";
 import type { DryRun, TaskStep } from "../types";
 import { planChanges } from "./changes";
 import { goDuration } from "./fields";
@@ -70,34 +70,15 @@ function Steps({ steps, whole }: { steps: TaskStep[]; whole: boolean }) {
   );
 }
 
-const TYPING_PAUSE_MS = 200;
-
 /** Runs a dry run and shows its plan, and again whenever `input` changes. */
 export function Preview({ input = "", dryRun }: { input?: string | number; dryRun: () => Promise<DryRun> }) {
-  const [result, setResult] = useState<{ input: string | number; plan?: DryRun; error?: string }>();
-  const latest = useRef(dryRun);
-  latest.current = dryRun;
-  useEffect(() => {
-    let active = true;
-    const run = async () => {
-      const outcome = await latest.current().then(
-        (plan) => ({ plan }),
-        (error: unknown) => ({ error: errorMessage(error) }),
-      );
-      if (active) setResult({ input, ...outcome });
-    };
-    const timer = setTimeout(() => void run(), TYPING_PAUSE_MS);
-    return () => {
-      active = false;
-      clearTimeout(timer);
-    };
-  }, [input]);
+  const result = useDryRun(input, dryRun);
   return (
-    <section class="field" aria-label="Plan" aria-busy={result?.input !== input}>
+    <section class="field" aria-label="Plan" aria-busy={!result}>
       <span>Plan</span>
-      {result?.input !== input && <Loading rows={3} />}
-      {result?.input === input && result.plan && <Plan plan={result.plan} />}
-      {result?.input === input && result.error && (
+      {!result && <Loading rows={3} />}
+      {result?.plan && <Plan plan={result.plan} />}
+      {result?.error && (
         <Notice tone="warn" title="The dry run failed:">
           {result.error}
         </Notice>

@@ -1,6 +1,6 @@
 // A stack's complete backups: making one, restoring one, and following that restore.
 import { Archive } from "lucide-preact";
-import { useEffect, useMemo, useState } from "preact/hooks";
+import { useState } from "preact/hooks";
 import { api, path } from "../../../api/client";
 import {
   ActionButton,
@@ -14,8 +14,9 @@ import {
   VERBATIM,
   type Column,
 } from "../../../components";
-import { bytes, dateTime, errorMessage } from "../../../lib/format";
+import { bytes, dateTime } from "../../../lib/format";
 import { describeStep, type Restore } from "../../../lib/restore";
+import { useDryRun } from "../../../state/dry-run";
 import { useResource } from "../../../state/resource";
 import { whyNot } from "../../../state/session";
 import { MissingBackups, type Backup } from "../backups";
@@ -34,28 +35,6 @@ interface Snapshot {
 }
 
 const POLL_MS = 2000;
-const TYPING_MS = 300;
-
-/** The plan for this request, or why there is none. Undefined while it is being made. */
-function useRestorePlan(body: object): Restore | string | undefined {
-  const [answer, setAnswer] = useState<{ body: object; plan: Restore | string }>();
-  useEffect(() => {
-    const request = new AbortController();
-    const ask = async () => {
-      const plan = await api
-        .post<Restore>("/restores/plan", { body, signal: request.signal, isPlan: true })
-        .catch(errorMessage);
-      if (!request.signal.aborted) setAnswer({ body, plan });
-    };
-    // A plan lists the target, so it waits until the user has stopped typing.
-    const timer = setTimeout(() => void ask(), TYPING_MS);
-    return () => {
-      clearTimeout(timer);
-      request.abort();
-    };
-  }, [body]);
-  return answer?.body === body ? answer.plan : undefined;
-}
 
 function RestorePlan({ plan, isCopy }: { plan: Restore; isCopy: boolean }) {
   const reruns = plan.Stacks.flatMap((part) => part.Reruns);
@@ -81,8 +60,8 @@ function RestorePlan({ plan, isCopy }: { plan: Restore; isCopy: boolean }) {
 function RestoreDialog({ stack, snapshot: { Time, Cluster, IsOwn } }: { stack: string; snapshot: Snapshot }) {
   const [copy, setCopy] = useState("");
   const from = IsOwn ? "" : Cluster;
-  const body = useMemo(() => ({ Stack: stack, At: Time, FromCluster: from, As: copy }), [stack, Time, from, copy]);
-  const plan = useRestorePlan(body);
+  const body = { Stack: stack, At: Time, FromCluster: from, As: copy };
+  const result = useDryRun(copy, () => api.post<Restore>("/restores/plan", { body, isPlan: true }));
   const options = [...(from ? ["--from-cluster", from] : []), ...(copy ? ["--as", copy] : [])];
   return (
     <ActionDialog
@@ -90,7 +69,7 @@ function RestoreDialog({ stack, snapshot: { Time, Cluster, IsOwn } }: { stack: s
       command={["swarm", "stack", "restore", "--at", Time, ...options, stack]}
       confirm={copy ? "Restore as a copy" : "Replace the data"}
       destructive={!copy}
-      disabled={typeof plan !== "object"}
+      disabled={!result?.plan}
       run={() => api.post("/restores", { body })}
       done={`Restoring ${copy || stack}`}
     >
@@ -98,9 +77,9 @@ function RestoreDialog({ stack, snapshot: { Time, Cluster, IsOwn } }: { stack: s
         <span>Restore as a new stack instead</span>
         <input {...VERBATIM} value={copy} onInput={(event) => setCopy(event.currentTarget.value.trim())} />
       </label>
-      {plan === undefined && <p>Reading the backup…</p>}
-      {typeof plan === "string" && <Notice tone="bad">{plan}</Notice>}
-      {typeof plan === "object" && <RestorePlan plan={plan} isCopy={copy !== ""} />}
+      {!result && <p>Reading the backup…</p>}
+      {result?.error && <Notice tone="bad">{result.error}</Notice>}
+      {result?.plan && <RestorePlan plan={result.plan} isCopy={copy !== ""} />}
     </ActionDialog>
   );
 }
