@@ -11,7 +11,6 @@ import sys
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
-from datetime import UTC, datetime
 from functools import partial
 from http.client import HTTPConnection
 from itertools import product
@@ -224,7 +223,7 @@ def failed_upgrade(site: Site) -> None:
 
 def restore_older(site: Site) -> None:
     site.cluster.swarm("stack", "backup", site.name)
-    before = f"--at={datetime.now(UTC).isoformat()}"
+    before = f"--at={max(row['Time'] for row in site.cluster.rows('stack', 'snapshots', site.name))}"
     site.use("17")
     site.run("deploy", "--upgrade-data=db")
     site.query("DELETE FROM orders WHERE id > 10")

@@ -75,7 +75,9 @@ async fn read_order(call: &mut Call, is_plan: bool) -> Result<(RestoreOrder, Out
 }
 
 async fn list_repositories(call: &Call, order: &RestoreOrder) -> Result<Catalog, ApiError> {
-    super::log::archive_up_to(call, order.at, |subject| subject.unit() == Some(&order.stack)).await?;
+    let is_for_all_stacks = order.stack.is_empty();
+    super::log::archive_up_to(call, order.at, |subject| is_for_all_stacks || subject.unit() == Some(&order.stack))
+        .await?;
     let view = call.view().await?;
     Ok(catalog(&call.ports, |listed| plan::repositories(&view, order, listed)).await)
 }

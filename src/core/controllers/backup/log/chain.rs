@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// A restore reaches any second of this time, unless the volume's snapshots are not kept for that long.
-const WINDOW: Duration = Duration::from_secs(7 * 24 * 3600);
+pub const WINDOW: Duration = Duration::from_secs(7 * 24 * 3600);
 
 /// The log after one snapshot of the volume, without a gap.
 #[derive(Clone, Debug, PartialEq, Eq)]

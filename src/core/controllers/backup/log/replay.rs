@@ -19,7 +19,8 @@ const IDLE_TIME_MAX: Duration = Duration::from_secs(2 * 3600);
 /// By which a client's clock may be ahead.
 const CLOCK_SKEW_MAX: Duration = Duration::from_secs(60);
 
-/// Gives the chosen snapshots the time that their log is replayed to. Fails if a log that is wanted could not be listed.
+/// Gives the chosen snapshots the time that their log is replayed to. Fails if a log that is wanted could not be listed,
+/// or misses a time that it should have.
 pub fn extend(view: &View, wanted: &Wanted<'_>, catalog: &Catalog, choice: &mut Choice) -> Result<(), String> {
     for (name, base) in &mut choice.snapshots {
         let is_early = wanted.at.is_some_and(|at| at <= base.time);
@@ -29,22 +30,27 @@ pub fn extend(view: &View, wanted: &Wanted<'_>, catalog: &Catalog, choice: &mut 
         let is_lost = view.volume_by_name(name).is_some_and(|record| recovery::is_lost(view, record));
         // A client names a backup that its user has confirmed by the exact time of the newest snapshot.
         let is_chosen = wanted.at.is_some_and(|at| !catalog.has_backup_at(at));
-        if base.log_history().is_none() {
-            if is_chosen && super::archived(view).iter().any(|subject| subject.volume == *name) {
-                choice.warnings.push(format!("volume {name}: no archived log leads from its backup to that time"));
-            }
-            continue;
-        }
-        let is_wanted = is_chosen || is_lost || matches!(wanted.whose, Whose::Named(_));
+        let is_recovered = is_lost || matches!(wanted.whose, Whose::Named(_));
+        let is_wanted = is_chosen || is_recovered;
         let logs = match catalog.get(&Location::of_log(wanted.access, name)) {
+            _ if base.log_history().is_none() => &[],
             Ok(logs) => logs,
             Err(_) if !is_wanted => continue,
             Err(error) => return Err(format!("cannot list the log of volume {name}: {error}; {}", without_log(base))),
         };
         let chain = chain::follow(base, logs, wanted.at);
         let reached = chain.as_ref().map_or(base.time, |chain| chain.reached);
-        if is_chosen && wanted.at.is_some_and(|at| reached < at) {
-            choice.warnings.push(format!("volume {name}: its archived log ends at {}", reached.rfc3339()));
+        if let Some(at) = wanted.at.filter(|at| is_chosen && reached < *at) {
+            let end = reached.rfc3339();
+            // Older data would pass for that of the chosen second. Only for lost data is there nothing better.
+            if !is_recovered && is_within_window(view, name, at) {
+                return Err(format!(
+                    "volume {name}: its archived log does not reach that time; --at {end} restores the last data before it"
+                ));
+            }
+            if base.log_history().is_some() {
+                choice.warnings.push(format!("volume {name}: its archived log ends at {end}"));
+            }
         }
         match chain {
             Some(chain) if is_wanted => advance(view, wanted, base, &chain),
@@ -56,6 +62,13 @@ pub fn extend(view: &View, wanted: &Wanted<'_>, catalog: &Catalog, choice: &mut 
         }
     }
     Ok(())
+}
+
+/// Whether the volume has an archive, from which its user expects any second around `at`.
+fn is_within_window(view: &View, volume: &str, at: WallTime) -> bool {
+    let subject = super::archived(view).into_iter().find(|subject| subject.volume == volume);
+    let archived_until = subject.and_then(|subject| subject.log(view)?.until);
+    archived_until.is_some_and(|until| until.since(at) < chain::WINDOW)
 }
 
 /// The remedy for a log that cannot be replayed on `base`.

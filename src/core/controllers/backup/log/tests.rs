@@ -207,12 +207,29 @@ fn the_log_is_replayed_up_to_a_chosen_time_or_for_lost_data() {
     assert_eq!(scene.restore(Some(time(12)), Err("timeout".into())), Ok((time(12), String::new())));
     assert_eq!(scene.restore(Some(time(17)), logs()).unwrap().0, time(12), "that is the time of a confirmed plan");
     assert!(scene.restore(Some(time(15)), Err("timeout".into())).unwrap_err().contains("--at 1970-01-01T00:00:12Z"));
-    let (reached, warning) = scene.restore(Some(time(30)), logs()).unwrap();
-    assert!(reached == time(20) && warning.contains("ends at 1970-01-01T00:00:20Z"), "{warning}");
     assert_eq!(scene.restore(None, logs()).unwrap().0, time(12));
 
     let mut node = Node::clone(scene.harness.store.view().node(NodeId(1)).unwrap());
     node.status.state = NodeState::Down;
     scene.replace(node.into());
     assert_eq!(scene.restore(None, logs()), Ok((time(20), String::new())));
+    let (reached, warning) = scene.restore(Some(time(30)), logs()).unwrap();
+    assert!(reached == time(20) && warning.contains("ends at 1970-01-01T00:00:20Z"), "{warning}");
+}
+
+#[test]
+fn a_recent_time_that_the_log_misses_is_refused_and_an_old_one_gets_what_there_is() {
+    let mut scene = Scene::new();
+    let mut record = scene.record();
+    record.log.as_mut().unwrap().until = Some(time(60));
+    scene.replace(record.into());
+    let logs = || Ok(vec![part(20, 0, 9)]);
+    assert!(scene.restore(Some(time(30)), logs()).unwrap_err().contains("--at 1970-01-01T00:00:20Z"));
+    assert_eq!(scene.restore(Some(time(20)), logs()), Ok((time(20), String::new())));
+    assert!(scene.restore(Some(time(30)), Ok(Vec::new())).unwrap_err().contains("--at 1970-01-01T00:00:12Z"));
+
+    let mut record = scene.record();
+    record.log.as_mut().unwrap().until = Some(time(30) + chain::WINDOW);
+    scene.replace(record.into());
+    assert_eq!(scene.restore(Some(time(30)), Ok(Vec::new())).unwrap().0, time(12));
 }
