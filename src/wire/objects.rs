@@ -296,7 +296,8 @@ message!(Service => pb::Service {
 message!(StackNetwork => pb::StackNetwork { id, name, own });
 message!(StackContent => pb::StackContent { name, labels; content });
 message!(StackRevision => pb::StackRevision {
-    number, written, author, found, restores, services, networks, contents, free_replicas, caller, commit, release
+    number, written, author, found, restores, services, networks, contents, free_replicas, caller, commit, release,
+    pasted
 });
 enumeration!(Outcome => pb::Outcome { InProgress, Good, Failed, Superseded });
 message!(Release => pb::Release { outcome, since, ended, services, fallback, timeout, is_automatic, failure });

@@ -1594,6 +1594,9 @@ pub struct StackRevision {
     /// Feature level 5.
     #[prost(message, optional, tag = "150")]
     pub release: ::core::option::Option<Release>,
+    /// Feature level 5.
+    #[prost(message, optional, tag = "151")]
+    pub pasted: ::core::option::Option<PastedFile>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Release {

@@ -86,6 +86,9 @@ pub struct StackRevision {
     /// Feature level 5.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub release: Option<super::Release>,
+    /// [`Stack::pasted`] as it was when the next revision came. The newest revision has none. Feature level 5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pasted: Option<PastedFile>,
 }
 
 impl StackRevision {
@@ -161,6 +164,16 @@ pub struct Stack {
     /// Feature level 5.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_origin: Option<DataOrigin>,
+}
+
+impl Stack {
+    /// The stored file that belongs to this revision.
+    pub fn file_of(&self, number: u64) -> Option<&PastedFile> {
+        match self.revisions.first() {
+            Some(newest) if newest.number == number => self.pasted.as_ref(),
+            _ => self.revision(number)?.pasted.as_ref(),
+        }
+    }
 }
 
 /// Says that a stack's data is a copy of another's. Its jobs would repeat the original's work, such as its invoices, and its

@@ -373,6 +373,7 @@ fn stack(text: &str, service: &Service) -> Stack {
         }],
         caller: "token ci".into(),
         commit: "0a1b".into(),
+        pasted: Some(PastedFile { revision: 6, ..PastedFile::default() }),
         release: Some(Release {
             outcome: Outcome::Failed,
             since: 9,

@@ -119,6 +119,7 @@ pub(super) fn write(
 ) -> (u64, Option<(Vec<Precondition>, Change)>) {
     let super::Deployment { start: view, name, expires, pasted, protection, .. } = deployment;
     let before = deployment.before.clone();
+    let restores = after.restores;
     let old = view.stack_by_name(name);
     let mut revisions = old.map(|stack| stack.revisions.clone()).unwrap_or_default();
     let next = |revisions: &[StackRevision]| revisions.first().map_or(1, |newest| newest.number + 1);
@@ -176,9 +177,9 @@ pub(super) fn write(
         }
         None => old.map(|old| old.checkpoints.clone()).unwrap_or_default(),
     };
+    let pasted = pasted.after(old.map(AsRef::as_ref), &mut revisions, has_outcomes, restores, &deployment.purpose);
     let unexpired = checkpoints.iter().filter(|checkpoint| !checkpoint.has_expired(deployment.now));
     bound(&mut revisions, view.spec_history_limit(), unexpired.map(|checkpoint| checkpoint.revision));
-    let pasted = pasted.after(old.and_then(|old| old.pasted.as_ref()), revision);
     let stack = Stack {
         id: old.map_or(id, |old| old.id),
         meta: old.map(|old| old.meta).unwrap_or_default(),
@@ -241,5 +242,6 @@ fn truncate(revisions: &mut Vec<StackRevision>, limit: u32) {
 pub(super) fn part_bytes(revision: &StackRevision) -> impl Iterator<Item = usize> {
     let networks = serde_json::to_vec(&revision.networks).map_or(HISTORY_BYTES_MAX, |json| json.len());
     let contents = serde_json::to_vec(&revision.contents).map_or(HISTORY_BYTES_MAX, |json| json.len());
-    [networks, contents].into_iter().chain(revision.services.iter().map(|spec| spec_bytes(spec)))
+    let file = revision.pasted.as_ref().map_or(0, PastedFile::bytes);
+    [networks, contents, file].into_iter().chain(revision.services.iter().map(|spec| spec_bytes(spec)))
 }

@@ -1,7 +1,8 @@
-//! Keeps a pasted file with its stack.
+//! Keeps a pasted file with its stack, and the earlier ones with their revisions.
 
+use super::outcome::Purpose;
 use super::{Deployment, Refusal};
-use crate::model::PastedFile;
+use crate::model::{PastedFile, Stack, StackRevision};
 use crate::spec;
 
 /// It is part of each write of the stack.
@@ -17,16 +18,49 @@ pub(super) enum Pasted {
 }
 
 impl Pasted {
-    pub fn after(&self, old: Option<&PastedFile>, revision: u64) -> Option<PastedFile> {
+    /// The stack's file once `revisions` replace those of `old`. A revision that is no longer the newest takes its file
+    /// along if the cluster `keeps_earlier` ones, and a rollback brings that back.
+    pub fn after(
+        &self,
+        old: Option<&Stack>,
+        revisions: &mut [StackRevision],
+        keeps_earlier: bool,
+        restores: Option<u64>,
+        purpose: &Purpose,
+    ) -> Option<PastedFile> {
+        let (newest, earlier) = revisions.split_first_mut()?;
+        let present = old.and_then(|old| old.pasted.as_ref());
+        let last_number = old.and_then(|old| old.revisions.first()).map_or(0, |last| last.number);
+        for closed in earlier.iter_mut().filter(|revision| keeps_earlier && revision.number >= last_number) {
+            closed.pasted = present.cloned();
+        }
+
         match self {
-            Self::No => old.cloned(),
-            Self::Yes(file) => file.clone().map(|file| PastedFile { revision, ..file }),
+            Self::Yes(Some(file)) => Some(PastedFile { revision: newest.number, ..file.clone() }),
+            // Whoever no longer wants the file stored may have put a password into it.
+            Self::Yes(None) => {
+                earlier.iter_mut().for_each(|revision| revision.pasted = None);
+                None
+            }
+            Self::No => {
+                let restored = earlier.iter().find(|revision| Some(revision.number) == restores);
+                restored.and_then(|restored| brought_back(restored, newest, purpose)).or_else(|| present.cloned())
+            }
         }
     }
 }
 
+/// The file of the revision `restored`. It describes `newest` only if it described that one, and all of it came back.
+fn brought_back(restored: &StackRevision, newest: &StackRevision, purpose: &Purpose) -> Option<PastedFile> {
+    let file = restored.pasted.clone()?;
+    // The cluster's own rollback of a failed release may leave some services as they are.
+    let is_whole = matches!(purpose, Purpose::Rollback) || restored.is_same_version(newest);
+    let is_exact = file.revision == restored.number && is_whole;
+    Some(PastedFile { revision: if is_exact { newest.number } else { file.revision }, ..file })
+}
+
 impl Deployment {
-    fn kept_file(&self) -> Option<&PastedFile> {
+    pub fn kept_file(&self) -> Option<&PastedFile> {
         self.start.stack_by_name(&self.name)?.pasted.as_ref()
     }
 
