@@ -116,7 +116,9 @@ paths:
       operationId: LossPlan
       summary: "[Forecasts](failover.md#see-what-a-loss-would-mean) the loss of each node, or of `?node=`."
       x-access: cluster read
-      parameters: [{name: node, in: query, type: string}]
+      parameters:
+        - {name: node, in: query, type: string}
+        - {name: stack, in: query, type: string, description: Only the nodes and effects that concern this stack}
       responses:
         "200":
           description: The nodes by name, each with its worst effect first
@@ -1097,7 +1099,9 @@ paths:
       operationId: StackFileInspect
       summary: Returns the pasted file that was kept with the stack, and the dialect in which to edit it.
       x-access: stack write
-      parameters: [{$ref: "#/parameters/id"}]
+      parameters:
+        - {$ref: "#/parameters/id"}
+        - {name: revision, in: query, type: integer, description: Returns the file of this revision}
       responses:
         "200":
           description: The last three fields are absent if no file is kept
@@ -1166,9 +1170,58 @@ paths:
       operationId: StackRemove
       summary: "[Removes](deploy.md#removing-a-stack) a stack's services, secrets, configs and networks. Status 409 names those that stay."
       x-access: stack write
-      parameters: [{$ref: "#/parameters/id"}]
+      parameters: [{$ref: "#/parameters/id"}, {$ref: "#/parameters/dryRun"}]
       responses:
+        "200": {description: The dry run, schema: {$ref: "#/definitions/DryRun"}}
         "204": {description: Removed}
+        default: {$ref: "#/responses/error"}
+  /stacks/{id}/stop:
+    post:
+      operationId: StackStop
+      summary: Stops all services of a stack, each before those that it depends on.
+      x-access: stack write
+      parameters: [{$ref: "#/parameters/id"}, {$ref: "#/parameters/dryRun"}]
+      responses:
+        "200": {description: The dry run, schema: {$ref: "#/definitions/DryRun"}}
+        "204": {description: Stored}
+        default: {$ref: "#/responses/error"}
+  /stacks/{id}/start:
+    post:
+      operationId: StackStart
+      summary: Starts the services of a stack that are stopped.
+      x-access: stack write
+      parameters: [{$ref: "#/parameters/id"}, {$ref: "#/parameters/dryRun"}]
+      responses:
+        "200": {description: The dry run, schema: {$ref: "#/definitions/DryRun"}}
+        "204": {description: Stored}
+        default: {$ref: "#/responses/error"}
+  /stacks/{id}/report:
+    get:
+      operationId: StackReport
+      summary: Returns a stack's [history](monitoring.md#history) of the last 30 days. Works without quorum.
+      x-access: stack read
+      parameters:
+        - {$ref: "#/parameters/id"}
+        - {name: since, in: query, type: string, default: 1h, description: "A Unix or RFC 3339 time, or a duration before now"}
+        - {name: until, in: query, type: string, description: As since}
+        - {name: step, in: query, type: integer, description: "Seconds, in whole minutes. Beyond the last two days, steps are whole hours."}
+        - {name: points, in: query, type: integer, default: 360, maximum: 3000, description: "Without step: about how many steps there are at most"}
+      responses:
+        "200": {description: The history, schema: {$ref: "#/definitions/Report"}}
+        default: {$ref: "#/responses/error"}
+  /services/{id}/report:
+    get:
+      operationId: ServiceReport
+      summary: Returns a service's part of that history.
+      x-access: stack read
+      parameters:
+        - {$ref: "#/parameters/id"}
+        - {name: since, in: query, type: string, default: 1h, description: "A Unix or RFC 3339 time, or a duration before now"}
+        - {name: until, in: query, type: string, description: As since}
+        - {name: step, in: query, type: integer, description: "Seconds, in whole minutes. Beyond the last two days, steps are whole hours."}
+        - {name: points, in: query, type: integer, default: 360, maximum: 3000, description: "Without step: about how many steps there are at most"}
+      responses:
+        "200": {description: The history, schema: {$ref: "#/definitions/Report"}}
         default: {$ref: "#/responses/error"}
   /stacks/{id}/backup:
     get:
@@ -1185,6 +1238,7 @@ paths:
       x-access: full
       parameters:
         - {$ref: "#/parameters/id"}
+        - {name: dryRun, in: query, type: boolean, description: Only says what it would do}
       responses:
         "200": {description: What was requested, schema: {type: array, items: {$ref: "#/definitions/BackupRequest"}}}
         default: {$ref: "#/responses/error"}
@@ -1193,7 +1247,7 @@ paths:
       operationId: StackMove
       summary: Starts moving the stack's volumes to `?node=`, or to their standby's node.
       x-access: full
-      parameters: [{$ref: "#/parameters/id"}, {$ref: "#/parameters/node"}]
+      parameters: [{$ref: "#/parameters/id"}, {$ref: "#/parameters/node"}, {name: dryRun, in: query, type: boolean, description: Only says what it would do}]
       responses:
         "200": {description: The target and the volumes, schema: {$ref: "#/definitions/StartedMove"}}
         default: {$ref: "#/responses/error"}
@@ -1214,7 +1268,7 @@ paths:
       x-access: cluster read
       parameters:
         - {$ref: "#/parameters/id"}
-        - {name: checkpoints, in: query, type: boolean, description: Lists its checkpoints too}
+        - {name: checkpoints, in: query, type: string, enum: ["1", only], description: "Lists its checkpoints too, or only those"}
       responses:
         "200": {description: The backups, schema: {type: array, items: {$ref: "#/definitions/StackSnapshot"}}}
         default: {$ref: "#/responses/error"}
@@ -1263,6 +1317,7 @@ paths:
               Node: {type: string}
               Version: {type: string}
               HasLeader: {type: boolean}
+              FeatureLevel: {type: integer}
               Managers:
                 type: array
                 items: {type: object, properties: {Name: {type: string}, Address: {type: string}, Self: {type: boolean}}}
@@ -1623,6 +1678,7 @@ paths:
       parameters:
         - {$ref: "#/parameters/id"}
         - {$ref: "#/parameters/node"}
+        - {name: dryRun, in: query, type: boolean, description: Only says what it would do}
         - {name: drain, in: query, type: boolean, description: Also move its project's other volumes on its node}
       responses:
         "200":
@@ -1633,8 +1689,9 @@ paths:
       operationId: ClusterVolumeMoveCancel
       summary: Cancels a volume move.
       x-access: full
-      parameters: [{$ref: "#/parameters/id"}]
+      parameters: [{$ref: "#/parameters/id"}, {$ref: "#/parameters/dryRun"}]
       responses:
+        "200": {description: The dry run, schema: {$ref: "#/definitions/DryRun"}}
         "204": {description: Cancelled}
         default: {$ref: "#/responses/error"}
   /cluster-volumes/{id}/backup:
@@ -1748,6 +1805,7 @@ paths:
       x-access: full
       parameters:
         - {name: name, in: query, type: array, items: {type: string}, collectionFormat: multi, required: true, description: "A removed volume's name, or an entry's ID"}
+        - {name: dryRun, in: query, type: boolean, description: Only says what it would do}
         - {name: as, in: query, type: string, description: The name to restore one volume under}
       responses:
         "200": {description: What is being restored, schema: {type: array, items: {$ref: "#/definitions/VolumeRestore"}}}
@@ -1815,7 +1873,9 @@ paths:
       x-access: full
       parameters:
         - {$ref: "#/parameters/id"}
+        - {$ref: "#/parameters/dryRun"}
       responses:
+        "200": {description: The dry run, schema: {$ref: "#/definitions/DryRun"}}
         "204": {description: Cancelled.}
         default: {$ref: "#/responses/error"}
   /backups/missing:
@@ -1952,7 +2012,9 @@ paths:
         - {name: import, in: query, type: string, description: Fails unless the copy has this `UnusedImport`}
         - {name: force, in: query, type: boolean, description: "Needed for the current copy of a volume that a service uses, or that holds a project's path"}
         - {name: now, in: query, type: boolean, description: Skips the trash}
+        - {$ref: "#/parameters/dryRun"}
       responses:
+        "200": {description: The dry run, schema: {$ref: "#/definitions/DryRun"}}
         "204": {description: Deleted}
         default: {$ref: "#/responses/error"}
   /cluster-volumes/{id}/release:
@@ -1963,7 +2025,9 @@ paths:
       parameters:
         - {$ref: "#/parameters/id"}
         - {name: node, in: query, type: string, description: Fails unless the node with this ID holds the volume}
+        - {$ref: "#/parameters/dryRun"}
       responses:
+        "200": {description: The dry run, schema: {$ref: "#/definitions/DryRun"}}
         "204": {description: Released}
         default: {$ref: "#/responses/error"}
   /volumes/{id}/archive:
@@ -2122,6 +2186,7 @@ definitions:
   StandbyGroup:
     type: object
     properties:
+      Effects: {type: array, items: {type: string}, description: "For a promotion: sentences on what it gives up"}
       Volumes: {type: array, items: {type: string}}
       Node: {type: string, description: The node that has the volumes}
       Copy:
@@ -2285,6 +2350,9 @@ definitions:
           MayFail: {type: integer}
       Nodes: {type: object, properties: {Total: {type: integer}, Ready: {type: integer}}}
       Services: {type: object, properties: {Total: {type: integer}, Complete: {type: integer}}}
+      Stacks:
+        type: array
+        items: {allOf: [{$ref: "#/definitions/Verdict"}, {type: object, properties: {Name: {type: string}}}]}
       Store: {type: object, properties: {Bytes: {type: integer, format: int64}, QuotaBytes: {type: integer, format: int64}}}
       Maintenance: {$ref: "#/definitions/MaintenanceRun"}
       Problems: {type: array, items: {$ref: "#/definitions/Problem"}}
@@ -2599,6 +2667,7 @@ definitions:
   StackRevision:
     type: object
     properties:
+      HasFile: {type: boolean, description: The cluster has its compose file}
       Revision: {type: integer}
       WrittenAt: {type: string, format: date-time}
       Author: {type: string, description: What the client said of itself}
@@ -2647,10 +2716,73 @@ definitions:
   StackFilePlan:
     type: object
     properties:
+      Replaces: {type: string, description: "The stored file, if the deploy would replace or delete it"}
       Errors: {type: array, items: {$ref: "#/definitions/StackFileNote"}}
       Warnings: {type: array, items: {$ref: "#/definitions/StackFileNote"}}
       Plan: {$ref: "#/definitions/DryRun"}
       Ticket: {type: object, description: "Opaque. Absent, like Plan, if there are errors."}
+  Verdict:
+    type: object
+    description: The [verdict](monitoring.md#status) on an object
+    properties:
+      Label: {type: string, description: One or two words for people}
+      Tone: {type: string, enum: [bad, warn, info, ok, neutral]}
+      Reason: {type: string}
+  Column:
+    type: array
+    description: One value for each step. Null means that nothing was measured.
+    items: {type: number, x-nullable: true}
+  TrafficHistory:
+    type: object
+    properties:
+      Requests: {$ref: "#/definitions/Column"}
+      Errors: {$ref: "#/definitions/Column"}
+      Median: {$ref: "#/definitions/Column"}
+      P95: {$ref: "#/definitions/Column"}
+  Report:
+    type: object
+    description: Durations are in seconds, CPU in cores and sizes in bytes. Services and volumes are named without their stack.
+    properties:
+      Step: {type: integer}
+      Time: {type: array, items: {type: integer}, description: The start of each step in Unix seconds}
+      Seconds: {type: array, items: {type: integer}, description: How much of each step was recorded}
+      Traffic: {$ref: "#/definitions/TrafficHistory"}
+      Routes:
+        type: array
+        items:
+          allOf:
+            - {$ref: "#/definitions/TrafficHistory"}
+            - {type: object, properties: {Route: {type: string}, Service: {type: string}}}
+      Services:
+        type: array
+        items:
+          type: object
+          properties:
+            Name: {type: string}
+            CPU: {$ref: "#/definitions/Column"}
+            Memory: {$ref: "#/definitions/Column"}
+            Restarts: {$ref: "#/definitions/Column"}
+      Volumes: {type: array, items: {type: object, properties: {Name: {type: string}, Size: {$ref: "#/definitions/Column"}}}}
+      SlowestPath: {type: array, items: {type: string, x-nullable: true}, description: Of each step}
+      SlowestPaths:
+        type: array
+        items:
+          type: object
+          properties:
+            Path: {type: string}
+            Requests: {type: integer, description: Those that took at least 100 ms}
+            Mean: {type: number}
+            Longest: {type: number}
+      Marks:
+        type: array
+        items:
+          type: object
+          properties:
+            Time: {type: integer, format: int64, description: Unix milliseconds}
+            Kind: {type: string, enum: [release, backup, restore, failover, problem]}
+            Text: {type: string}
+      Warnings: {type: array, items: {type: string}, description: Whose latest figures are missing}
+      WarningCodes: {$ref: "#/definitions/WarningCodes"}
   WatchLine:
     type: object
     description: Integer times are Unix milliseconds. Empty tables and most false, zero and empty fields are left out.
@@ -2664,8 +2796,8 @@ definitions:
       Services: {type: array, items: {$ref: "#/definitions/WatchService"}}
       Tasks: {type: array, items: {$ref: "#/definitions/WatchTask"}}
       Networks: {type: array, items: {$ref: "#/definitions/WatchNetwork"}}
-      Volumes: {type: array, items: {type: object}, description: "As in GET /cluster-volumes, with the name as ID"}
-      Routes: {type: array, items: {type: object}, description: "As in GET /routes, with an ID and with Backends as a count"}
+      Volumes: {type: array, items: {type: object}, description: "As in GET /cluster-volumes, with the name as ID, and with Stack, Status and Protection"}
+      Routes: {type: array, items: {type: object}, description: "As in GET /routes, with ID, URL and Status, and with Backends as a count"}
       Secrets: {type: array, items: {$ref: "#/definitions/WatchContent"}}
       Configs: {type: array, items: {$ref: "#/definitions/WatchContent"}}
       Removed: {type: object, description: "Lists of IDs, by table"}
@@ -2686,6 +2818,11 @@ definitions:
     type: object
     description: As in `GET /swarm/status`
     properties:
+      Status: {$ref: "#/definitions/Verdict"}
+      Rank: {type: integer, description: "Its place in the list, the most urgent first"}
+      Stacks: {type: array, items: {type: string}, description: The stacks that it concerns}
+      ServiceID: {type: string}
+      NodeID: {type: string}
       ID: {type: string}
       Kind: {type: string}
       Name: {type: string}
@@ -2701,6 +2838,7 @@ definitions:
   WatchNode:
     type: object
     properties:
+      Status: {$ref: "#/definitions/Verdict"}
       ID: {type: string}
       Version: {type: integer}
       Name: {type: string}
@@ -2721,6 +2859,15 @@ definitions:
   WatchStack:
     type: object
     properties:
+      Status: {$ref: "#/definitions/Verdict"}
+      Up: {type: integer}
+      Desired: {type: integer}
+      Addresses: {type: array, items: {type: object}, description: Its published ports}
+      Outcome: {$ref: "#/definitions/Outcome"}
+      CanRollBack: {type: boolean}
+      CanUndo: {type: boolean}
+      CanStop: {type: boolean}
+      CanStart: {type: boolean}
       ID: {type: string}
       Name: {type: string}
       Version: {type: integer}
@@ -2730,6 +2877,11 @@ definitions:
   WatchService:
     type: object
     properties:
+      Status: {$ref: "#/definitions/Verdict"}
+      Job: {type: boolean}
+      Stopped: {type: boolean}
+      SuspectID: {type: string, description: The task whose log is most likely to say why it fails}
+      Rollout: {type: object, description: Present while an update or a rollback is under way or paused}
       ID: {type: string}
       Version: {type: integer}
       Name: {type: string}
@@ -2761,6 +2913,9 @@ definitions:
   WatchTask:
     type: object
     properties:
+      Status: {$ref: "#/definitions/Verdict"}
+      Phase: {type: string, enum: [waiting, running, stopping, lost, ended, failed]}
+      Rollout: {type: string, enum: [updated, failed, starting, old], description: How far a rollout is in its slot}
       ID: {type: string}
       ServiceID: {type: string}
       Slot: {type: integer}
@@ -2799,6 +2954,7 @@ definitions:
   WatchContent:
     type: object
     properties:
+      UsedBy: {type: array, items: {type: string}, description: The IDs of the services that need it}
       ID: {type: string}
       Version: {type: integer}
       Name: {type: string}
@@ -2859,7 +3015,17 @@ definitions:
             Wanted: {type: integer}
             Job: {type: boolean}
             IsRemoved: {type: boolean}
+            IsShort: {type: boolean, description: It would be left with too few tasks}
             Message: {type: string}
+      Summary:
+        type: array
+        description: What the change means for data and for what is public
+        items:
+          type: object
+          properties:
+            Title: {type: string}
+            Items: {type: array, items: {type: string}}
+            IsLoss: {type: boolean, description: The items would be deleted for good}
       Whole: {type: boolean, description: The simulation ran to its end.}
       TakesCheckpoint: {type: boolean, description: "The deploy would first take a [checkpoint](undo.md#checkpoints)."}
   Route:
@@ -3036,6 +3202,7 @@ definitions:
   Backup:
     type: object
     properties:
+      Status: {$ref: "#/definitions/Verdict"}
       Target: {type: string}
       Volume: {type: string, description: Empty for the cluster's state}
       Service: {type: string, x-nullable: true}
@@ -3199,6 +3366,7 @@ definitions:
     type: object
     required: [NodeID, Node, Volumes]
     properties:
+      Restarts: {type: array, items: {type: string}, description: The services that stop for the last pass}
       NodeID: {type: string}
       Node: {type: string}
       Volumes:

@@ -3,9 +3,11 @@
 use crate::warnings::Warnings;
 use serde::{Deserialize, Serialize};
 use swarm_model::model::{CheckpointReason, RestoreScope, RestoreStep, Retention};
+use swarm_model::status::Status;
+use ts_rs::TS;
 
 /// An entry of `GET /backups`: one repository, and how it is doing.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, TS)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct Backup {
     pub target: String,
@@ -23,17 +25,21 @@ pub struct Backup {
     pub retention: Attempts,
     pub check: Attempts,
     /// For PostgreSQL: the time up to which its log is archived, or else why it is not archived.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[ts(optional)]
     pub log_until: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[ts(optional)]
     pub log_obstacle: Option<String>,
     pub problem: String,
+    pub status: Status,
     /// With `progress=1`, while a node is at work on a request.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[ts(optional)]
     pub progress: Option<Transfer>,
 }
 
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, TS)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct Attempts {
     pub last_success: Option<String>,
@@ -46,7 +52,7 @@ pub struct Attempts {
 }
 
 /// How far a node is with a backup, a verification or a restore.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, TS)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct Transfer {
     pub phase: String,
@@ -55,7 +61,7 @@ pub struct Transfer {
 }
 
 /// An entry of the response to a request for backups or verifications.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, TS)]
 #[serde(rename_all = "PascalCase")]
 pub struct Requested {
     pub target: String,
@@ -64,7 +70,7 @@ pub struct Requested {
     pub request: u64,
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, TS)]
 #[serde(rename_all = "PascalCase")]
 pub struct Snapshot {
     #[serde(rename = "ID")]
@@ -77,7 +83,7 @@ pub struct Snapshot {
 }
 
 /// An entry of `GET /backups/missing`.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, TS)]
 #[serde(rename_all = "PascalCase")]
 pub struct Unprotected {
     pub stack: String,
@@ -99,7 +105,7 @@ pub struct StackBackup {
 }
 
 /// An entry of `GET /stacks/{name}/snapshots`: a complete backup of the stack, or a checkpoint.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, TS)]
 #[serde(rename_all = "PascalCase")]
 pub struct StackSnapshot {
     #[serde(rename = "ID")]
@@ -123,9 +129,11 @@ pub struct StackSnapshot {
     pub missing: Vec<String>,
     /// Its databases can be restored to any second up to this time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[ts(optional)]
     pub log_until: Option<String>,
     /// Set for a checkpoint, whose number is the ID.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[ts(optional)]
     pub checkpoint: Option<CheckpointReason>,
     /// The volumes of a checkpoint whose node does not respond.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -237,7 +245,7 @@ pub struct PassphraseChange {
 }
 
 /// The body of `POST /restores` and `POST /restores/plan`.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, TS)]
 #[serde(rename_all = "PascalCase", default, deny_unknown_fields)]
 pub struct RestoreRequest {
     pub scope: RestoreScope,
@@ -245,24 +253,25 @@ pub struct RestoreRequest {
     #[serde(rename = "As")]
     pub copy: String,
     /// The stack itself gets the name `copy`, with its present data.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub rename: bool,
     /// The copy's containers may connect to the outside.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub allow_outbound: bool,
     pub target: String,
     pub at: String,
     pub from_cluster: String,
     /// The number of a checkpoint to take in place of a backup. The stack then gets its revision too.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[ts(optional)]
     pub checkpoint: Option<u64>,
     /// Only for a plan: take the checkpoint of `swarm undo`, whose number the response has. A start that is sent twice would
     /// otherwise undo itself.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub last_checkpoint: bool,
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, TS)]
 #[serde(rename_all = "PascalCase")]
 pub struct Restore {
     #[serde(rename = "ID")]
@@ -278,7 +287,7 @@ pub struct Restore {
     pub errors: Vec<String>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, TS)]
 #[serde(rename_all = "lowercase")]
 pub enum RestoreState {
     Planning,
@@ -288,14 +297,14 @@ pub enum RestoreState {
     Failed,
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, TS)]
 #[serde(rename_all = "PascalCase")]
 pub struct RestoredImage {
     pub name: String,
     pub has_ended: bool,
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, TS)]
 #[serde(rename_all = "PascalCase")]
 pub struct RestoredStack {
     pub name: String,
@@ -314,13 +323,15 @@ pub struct RestoredStack {
     pub is_left_stopped: bool,
     /// The revision that a checkpoint brings back.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[ts(optional)]
     pub revision: Option<u64>,
     /// The number of the checkpoint that has the replaced data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[ts(optional)]
     pub kept_as: Option<u64>,
 }
 
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, TS)]
 #[serde(rename_all = "PascalCase")]
 pub struct RestoredVolume {
     pub name: String,

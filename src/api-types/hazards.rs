@@ -1,12 +1,13 @@
 //! The hazards for which a change was refused, and how a request accepts them.
 
 use serde::{Deserialize, Serialize};
+use ts_rs::TS;
 
 /// The query parameter with one code that the request accepts. It may be repeated.
 pub const ACCEPT: &str = "accept";
 
 /// An entry of `Hazards` in the body of an error.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, TS)]
 #[serde(rename_all = "PascalCase")]
 pub struct RefusedHazard {
     /// Text, because a newer manager may know more codes than its client.

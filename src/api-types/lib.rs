@@ -1,6 +1,7 @@
 //! What the API's server and its clients share: JSON forms, errors, detach keys and the rules for browsers. No I/O.
 #![forbid(unsafe_code)]
 
+pub mod audit;
 pub mod backups;
 pub mod browser;
 pub mod detach;
@@ -15,11 +16,19 @@ pub mod notifications;
 pub mod progress;
 pub mod quotas;
 pub mod records;
+pub mod report;
 pub mod services;
+pub mod session;
+pub mod stack_file;
 pub mod stacks;
 pub mod standbys;
+pub mod summary;
+#[cfg(test)]
+mod typescript;
+pub mod usage;
 pub mod volumes;
 pub mod warnings;
+pub mod watch;
 
 pub use error::{ApiError, ErrorCode};
 

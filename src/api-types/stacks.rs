@@ -3,6 +3,7 @@
 use crate::warnings::Warnings;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use ts_rs::TS;
 
 /// The response to a deploy or a rollback.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -76,8 +77,9 @@ pub struct DeployedObject {
     pub name: String,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, TS)]
 #[serde(rename_all = "lowercase")]
+#[ts(rename = "ObjectAction")]
 pub enum Action {
     Create,
     Update,
@@ -105,8 +107,17 @@ impl ObjectKind {
     }
 }
 
-/// An entry of `GET /stacks/{id}/volumes`.
+/// An entry of `Stacks` in `GET /swarm/status`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct StackStatus {
+    pub name: String,
+    #[serde(flatten)]
+    pub status: swarm_model::status::Status,
+}
+
+/// An entry of `GET /stacks/{id}/volumes`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, TS)]
 #[serde(rename_all = "PascalCase")]
 pub struct StackVolume {
     pub name: String,
@@ -115,7 +126,7 @@ pub struct StackVolume {
 }
 
 /// The response to `GET /stacks/{id}`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, TS)]
 #[serde(rename_all = "PascalCase")]
 pub struct StackRecord {
     #[serde(rename = "ID")]
@@ -125,43 +136,52 @@ pub struct StackRecord {
     pub updated_at: String,
     pub name: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[ts(optional)]
     pub expires_at: Option<String>,
     /// Newest first.
     pub revisions: Vec<Revision>,
 }
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, TS)]
 #[serde(rename_all = "PascalCase")]
 pub struct ObjectVersion {
     pub index: u64,
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, TS)]
 #[serde(rename_all = "PascalCase", default)]
+#[ts(rename = "RevisionHeader")]
 pub struct Revision {
     pub revision: u64,
     pub written_at: String,
-    #[serde(skip_serializing_if = "String::is_empty")]
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub author: String,
-    #[serde(skip_serializing_if = "String::is_empty")]
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub caller: String,
-    #[serde(skip_serializing_if = "String::is_empty")]
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub commit: String,
     /// It was not deployed as a whole.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub found: bool,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[ts(optional)]
     pub restores: Option<u64>,
     /// `None` if it was deployed below feature level 5.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[ts(optional)]
     pub outcome: Option<swarm_model::model::Outcome>,
     /// It is the cluster's own rollback.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_automatic: bool,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[ts(optional)]
     pub failure: Option<swarm_model::progress::Finding>,
+    /// The cluster has the compose file that belongs to it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_file: bool,
     /// `None` with `brief`.
     #[serde(flatten)]
+    #[ts(skip)]
     pub objects: Option<RevisionObjects>,
 }
 

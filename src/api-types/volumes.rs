@@ -6,29 +6,30 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use swarm_model::model::CopyState;
 use swarm_model::volume_files::FileKind;
+use ts_rs::TS;
 
 /// The response to `GET /cluster-volumes`.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, TS)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct ClusterVolumes {
     pub volumes: Vec<ClusterVolume>,
     /// The tasks that stay with a host directory, each with the ID of that node.
     pub host_directory_tasks: BTreeMap<String, String>,
     /// By node ID, with `copies=1`. A node that did not respond is absent.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub free_bytes: BTreeMap<String, u64>,
     #[serde(flatten)]
     pub warnings: Warnings,
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, TS)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct ClusterVolume {
     pub name: String,
     /// The node that holds it. Empty if it has no record.
-    #[serde(rename = "NodeID", skip_serializing_if = "String::is_empty")]
+    #[serde(rename = "NodeID", default, skip_serializing_if = "String::is_empty")]
     pub node_id: String,
-    #[serde(skip_serializing_if = "String::is_empty")]
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub node: String,
     /// The IDs of the tasks that it keeps on that node.
     pub tasks: Vec<String>,
@@ -38,19 +39,20 @@ pub struct ClusterVolume {
     pub error: String,
     pub standby_node: Option<String>,
     /// In a list: its node is drained, and the cluster is about to move it to its standby's node.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub awaits_switch_over: bool,
     /// The record has outlived its data.
     pub removed: bool,
     pub generation: Option<u64>,
     /// With `copies=1`, the current one first.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub copies: Vec<NodeCopy>,
 }
 
 /// A move, a restore or a promotion that is under way.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, TS)]
 #[serde(rename_all = "PascalCase", default)]
+#[ts(rename = "VolumeMove")]
 pub struct Move {
     #[serde(rename = "NodeID")]
     pub node_id: String,
@@ -62,22 +64,25 @@ pub struct Move {
     /// The target has the volume's standby, and gets only what that lacks.
     pub is_switch_over: bool,
     /// Of a restore, if one volume was asked for.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[ts(optional)]
     pub progress: Option<Transfer>,
     /// What the target has received, or -1 if it is unreachable, if one volume was asked for.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[ts(optional)]
     pub copied_bytes: Option<i64>,
 }
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, TS)]
 #[serde(rename_all = "lowercase")]
+#[ts(rename = "MovePhase")]
 pub enum Phase {
     #[default]
     Copy,
     Cutover,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, TS)]
 #[serde(rename_all = "PascalCase")]
 pub struct NodeCopy {
     #[serde(rename = "NodeID")]
@@ -94,16 +99,19 @@ pub struct NodeCopy {
 }
 
 /// The response to `POST /cluster-volumes/{name}/move` and `POST /stacks/{name}/move`.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, TS)]
 #[serde(rename_all = "PascalCase")]
 pub struct StartedMove {
     #[serde(rename = "NodeID")]
     pub node_id: String,
     pub node: String,
     pub volumes: Vec<MovedVolume>,
+    /// The services that stop for the last pass.
+    #[serde(default)]
+    pub restarts: Vec<String>,
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, TS)]
 #[serde(rename_all = "PascalCase")]
 pub struct MovedVolume {
     pub name: String,
@@ -111,7 +119,7 @@ pub struct MovedVolume {
 }
 
 /// An entry of the response to `POST /cluster-volumes/restore` and `POST /trash/undelete`.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, TS)]
 #[serde(rename_all = "PascalCase")]
 pub struct StartedRestore {
     pub name: String,
@@ -137,7 +145,7 @@ pub struct StartedRestore {
 }
 
 /// The response to `GET /trash`.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, TS)]
 #[serde(rename_all = "PascalCase")]
 pub struct Trash {
     /// Oldest first.
@@ -146,7 +154,7 @@ pub struct Trash {
     pub warnings: Warnings,
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, TS)]
 #[serde(rename_all = "PascalCase")]
 pub struct TrashEntry {
     #[serde(rename = "ID")]

@@ -5,19 +5,39 @@ use crate::json::Fields;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use swarm_model::warning::{Warning, WarningCode};
+use ts_rs::TS;
 
 /// To be flattened into a response.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "Lists", into = "Lists")]
 pub struct Warnings(pub Vec<Warning>);
 
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize, TS)]
 #[serde(rename_all = "PascalCase", default)]
 struct Lists {
     /// Docker sends `null` for none.
+    #[ts(optional)]
     warnings: Option<Vec<String>>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     warning_codes: Vec<String>,
+}
+
+/// As it is serialized. The derived `as` cannot be flattened.
+impl TS for Warnings {
+    type WithoutGenerics = Self;
+    type OptionInnerType = Self;
+
+    fn name(config: &ts_rs::Config) -> String {
+        Lists::inline(config)
+    }
+
+    fn inline(config: &ts_rs::Config) -> String {
+        Lists::inline(config)
+    }
+
+    fn inline_flattened(config: &ts_rs::Config) -> String {
+        Lists::inline_flattened(config)
+    }
 }
 
 impl From<Warnings> for Lists {

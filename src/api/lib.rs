@@ -13,6 +13,7 @@ pub mod faults;
 pub mod fuzzing;
 mod handlers;
 mod held_images;
+mod history;
 pub mod json;
 mod peer;
 mod server;
@@ -28,6 +29,7 @@ pub use server::version::ApiVersion;
 use backend::{Cluster, Connections, Local};
 use handlers::{events, exec};
 use server::{auth, connection};
+use std::path::PathBuf;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
@@ -53,6 +55,7 @@ struct Server {
     execs: exec::Execs,
     sessions: auth::Sessions,
     usage: Arc<handlers::usage::Monitor>,
+    history: Arc<history::History>,
     attempts: auth::Attempts,
     limits: auth::Limits,
     page: browser::Page,
@@ -68,6 +71,7 @@ pub async fn serve<L>(
     ports: Ports,
     page: browser::Page,
     audit: audit::Recorder,
+    history_dir: PathBuf,
     shutdown: CancellationToken,
 ) where
     L: Listener<Addr: Into<audit::Client>>,
@@ -78,6 +82,7 @@ pub async fn serve<L>(
     let sessions = auth::Sessions::start(&ports, shutdown.clone());
     let watchers = handlers::watch::Watchers::start(ports.cluster.clone(), shutdown.clone());
     let usage = handlers::usage::Monitor::start(ports.local.clone(), &tasks, &shutdown);
+    let history = history::History::start(history_dir, &ports, usage.subscribe(), &shutdown);
     let server = Server {
         ports,
         audit,
@@ -87,6 +92,7 @@ pub async fn serve<L>(
         execs,
         sessions,
         usage,
+        history,
         attempts: auth::Attempts::default(),
         limits: auth::Limits::default(),
         page,

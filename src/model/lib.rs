@@ -17,7 +17,7 @@ pub use host::{connections, standalone};
 pub use network::{dns, fabric, location, path, readiness, route, route_auth};
 pub use protocol::{
     autoscale, certificate, dispatch, distribution, hazard, image, loss, maintenance, progress, restore, runbook,
-    standby, trash, volume_files, volume_move,
+    standby, status, trash, volume_files, volume_move,
 };
 pub use rules::{control, image_policy, trust};
 pub use state::{

@@ -100,6 +100,10 @@ fn execute(state: &State, line: &[u8]) -> Next {
             errors.into_iter().map(|message| Event::Error { message }).chain([Event::Applied { sequence }]).collect()
         }
         Ok(Command::Counters) => vec![Event::Counters(state.counters())],
+        Ok(Command::Minutes { since }) => {
+            state.begin_minute(crate::minutes::now().0);
+            vec![Event::Minutes(state.minutes(since))]
+        }
         Ok(Command::Shutdown) => {
             state.draining.send_replace(true);
             Vec::new()

@@ -21,6 +21,7 @@ pub mod fuzzing;
 mod headers;
 mod limits;
 mod memory;
+mod minutes;
 mod options;
 mod outcomes;
 mod outlier;
@@ -115,6 +116,7 @@ async fn serve(
     }
     let (limit, free) = (state.limits.connections as usize, slots.clone());
     accepting.spawn(memory::trim_after_peaks(move || limit - free.available_permits()));
+    accepting.spawn(minutes::close_regularly(state.clone()));
     accepting.spawn(drain::send_notices(state.clone()));
     control.set_nonblocking(true)?;
     accepting.spawn(control::accept(tokio::net::UnixListener::from_std(control)?, state.clone(), workers.clone()));

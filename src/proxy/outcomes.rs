@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use hyper::{Method, StatusCode, Uri};
 
+use crate::minutes::OpenMinute;
 use crate::protocol::RouteOutcomes;
 
 const TARGETS: usize = 32;
@@ -45,6 +46,7 @@ pub(crate) struct Tally {
     /// A direct-mapped cache of recent [`Target`]s. The low bits of each count down from its last slow response.
     targets: [AtomicU64; TARGETS],
     has_responded: AtomicBool,
+    pub minute: OpenMinute,
 }
 
 /// The hash of a kind of request.

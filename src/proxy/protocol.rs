@@ -38,6 +38,8 @@ pub enum Command {
     },
     /// Asks for [`Event::Counters`].
     Counters,
+    /// Asks for [`Event::Minutes`]: the minutes from this one on that have ended, by their number since 1970.
+    Minutes { since: i64 },
     /// Asks for [`Event::Checked`]. Other commands on the same connection wait for that.
     Check(Check),
     /// Stop accepting connections, finish open requests and exit.
@@ -53,6 +55,8 @@ pub enum Event {
     Wake { service: String },
     /// The answer to [`Command::Counters`].
     Counters(Counters),
+    /// Only the minutes that had requests.
+    Minutes(Vec<(i64, Vec<RouteMinute>)>),
     /// `None` if this proxy does not have the route or the task.
     Checked(Option<Result<(), String>>),
     /// A command or one of its certificates was not usable. What it would have replaced stays in effect.
@@ -292,4 +296,31 @@ pub struct Latency {
     /// For each of [`LATENCY_BOUNDS_MS`], and one for longer times. They are not cumulative.
     pub counts: Vec<u64>,
     pub micros: u64,
+}
+
+/// The limits of a [`RouteMinute`]: its buckets, which reach up to four minutes, its paths, and the length of each.
+pub const LATENCY_BUCKETS: usize = 80;
+pub const PATHS_MAX: usize = 32;
+pub const PATH_BYTES_MAX: usize = 100;
+
+/// The requests to one route that have finished in one minute.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RouteMinute {
+    /// As the keys of [`Counters::routes`].
+    pub service: String,
+    pub route: String,
+    /// Those that failed or were unanswered, as in [`RouteOutcomes`].
+    pub errors: u64,
+    /// All requests by the time until the response's head: a bucket's typical microseconds, in rising order, and its count.
+    pub latency: Vec<(u32, u64)>,
+    /// By path, with `*` in place of IDs.
+    pub slow: BTreeMap<String, SlowRequests>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct SlowRequests {
+    pub count: u64,
+    pub total_ms: u64,
+    pub longest_ms: u64,
 }

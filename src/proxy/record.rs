@@ -148,9 +148,13 @@ impl Drop for Record {
             client.cancelled.update(|count| count.saturating_add(1));
         }
         let status = self.status.map_or(CLIENT_CLOSED, |status| status.as_u16());
-        if let Some(route) = self.route.as_ref().or(self.matched.as_ref())
-            && let Some(outcome) = self.outcome(route)
-        {
+        let matched = self.route.as_ref().or(self.matched.as_ref());
+        let outcome = matched.and_then(|route| self.outcome(route));
+        if let Some(route) = matched {
+            let latency = self.latency.unwrap_or_else(|| self.started.elapsed());
+            route.tally.minute.count(self.uri.path(), latency, outcome.is_some_and(Outcome::is_failure));
+        }
+        if let Some((route, outcome)) = matched.zip(outcome) {
             route.tally.count(outcome);
             // An ejection would hide a canary's failures from its analysis.
             if let Some(lease) = self.lease.as_ref().filter(|_| route.trial.is_none() || !outcome.is_failure()) {

@@ -1,6 +1,6 @@
 //! What all threads share: the configuration and the counters.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
@@ -11,11 +11,12 @@ use futures_util::task::AtomicWaker;
 use tokio::sync::watch;
 
 use crate::Limits;
+use crate::minutes::MINUTES_KEPT;
 use crate::options::rate::Rates;
 use crate::options::sticky;
 use crate::outcomes::Tally;
 use crate::outlier::History;
-use crate::protocol::{self, Analysis, Counters, LATENCY_BOUNDS_MS, Latency, Settings};
+use crate::protocol::{self, Analysis, Counters, LATENCY_BOUNDS_MS, Latency, RouteMinute, Settings};
 use crate::table::Table;
 use crate::tls::Certificates;
 use crate::trial::Trial;
@@ -81,7 +82,10 @@ impl State {
         self.table.send_replace(table);
         registry.tasks.retain(|_, (task, _)| Arc::strong_count(task) > 1);
         registry.services.retain(|_, service| Arc::strong_count(service) > 1);
-        registry.tallies.retain(|_, tally| Arc::strong_count(tally) > 1);
+        let unused: Vec<_> = registry.tallies.extract_if(.., |_, tally| Arc::strong_count(tally) == 1).collect();
+        registry
+            .removed_routes
+            .extend(unused.iter().filter_map(|((service, route), it)| it.minute.close(service, route)));
         registry.trials.retain(|_, trial| Arc::strong_count(trial) > 1);
     }
 
@@ -116,6 +120,24 @@ impl State {
         counters
     }
 
+    /// Closes the open minute, unless it is `minute`.
+    pub fn begin_minute(&self, minute: i64) {
+        let mut registry = self.registry();
+        let Some(ended) = registry.open_minute.replace(minute).filter(|open| *open != minute) else { return };
+        let mut routes = std::mem::take(&mut registry.removed_routes);
+        routes.extend(registry.tallies.iter().filter_map(|((service, route), it)| it.minute.close(service, route)));
+        if !routes.is_empty() {
+            registry.minutes.push_back((ended, routes));
+        }
+        if registry.minutes.len() > MINUTES_KEPT {
+            registry.minutes.pop_front();
+        }
+    }
+
+    pub fn minutes(&self, since: i64) -> Vec<(i64, Vec<RouteMinute>)> {
+        self.registry().minutes.iter().filter(|(minute, _)| *minute >= since).cloned().collect()
+    }
+
     /// The IDs of the services for which requests are held.
     pub fn awaited_services(&self) -> Vec<String> {
         let registry = self.registry();
@@ -134,6 +156,11 @@ pub(crate) struct Registry {
     trials: BTreeMap<String, Arc<Trial>>,
     /// By service ID and route.
     tallies: BTreeMap<(String, String), Arc<Tally>>,
+    /// The minute that the tallies count for.
+    open_minute: Option<i64>,
+    /// What the routes that have been removed in that minute had counted.
+    removed_routes: Vec<RouteMinute>,
+    minutes: VecDeque<(i64, Vec<RouteMinute>)>,
 }
 
 impl Registry {

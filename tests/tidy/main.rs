@@ -16,10 +16,11 @@ const FILE_LINES_MAX: usize = 1000;
 const FILE_LINES_TARGET: usize = 500;
 
 /// The crates of the workspace, by the name of their folder in `src/`.
-const CRATES: [&str; 21] = [
+const CRATES: [&str; 22] = [
     "model",
     "controller",
     "helper",
+    "history",
     "api-types",
     "backup",
     "pki",
@@ -63,7 +64,7 @@ struct Imports {
 }
 
 /// The import table of the design.
-const IMPORTS: [Imports; 21] = [
+const IMPORTS: [Imports; 22] = [
     Imports {
         name: "model",
         ours: &[],
@@ -83,6 +84,7 @@ const IMPORTS: [Imports; 21] = [
             "croner",
             "jiff",
             "regex",
+            "ts-rs",
         ]),
     },
     Imports {
@@ -154,7 +156,7 @@ const IMPORTS: [Imports; 21] = [
     },
     Imports {
         name: "api",
-        ours: &["core", "compose", "controller", "fsutil", "api-types"],
+        ours: &["core", "compose", "controller", "fsutil", "api-types", "history"],
         never: &["bollard", "bollard-stubs", "quinn", "raft", "redb", "prost", "rtnetlink", "libcontainer", "clap"],
         only: None,
     },
@@ -165,6 +167,12 @@ const IMPORTS: [Imports; 21] = [
         only: None,
     },
     Imports { name: "api-types", ours: &["model", "compose"], never: &["tokio", "hyper", "nix", "libc"], only: None },
+    Imports {
+        name: "history",
+        ours: &["model", "api-types", "fsutil"],
+        never: &[],
+        only: Some(&["bincode", "serde", "tracing", "zstd"]),
+    },
     Imports { name: "pki", ours: &["model", "fsutil"], never: &["tokio", "nix", "libc"], only: None },
     Imports {
         name: "backup",
@@ -358,11 +366,13 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
             "maintenance",
             "managers",
             "plan",
+            "route",
             "route_auth",
             "runbook",
             "schedule",
             "spec",
             "standby",
+            "status",
             "store",
             "trust",
             "unit",
@@ -477,11 +487,13 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
             "control",
             "copies",
             "dependency",
+            "health",
             "image",
             "leader",
             "lease",
             "location",
             "loss",
+            "plan",
             "spec",
             "standby",
             "store",
@@ -536,6 +548,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
     ),
     ("store", &["audit_log", "constraint", "database", "feature", "guard", "logging", "spec"]),
     ("template", &[]),
+    ("status", &[]),
     ("trash", &["volume_files"]),
     ("trust", &["feature", "spec", "store"]),
     ("unit", &["constraint", "database", "dependency", "feature", "group", "image", "spec", "store", "volume"]),

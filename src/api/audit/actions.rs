@@ -26,6 +26,27 @@ pub(crate) const EXEMPT: &[(&str, &str)] = &[
     ("POST", "swarm/doctor"),
     ("POST", "swarm/upgrade/plan"),
     ("POST", "maintenance/plan"),
+    ("POST", "restores/plan"),
+];
+
+/// The routes that take `dryRun`, beside those of services.
+const WITH_DRY_RUN: &[&str] = &[
+    "stacks/*/deploy",
+    "stacks/*/apply",
+    "stacks/*/rollback",
+    "stacks/*/remove",
+    "stacks/*/stop",
+    "stacks/*/start",
+    "stacks/*/backup",
+    "stacks/*/move",
+    "nodes/*/update",
+    "secrets/*",
+    "configs/*",
+    "cluster-volumes/*/copy",
+    "cluster-volumes/*/move",
+    "cluster-volumes/*/release",
+    "trash/undelete",
+    "restores/*",
 ];
 
 /// Routes whose path gives the wrong name or class.
@@ -75,7 +96,7 @@ pub(crate) fn is_recorded(route: &Route, method: &str, query: &Query) -> bool {
     // Read as the route's handler reads it: where that ignores the parameter, it must not hide the request.
     let is_dry_run = match route.pattern {
         "cluster-images/prune" => query.strict_flag("dryRun").unwrap_or(false),
-        pattern => ["services/", "stacks/*/"].iter().any(|at| pattern.starts_with(at)) && query.flag("dryRun"),
+        pattern => (pattern.starts_with("services/") || WITH_DRY_RUN.contains(&pattern)) && query.flag("dryRun"),
     };
     let is_exempt = route.proxy == Proxy::Internal || EXEMPT.contains(&(route.method, route.pattern));
     !(is_read || is_exempt || is_dry_run)

@@ -1,10 +1,12 @@
 //! Describes a transaction for the audit log: the objects that it changes, and the names of the changed fields.
 
 use crate::backend::SwarmStatus;
-use crate::json::{strings, write_cluster_spec, write_network, write_node, write_service_spec};
+use crate::json::{
+    availability_name, role_name, strings, write_cluster_spec, write_network, write_node, write_service_spec,
+};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
-use swarm_core::model::{Labels, stack_of};
+use swarm_core::model::{Labels, Node, stack_of};
 use swarm_core::store::{Change, Object, ObjectRef, View};
 
 /// An object that a transaction changes.
@@ -14,6 +16,8 @@ pub(super) struct Changed {
     pub name: String,
     pub stack: String,
     pub fields: Vec<String>,
+    /// The new values that say what kind of change it is, and that are never secret.
+    pub detail: String,
 }
 
 /// What `change` does to `view`; `None` for state that users do not write themselves.
@@ -58,7 +62,19 @@ pub(super) fn describe(view: &View, change: &Change) -> Option<Changed> {
             return None;
         }
     };
-    Some(Changed { kind, verb, name, stack: stack.unwrap_or_default().to_owned(), fields })
+    let detail = match &object {
+        Object::Node(new) if verb == "update" => node_detail(view, new),
+        _ => String::new(),
+    };
+    Some(Changed { kind, verb, name, stack: stack.unwrap_or_default().to_owned(), fields, detail })
+}
+
+fn node_detail(view: &View, new: &Node) -> String {
+    let Some(old) = view.node(new.id) else { return String::new() };
+    let availability =
+        (old.spec.availability != new.spec.availability).then(|| availability_name(new.spec.availability));
+    let role = (old.spec.role != new.spec.role).then(|| role_name(new.spec.role));
+    availability.into_iter().chain(role).collect::<Vec<_>>().join(", ")
 }
 
 fn content_fields(old: &Labels, new: &Labels, is_data_changed: bool) -> Vec<String> {

@@ -301,8 +301,9 @@ impl Entry {
         let mut own = self.recorder.stamped(Record { class: Class::Cluster, ..draft.record.clone() });
         let is_own = |one: &Changed| one.kind == kind_of(&own) && !own.action.ends_with(".prune");
         if let Some(at) = changed.iter().position(is_own) {
-            let Changed { name, stack, fields, .. } = changed.remove(at);
+            let Changed { name, stack, fields, detail, .. } = changed.remove(at);
             (own.object, own.stack, own.fields) = (name, stack, fields);
+            own.detail += &detail;
         }
         // Tokens and gossip keys are stored in the cluster object.
         changed.retain(|one| one.kind != "swarm");

@@ -1,6 +1,6 @@
 //! This host as a whole.
 
-use super::{AccessLogQuery, Answer, Failure, LocalEvent, NodeCounters, NodeSample};
+use super::{AccessLogQuery, Answer, Failure, LocalEvent, NodeCounters, NodeSample, RouteMinute};
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
 use std::collections::BTreeMap;
@@ -101,6 +101,9 @@ pub trait Host: Send + Sync + 'static {
         drop(check);
         Box::pin(std::future::ready(Err(Failure::NotImplemented("checking routes"))))
     }
+
+    /// The requests that this node's proxy has finished in each minute from `since` on, by the minute's number.
+    fn route_minutes(&self, since: i64) -> Answer<'_, BTreeMap<i64, Vec<RouteMinute>>>;
 
     /// The newest entries of this node's access log that match, newest first.
     fn access_log(&self, query: AccessLogQuery) -> Answer<'_, Vec<serde_json::Value>> {

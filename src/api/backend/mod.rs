@@ -19,6 +19,7 @@ mod proxy;
 mod volume_data;
 mod volumes;
 
+pub use ::history::{RouteMinute, SlowRequests, Traffic};
 pub use api_types::ErrorCode;
 pub use api_types::records::*;
 pub use backup::*;

@@ -1,13 +1,15 @@
 //! Extension: `GET /audit` lists and follows the audit log.
 
-use crate::json::{Fields, Written as _, parse_moment_ns, rfc3339_ms};
+use crate::json::{Written as _, parse_moment_ns, rfc3339_ms};
 use crate::server::error::ApiError;
 use crate::server::request::{Call, Outcome, ok};
 use crate::server::role::require_manager;
+use api_types::audit::{AuditPage, AuditRecord, AuditUser};
 use axum::body::Body;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse as _;
 use futures_util::stream;
+use serde_json::json;
 use std::convert::Infallible;
 use std::time::Duration;
 use swarm_core::WallTime;
@@ -41,26 +43,24 @@ pub(crate) fn user_kind_name(kind: UserKind) -> &'static str {
     }
 }
 
-fn write(record: &Record) -> Fields {
-    let user = Fields::new()
-        .set("Kind", user_kind_name(record.user.kind))
-        .set("Name", &record.user.name)
-        .set("Login", &record.user.login);
-    Fields::new()
-        .set("ID", record.id)
-        .set("Time", rfc3339_ms(record.time))
-        .set("User", user)
-        .set("Address", &record.address)
-        .set("Dashboard", record.dashboard)
-        .set("Node", &record.node)
-        .set("Action", &record.action)
-        .set("Object", &record.object)
-        .set("Stack", &record.stack)
-        .set("Fields", &record.fields)
-        .set("Detail", &record.detail)
-        .set("Result", outcome_name(record.outcome))
-        .set("Status", u64::from(record.status))
-        .set("Count", record.count)
+fn write(record: &Record) -> AuditRecord {
+    let Record { user, address, node, action, object, stack, fields, detail, .. } = record.clone();
+    AuditRecord {
+        id: record.id,
+        time: rfc3339_ms(record.time),
+        user: AuditUser { kind: user_kind_name(user.kind), name: user.name, login: user.login },
+        address,
+        dashboard: record.dashboard,
+        node,
+        action,
+        object,
+        stack,
+        fields,
+        detail,
+        result: outcome_name(record.outcome),
+        status: record.status,
+        count: record.count.into(),
+    }
 }
 
 struct Filter {
@@ -157,8 +157,11 @@ pub async fn list(call: Call) -> Outcome {
     };
     let (page, has_more) = filter.page(view.audit(), after, before.unwrap_or(u64::MAX), limit as usize);
     if !follows {
-        let records: Vec<Fields> = page.into_iter().map(write).collect();
-        return ok(Fields::new().set("Records", records).set("More", has_more).set("Stale", is_stale));
+        return ok(json!(AuditPage {
+            records: page.into_iter().map(write).collect(),
+            more: has_more,
+            stale: is_stale
+        }));
     }
     let start = after.or(page.first().map(|first| first.id - 1)).unwrap_or(view.audit().last_id());
     // Reads from the log at the client's pace, so a slow client needs no buffer.
@@ -169,7 +172,7 @@ pub async fn list(call: Call) -> Outcome {
             if let Some(last) = page.last() {
                 let mut lines = Vec::new();
                 for record in &page {
-                    write(record).write(&mut lines);
+                    json!(write(record)).write(&mut lines);
                     lines.push(b'\n');
                 }
                 return Some((Ok::<_, Infallible>(lines), (last.id, filter, cluster)));

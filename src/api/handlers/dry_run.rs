@@ -3,6 +3,8 @@
 //! `?dryRun=1` at `POST /services/create`, `POST /services/{id}/update` (rollbacks included), `POST /services/{id}/promote`
 //! and `DELETE /services/{id}`; and for several changes at once `POST /rehearsal`.
 
+mod removal;
+
 use crate::backend::SubmitError;
 use crate::json::{
     Object, keep_extension, read_content, read_network_spec, read_service_spec, strings, write_network,
@@ -20,8 +22,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use swarm_core::access::{self, Scope};
-use swarm_core::model::{ConfigSpec, SecretSpec};
-use swarm_core::rehearsal::{Action, Deed, Outlook, Place, Rehearsal, Rehearsed};
+use swarm_core::model::{ConfigSpec, Node, SecretSpec};
+use swarm_core::rehearsal::{Action, Deed, Outlook, Place, Rehearsal, Rehearsed, loss};
 use swarm_core::store::{self, Event, Precondition, Txn, View};
 use swarm_core::warning::Warning;
 use swarm_core::{ConfigId, NetworkId, NodeId, SecretId, Sensitive, ServiceId, WallTime, control};
@@ -61,11 +63,11 @@ pub async fn requested_report(call: &Call, view: &View, txns: &[Txn]) -> Result<
     })
 }
 
-/// The body of a full dry run of `txns`.
-pub async fn report(call: &Call, view: &View, txns: &[Txn]) -> Result<Value, ApiError> {
+/// The full dry run of `txns`.
+pub async fn report(call: &Call, view: &View, txns: &[Txn]) -> Result<Report, ApiError> {
     let mut change = Change::new(call, view).await?;
     txns.iter().try_for_each(|txn| change.apply(txn))?;
-    Ok(json!(change.play().await?))
+    change.play().await
 }
 
 /// A change made of several: services that go, then networks, secrets, configs and services, each made or, where there is
@@ -106,6 +108,7 @@ pub fn with_warnings(report: Report, warnings: Vec<Warning>) -> Outcome {
 }
 
 struct Change {
+    before: View,
     rehearsal: Rehearsal,
     now: WallTime,
     scope: Scope,
@@ -121,6 +124,7 @@ impl Change {
             false => Some(Rehearsal::new(&call.unscoped.cluster.read().await?, now, call.ports.cluster.random())),
         };
         Ok(Self {
+            before: view.clone(),
             rehearsal: Rehearsal::new(view, now, call.ports.cluster.random()),
             now,
             scope: call.scope.clone(),
@@ -196,8 +200,9 @@ impl Change {
         in_turn(&self.scope.clone(), move |may_go_on| {
             // What other stacks use decides whether a task fits, so a token's change is played on the whole state.
             let objects = self.rehearsal.objects();
+            let summary = removal::summary(&self.before, &objects);
             let played = self.whole.unwrap_or(self.rehearsal).run_while(may_go_on);
-            write(&Rehearsed { objects, ..played.within(&self.scope) })
+            Report { summary, ..write(&Rehearsed { objects, ..played.within(&self.scope) }) }
         })
         .await
     }
@@ -219,7 +224,7 @@ async fn in_turn<T: Send + 'static>(
     told.await.map_err(|error| ApiError::unavailable(format!("the dry run was aborted: {error}")))
 }
 
-/// `GET /loss-plan`: for each node, or for `?node=`.
+/// `GET /loss-plan`: for each node, for `?node=`, or for the nodes and objects of `?stack=`.
 pub async fn loss(call: Call) -> Outcome {
     let (view, now) = (call.view().await?, call.ports.cluster.now());
     let mut nodes: Vec<_> = match call.query.text("node") {
@@ -227,9 +232,17 @@ pub async fn loss(call: Call) -> Outcome {
         name => vec![lookup::node(&view, name)?.clone()],
     };
     nodes.sort_by_cached_key(|node| node.display_name());
-    let forecast = swarm_core::rehearsal::loss::forecast;
+    let stack = call.query.text("stack").to_owned();
+    if !stack.is_empty() {
+        nodes.retain(|node| loss::concerns_node(&view, &stack, node.id));
+    }
+    let forecast = move |view: &View, node: &Node, may_go_on: &dyn Fn() -> bool| {
+        let mut forecast = loss::forecast(view, node, now, may_go_on);
+        forecast.effects.retain(|effect| stack.is_empty() || loss::concerns_stack(view, &stack, effect));
+        forecast
+    };
     ok(in_turn(&call.scope, move |may_go_on| {
-        nodes.iter().map(|node| json!(forecast(&view, node, now, may_go_on))).collect::<Value>()
+        nodes.iter().map(|node| json!(forecast(&view, node, may_go_on))).collect::<Value>()
     })
     .await?)
 }
@@ -252,9 +265,10 @@ fn write(told: &Rehearsed) -> Report {
     Report {
         objects: told.objects.iter().map(write_object).collect(),
         tasks: told.actions.iter().map(|action| write_action(action, &told.view)).collect(),
-        services: told.services.iter().map(write_outlook).collect(),
+        services: told.services.iter().map(|outlook| write_outlook(outlook, told.is_whole)).collect(),
         is_whole: told.is_whole,
         takes_checkpoint: false,
+        summary: Vec::new(),
         warnings: Warnings::default(),
     }
 }
@@ -380,7 +394,7 @@ fn write_action(action: &Action, view: &View) -> Step {
     step
 }
 
-fn write_outlook(outlook: &Outlook) -> dry_run::Outlook {
+fn write_outlook(outlook: &Outlook, is_whole: bool) -> dry_run::Outlook {
     dry_run::Outlook {
         id: outlook.service.id.to_string(),
         name: outlook.service.spec.name.clone(),
@@ -388,6 +402,7 @@ fn write_outlook(outlook: &Outlook) -> dry_run::Outlook {
         wanted: outlook.wanted,
         is_job: outlook.service.job.is_some(),
         is_removed: outlook.is_removed,
+        is_short: is_whole && outlook.up < outlook.wanted,
         message: outlook.message.clone(),
     }
 }

@@ -1,6 +1,7 @@
 //! `/nodes`.
 
 use crate::backend::SwarmStatus;
+use crate::handlers::dry_run;
 use crate::json::{merge_node_spec, role_name, write_node};
 use crate::server::compat::Answer;
 use crate::server::filters::Filters;
@@ -76,6 +77,9 @@ pub async fn update(mut call: Call, name: &str) -> Outcome {
         control::check_demotion(&view, &node, |other| answering.contains(&other))?;
     }
     let txn = control::update_node(&view, node.id, version, spec, call.ports.cluster.now())?;
+    if dry_run::is_wanted(&call) {
+        return dry_run::answer(&call, &view, &txn).await;
+    }
     call.submit(txn).await?;
     empty(StatusCode::OK)
 }

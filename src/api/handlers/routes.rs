@@ -1,12 +1,12 @@
 //! `GET /routes`, an extension: the HTTP routes with their backends and certificates, and the nodes that fail to serve
 //! them.
 
-use crate::json::{Fields, rfc3339_ms, write_proxy, write_route};
+use crate::json::{Fields, certificate_status, write_proxy, write_route};
 use crate::server::filters::Filters;
 use crate::server::request::{Call, Outcome, ok};
 use std::collections::BTreeMap;
 use swarm_core::WallTime;
-use swarm_core::certificate::{self, Status};
+use swarm_core::certificate;
 use swarm_core::dispatch::conditions::proxy_fault;
 use swarm_core::health::progress::are_proxies_starting;
 use swarm_core::model::{NodeState, stack_of};
@@ -42,7 +42,7 @@ pub async fn list(call: Call) -> Outcome {
             .filled("Stack", *stack)
             .filled("ScalesToZero", entry.wake)
             .set("Backends", entry.backends.iter().map(write_backend).collect::<Vec<_>>())
-            .opt("Certificate", status.map(write_certificate))
+            .opt("Certificate", status.map(|status| serde_json::json!(certificate_status(status))))
     });
     ok(Fields::new().set("Routes", routes.collect::<Vec<_>>()).set("Proxies", write_proxies(&view, now)))
 }
@@ -53,16 +53,6 @@ fn write_backend(backend: &Backend) -> Fields {
         .set("NodeID", backend.node.to_string())
         .set("Address", backend.address.to_string())
         .set("Weight", backend.weight)
-}
-
-pub fn write_certificate(status: Status) -> Fields {
-    Fields::new()
-        .set("Source", status.source)
-        .set("State", status.state.as_str())
-        .filled("Issuer", status.issuer)
-        .opt("ExpiresAt", status.expires.map(rfc3339_ms))
-        .opt("Error", status.error)
-        .opt("NextAttemptAt", status.next_attempt.map(rfc3339_ms))
 }
 
 /// What a node that is down last reported says nothing about the present.

@@ -52,10 +52,9 @@ pub async fn update(mut call: Call, name: &str) -> Outcome {
 }
 
 pub async fn remove(call: Call, name: &str) -> Outcome {
-    services::decide_and_submit(&call, |view, now| {
+    services::submit_or_dry_run(&call, StatusCode::NO_CONTENT, |view, now| {
         let id = lookup::secret(view, name)?.id;
         Ok(control::remove_secret(view, id, now)?)
     })
-    .await?;
-    empty(StatusCode::NO_CONTENT)
+    .await
 }

@@ -284,12 +284,21 @@ pub async fn stop(call: Call, name: &str, stopped: bool) -> Outcome {
 }
 
 async fn apply(call: Call, decide: impl Fn(&View, swarm_core::WallTime) -> Result<Txn, ApiError> + Sync) -> Outcome {
-    if dry_run::is_wanted(&call) {
+    submit_or_dry_run(&call, StatusCode::OK, decide).await
+}
+
+/// Responds with the dry run if the request asks for one. Otherwise it makes the change, and responds with `status`.
+pub async fn submit_or_dry_run(
+    call: &Call,
+    status: StatusCode,
+    decide: impl Fn(&View, swarm_core::WallTime) -> Result<Txn, ApiError> + Sync,
+) -> Outcome {
+    if dry_run::is_wanted(call) {
         let view = call.view().await?;
-        return dry_run::answer(&call, &view, &decide(&view, call.ports.cluster.now())?).await;
+        return dry_run::answer(call, &view, &decide(&view, call.ports.cluster.now())?).await;
     }
-    decide_and_submit(&call, decide).await?;
-    empty(StatusCode::OK)
+    decide_and_submit(call, decide).await?;
+    empty(status)
 }
 
 /// `POST /services/{id}/release`.

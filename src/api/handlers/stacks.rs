@@ -9,8 +9,10 @@
 pub mod file;
 mod fill;
 pub mod host_paths;
+pub mod lifecycle;
 pub mod private_images;
 pub mod removal;
+mod summary;
 pub mod trial;
 mod upgrade;
 
@@ -56,16 +58,20 @@ pub async fn volumes(call: Call, name: &str) -> Outcome {
         return Err(call.scope.outside(&format!("stack {name}")).into());
     }
     let view = call.unscoped.cluster.read().await?;
+    let volumes = volumes_of(&view, name).into_iter();
+    ok(volumes.map(|(name, has_data)| json!(StackVolume { name, has_data })).collect::<Vec<_>>())
+}
+
+/// The stack's volumes, each with whether it has data.
+fn volumes_of(view: &View, stack: &str) -> BTreeMap<String, bool> {
     let reported = view.disks().flat_map(|disk| disk.copies.keys());
     let all: BTreeSet<&String> = reported.chain(view.volumes().map(|volume| &volume.name)).collect();
-    let write = |volume: &String| {
-        // Without a report, as after a restore, a record is taken for data.
-        let has_data = copies::with_data(&view, volume).next().is_some() || view.copies(volume).next().is_none();
-        json!(StackVolume { name: volume.clone(), has_data })
-    };
+    // Without a report, as after a restore, a record is taken for data.
+    let has_data =
+        |volume: &str| copies::with_data(view, volume).next().is_some() || view.copies(volume).next().is_none();
     let is_own =
-        |volume: &&String| view.volume_owner(volume).map_or(volume.starts_with(&format!("{name}_")), |it| it == name);
-    ok(all.into_iter().filter(is_own).map(write).collect::<Vec<_>>())
+        |volume: &&String| view.volume_owner(volume).map_or(volume.starts_with(&format!("{stack}_")), |it| it == stack);
+    all.into_iter().filter(is_own).map(|volume| (volume.clone(), has_data(volume))).collect()
 }
 
 pub async fn forget(call: Call, name: &str) -> Outcome {
@@ -475,6 +481,10 @@ fn write_deployed(deployed: &Deployed, view: &View, now: WallTime, warnings: Vec
 /// `brief` leaves out the objects of each revision.
 fn write_stack(stack: &Stack, brief: bool) -> stacks::StackRecord {
     let write = if brief { write_revision_header } else { write_revision };
+    let with_file = |revision: &StackRevision| stacks::Revision {
+        has_file: stack.file_of(revision.number).is_some(),
+        ..write(revision)
+    };
     stacks::StackRecord {
         id: stack.id.to_string(),
         version: stacks::ObjectVersion { index: stack.meta.version },
@@ -482,7 +492,7 @@ fn write_stack(stack: &Stack, brief: bool) -> stacks::StackRecord {
         updated_at: rfc3339_ms(stack.meta.updated.wall),
         name: stack.name.clone(),
         expires_at: stack.expires.map(rfc3339_ms),
-        revisions: stack.revisions.iter().map(write).collect(),
+        revisions: stack.revisions.iter().map(with_file).collect(),
     }
 }
 
@@ -502,6 +512,7 @@ fn write_revision_header(revision: &StackRevision) -> stacks::Revision {
             reason: failure.reason.clone(),
             suspect: None,
         }),
+        has_file: false,
         objects: None,
     }
 }

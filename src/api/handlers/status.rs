@@ -6,10 +6,12 @@ use crate::peer::client::{from_json, to_json};
 use crate::server::error::ApiError;
 use crate::server::request::{Call, Outcome, empty, ok};
 use crate::server::role::require_manager;
+use api_types::stacks::StackStatus;
 use axum::http::StatusCode;
 use serde_json::{Value, json};
 use std::time::Duration;
 use swarm_core::control::alerting;
+use swarm_core::health::status::Judge;
 use swarm_core::health::{Problem, assess};
 use swarm_core::model::Mute;
 use swarm_core::notify::format::problem;
@@ -32,6 +34,8 @@ pub async fn show(call: Call) -> Outcome {
     let mutes = view.cluster().into_iter().flat_map(|it| &it.alerting.mutes).filter(|mute| mute.until > cluster.now());
     let mute = |mute: &Mute| json!({ "Target": mute.target, "Until": rfc3339_ms(mute.until) });
     let backups = super::backup::targets::sorted(&view);
+    let stacks = Judge::new(&view, &health, confirmed).stacks(&view, cluster.now());
+    let stacks = stacks.into_iter().map(|(name, status)| StackStatus { name: name.to_owned(), status });
     let mut status = json!({
         "ClusterID": view.cluster().map(|it| it.id.to_string()).unwrap_or_default(),
         "Healthy": confirmed && health.problems.is_empty(),
@@ -46,6 +50,7 @@ pub async fn show(call: Call) -> Outcome {
         },
         "Nodes": { "Total": health.nodes, "Ready": health.nodes_ready },
         "Services": { "Total": health.services, "Complete": health.services_complete },
+        "Stacks": stacks.collect::<Vec<_>>(),
         "Store": { "Bytes": measured.store_bytes, "QuotaBytes": measured.quota_bytes },
         "Backups": backups.iter().map(|it| crate::json::write_backup(&view, it, cluster.now())).collect::<Vec<_>>(),
         "Problems": health.problems.iter().map(problem).collect::<Vec<Value>>(),

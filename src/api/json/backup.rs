@@ -39,6 +39,7 @@ pub fn write_backup(view: &View, subject: &Subject<'_>, now: WallTime) -> Backup
         log_until: subject.log(view).and_then(|log| log.until).map(rfc3339_ms),
         log_obstacle: subject.why_no_log(view),
         problem: subject.problem(view, now).or_else(failed_restore).unwrap_or_default(),
+        status: swarm_core::health::status::of_backup(view, subject, now),
         progress: None,
     }
 }

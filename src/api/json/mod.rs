@@ -11,6 +11,6 @@ mod task;
 pub use api_types::json::*;
 pub use backup::{write_backup, write_snapshot};
 pub use maintenance::{maintenance_state_name, write_maintenance};
-pub use node::{merge_node_spec, parse_availability, role_name, state_name, write_node};
-pub use service::{update_state, write_service, write_spec_contents};
+pub use node::{availability_name, merge_node_spec, parse_availability, role_name, state_name, write_node};
+pub use service::{certificate_status, update_state, write_service, write_spec_contents};
 pub use task::{Shared, desired_word, write_task};

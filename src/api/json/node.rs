@@ -59,7 +59,7 @@ pub fn state_name(state: NodeState) -> &'static str {
     }
 }
 
-pub(super) fn availability_name(availability: Availability) -> &'static str {
+pub fn availability_name(availability: Availability) -> &'static str {
     match availability {
         Availability::Active => "active",
         Availability::Pause => "pause",

@@ -1,11 +1,13 @@
 //! API `Service`: a spec with its status.
 
 use super::{Fields, port_fields, rfc3339_ms, spec_fields, with_prefix, write_endpoint_spec, write_version};
+use api_types::watch;
+use serde_json::json;
 use swarm_core::model::*;
 use swarm_core::plan::service_reason;
 use swarm_core::schedule::next_run;
 use swarm_core::store::View;
-use swarm_core::{WallTime, plan};
+use swarm_core::{WallTime, certificate, plan};
 
 /// API `Service`. Specs have their defaults filled in.
 pub fn write_service(service: &Service, view: &View, now: WallTime, fields: Fields) -> Fields {
@@ -22,7 +24,7 @@ pub fn write_service(service: &Service, view: &View, now: WallTime, fields: Fiel
     fields = fields.filled("Contents", write_contents(service, view)).opt("PausedAt", service.paused.map(rfc3339_ms));
     fields = fields.opt("StoppedAt", service.stopped.map(rfc3339_ms));
     if let Some(status) = &service.update_status {
-        fields = fields.set("UpdateStatus", write_update_status(service, status, now));
+        fields = fields.set("UpdateStatus", json!(update_status(service, status, now)));
     }
     if let Some(job) = &service.job {
         let iteration = Fields::new().set("Index", job.iteration);
@@ -30,7 +32,7 @@ pub fn write_service(service: &Service, view: &View, now: WallTime, fields: Fiel
         fields = fields.set("JobStatus", status);
     }
     if service.spec.schedule.is_some() {
-        fields = fields.set("ScheduleStatus", write_schedule_status(service, now));
+        fields = fields.set("ScheduleStatus", json!(schedule_status(service, now)));
     }
     if service.spec.autoscale.is_some() {
         fields = fields.set("Scaled", write_scaled(service));
@@ -104,37 +106,48 @@ pub fn update_state(state: UpdateState) -> &'static str {
     }
 }
 
-pub fn write_update_status(service: &Service, status: &UpdateStatus, now: WallTime) -> Fields {
-    Fields::new()
-        .set("State", update_state(status.state))
-        .set("StartedAt", rfc3339_ms(status.started))
-        .opt("CompletedAt", status.completed.map(rfc3339_ms))
-        .set("Message", plan::update_message(service, now).unwrap_or_default())
-        .opt("Canary", service.canaries().map(|tasks| write_canary_status(tasks, status)))
+pub fn update_status(service: &Service, status: &UpdateStatus, now: WallTime) -> watch::UpdateStatus {
+    watch::UpdateStatus {
+        state: update_state(status.state),
+        started_at: rfc3339_ms(status.started),
+        completed_at: status.completed.map(rfc3339_ms),
+        message: plan::update_message(service, now).unwrap_or_default(),
+        canary: service
+            .canaries()
+            .map(|tasks| watch::CanaryStatus { tasks, since: status.canary_since.map(rfc3339_ms) }),
+    }
 }
 
-/// Beyond the API: the update waits to be promoted, or will. `Since`: all canaries are up since then.
-fn write_canary_status(tasks: u64, status: &UpdateStatus) -> Fields {
-    Fields::new().set("Tasks", tasks).opt("Since", status.canary_since.map(rfc3339_ms))
-}
-
-pub fn write_schedule_status(service: &Service, now: WallTime) -> Fields {
+pub fn schedule_status(service: &Service, now: WallTime) -> watch::ScheduleStatus {
     let runs = &service.runs;
-    let skipped = |run: &SkippedRun| Fields::new().set("DueAt", rfc3339_ms(run.due)).set("Reason", run.reason.as_str());
-    Fields::new()
-        .opt("NextRun", next_run(service, now).map(rfc3339_ms))
-        .set("Active", runs.active.iter().map(write_run).collect::<Vec<_>>())
-        .set("Ended", runs.ended.iter().map(write_run).collect::<Vec<_>>())
-        .set("Skipped", runs.skipped)
-        .opt("LastSkipped", runs.last_skipped.as_ref().map(skipped))
+    let skipped = |run: &SkippedRun| watch::SkippedRun { due_at: rfc3339_ms(run.due), reason: run.reason.to_string() };
+    watch::ScheduleStatus {
+        next_run: next_run(service, now).map(rfc3339_ms),
+        active: runs.active.iter().map(write_run).collect(),
+        ended: runs.ended.iter().map(write_run).collect(),
+        skipped: runs.skipped,
+        last_skipped: runs.last_skipped.as_ref().map(skipped),
+    }
 }
 
-fn write_run(run: &Run) -> Fields {
-    Fields::new()
-        .set("Iteration", run.iteration)
-        .set("State", run.state.as_str())
-        .opt("DueAt", run.due.map(rfc3339_ms))
-        .set("StartedAt", rfc3339_ms(run.started))
-        .opt("EndedAt", run.ended.map(rfc3339_ms))
-        .filled("Error", run.error.as_str())
+fn write_run(run: &Run) -> watch::Run {
+    watch::Run {
+        iteration: run.iteration,
+        state: run.state.as_str(),
+        due_at: run.due.map(rfc3339_ms),
+        started_at: rfc3339_ms(run.started),
+        ended_at: run.ended.map(rfc3339_ms),
+        error: run.error.clone(),
+    }
+}
+
+pub fn certificate_status(status: certificate::Status) -> watch::CertificateStatus {
+    watch::CertificateStatus {
+        source: status.source,
+        state: status.state.as_str(),
+        issuer: status.issuer,
+        expires_at: status.expires.map(rfc3339_ms),
+        error: status.error,
+        next_attempt_at: status.next_attempt.map(rfc3339_ms),
+    }
 }

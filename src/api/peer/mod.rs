@@ -108,6 +108,11 @@ impl Elsewhere {
         Self { node, name, path: "/node-usage".to_owned() }
     }
 
+    /// A node's part of the history.
+    pub fn history(node: NodeId, name: String) -> Self {
+        Self { node, name, path: "/history-data".to_owned() }
+    }
+
     /// What a node observes, for the leader's monitor.
     pub fn observation(node: NodeId, name: String) -> Self {
         Self { node, name, path: "/observation".to_owned() }

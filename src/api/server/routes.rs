@@ -14,6 +14,7 @@ use crate::handlers::{
     rebalance, registry, route_logs, routes, schedulers, secrets, service_history, services, session, stack_logs,
     stacks, status, swarm, system, tasks, tokens, unsupported, upgrade, usage, volumes, watch,
 };
+use crate::history;
 use futures_util::future::BoxFuture;
 use swarm_core::model::Duty;
 
@@ -184,6 +185,8 @@ pub static ROUTES: &[Route] = routes! { |call, server, name|
     POST   "stacks/*/apply"            Write(Stacks),  Never     => stacks::file::apply(call, name);
     POST   "stacks/*/rollback"         Write(Stacks),  Never     => stacks::rollback(call, name);
     POST   "stacks/*/remove"           Write(Stacks),  Never     => stacks::removal::remove(call, name);
+    POST   "stacks/*/stop"             Write(Stacks),  Never     => stacks::lifecycle::stop(call, name);
+    POST   "stacks/*/start"            Write(Stacks),  Never     => stacks::lifecycle::start(call, name);
     GET    "stacks/*/backup"           Read(Stacks),   Never     => backup::targets::of_stack(call, name);
     POST   "stacks/*/backup"           Full,           Never     => backup::targets::run_stack(call, name);
     POST   "stacks/*/move"             Full,           Never     => volumes::moves::move_stack(call, name);
@@ -208,6 +211,12 @@ pub static ROUTES: &[Route] = routes! { |call, server, name|
     GET    "tasks/*/usage"             Read(Stacks),   Never     => usage::of_task(call, &server.usage, name);
     GET    "containers/*/usage"        Read(Stacks),   Container => usage::of_container(call, &server.usage, name);
     GET    "node-usage/*"              Full,           Internal  => usage::serve(call, &server.usage, name);
+    GET    "stacks/*/report"           Read(Stacks),   Never     => history::report::of_stack(call, &server.history, name);
+    GET    "services/*/report"         Read(Stacks),   Never     => history::report::of_service(call, &server.history, name);
+    POST   "history-data/minutes"      Full,           Internal  => history::peer::minutes(call, &server.history);
+    GET    "history-data/hours"        Full,           Internal  => history::peer::extents(&server.history);
+    GET    "history-data/hours/*"      Full,           Internal  => history::peer::hour(&server.history, name);
+    PUT    "history-data/hours/*"      Full,           Internal  => history::peer::merge_hour(call, &server.history, name);
     GET    "host-paths"                Full,           Internal  => stacks::host_paths::serve(call);
 
     GET    "schedulers/*"              Read(Cluster),  Never     => schedulers::inspect(call, name);

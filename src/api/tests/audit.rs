@@ -169,6 +169,9 @@ fn only_a_real_dry_run_is_left_out() {
         ("POST", "/cluster-images/prune?dryRun=1", false),
         ("POST", "/cluster-images/prune?dryRun=f", true),
         ("DELETE", "/stacks/shop?dryRun=1", true),
+        ("POST", "/stacks/shop/checkpoint?dryRun=1", true),
+        ("POST", "/secrets/key/update?dryRun=1", true),
+        ("POST", "/nodes/self/update?dryRun=1", false),
     ] {
         let uri: axum::http::Uri = path.parse().unwrap();
         let segments: Vec<&str> = uri.path().split('/').skip(1).collect();

@@ -87,8 +87,13 @@ impl World {
             connections.recv().await.map(|connection| (connection, connections))
         });
         let audit = crate::audit::Recorder::start(ports.clone(), None, stop.clone());
-        let server = serve(listener, connections.boxed(), ports, Default::default(), audit, stop.clone());
-        let served = Some(tokio::spawn(server));
+        let history = tempfile::tempdir().unwrap();
+        let dir = history.path().to_owned();
+        let server = serve(listener, connections.boxed(), ports, Default::default(), audit, dir, stop.clone());
+        let served = Some(tokio::spawn(async move {
+            server.await;
+            drop(history);
+        }));
         Self { cluster, local, socket, headers: Default::default(), caller, carried, stop, served }
     }
 

@@ -444,7 +444,7 @@ impl crate::backend::Cluster for FakeCluster {
     }
 
     fn measure(&self) -> Answer<'_, Measurements> {
-        not_implemented("the cluster's status")
+        Box::pin(async { Ok(Measurements::default()) })
     }
 
     fn member_counters(&self) -> BoxFuture<'_, Option<MemberCounters>> {
@@ -526,6 +526,10 @@ pub fn image(reference: &str) -> ImageRecord {
 }
 
 impl Host for FakeLocal {
+    fn route_minutes(&self, _: i64) -> Answer<'_, BTreeMap<i64, Vec<RouteMinute>>> {
+        Box::pin(async { Ok(BTreeMap::new()) })
+    }
+
     fn info(&self) -> Answer<'_, HostInfo> {
         let info = HostInfo {
             hostname: "host1".into(),

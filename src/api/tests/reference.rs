@@ -95,8 +95,8 @@ These routes are not in Docker's API.
 |---|---|---|
 {}
 Docker's routes have additions too. Settings that Docker lacks are in an object named `Swarm` in the service, network and
-cluster specs; a service update without that object keeps them. `?dryRun=1` on a change to a service or stack reports what
-would happen and changes nothing. When a request weakens a route's protection or a volume's backups and its response has
+cluster specs; a service update without that object keeps them. `?dryRun=1` on a change to a service, a stack or
+a node's spec, or on the removal of a secret or config, reports what would happen and changes nothing. When a request weakens a route's protection or a volume's backups and its response has
 no body or is an error, each warning is a percent-encoded `Swarm-Warning` header. The first ten are sent, and the rest are logged.
 
 [openapi.yaml](openapi.yaml) describes all extensions, with their parameters and JSON.

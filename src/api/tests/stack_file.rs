@@ -170,7 +170,64 @@ async fn a_kept_file_opens_again_and_needs_its_variables() {
     kept["Variables"]["TAG"] = "2".into();
     deploy(&kept).await;
     assert_eq!(world.post("/stacks/shop/rollback", json!({})).await.status, StatusCode::OK);
-    assert_eq!((&open().await["File"], &open().await["Changed"]), (&json!(FILE), &json!(true)));
+    assert_eq!((&open().await["File"], &open().await["Changed"]), (&json!(FILE), &json!(false)));
     deploy(&body("1")).await;
     assert!(open().await["File"].is_null());
+}
+
+fn kept(image: &str, comment: &str) -> Value {
+    let file = format!("# {comment}\nservices: {{web: {{image: '{image}'}}}}");
+    json!({ "File": file, "Keep": true, "ResolveImage": "never" })
+}
+
+#[tokio::test]
+async fn a_stored_file_belongs_to_its_revision() {
+    let world = World::manager();
+    let deploy =
+        async |body: Value| assert_eq!(apply(&world, body.clone(), &plan(&world, &body).await).await, StatusCode::OK);
+    let open = async |query: &str| world.get(&format!("/stacks/shop/file{query}")).await;
+    deploy(kept("web:1", "good")).await;
+    deploy(kept("web:2", "broken")).await;
+    assert_eq!(world.post("/stacks/shop/rollback", json!({})).await.status, StatusCode::OK);
+    let stored = open("").await.json();
+    assert_eq!((&stored["File"], &stored["Changed"]), (&kept("web:1", "good")["File"], &json!(false)));
+    assert_eq!(open("?revision=2").await.json()["File"], kept("web:2", "broken")["File"]);
+    assert!(!world.get("/stacks/shop").await.text().contains("broken"), "a file needs write access");
+
+    let mut unstored = kept("web:3", "with a password");
+    unstored["Keep"] = false.into();
+    assert_eq!(plan(&world, &unstored).await["Replaces"], stored["File"]);
+    deploy(unstored).await;
+    assert_eq!(open("?revision=2").await.status, StatusCode::NOT_FOUND);
+}
+
+#[tokio::test]
+async fn a_ticket_does_not_replace_a_file_that_its_plan_has_not_shown() {
+    let world = World::manager();
+    let [first, ours, theirs] = ["first", "ours", "theirs"].map(|comment| kept("web:1", comment));
+    assert_eq!(apply(&world, first.clone(), &plan(&world, &first).await).await, StatusCode::OK);
+    assert!(plan(&world, &first).await["Replaces"].is_null());
+    let stale = plan(&world, &ours).await;
+    assert_eq!(stale["Replaces"], first["File"]);
+    assert_eq!(apply(&world, theirs.clone(), &plan(&world, &theirs).await).await, StatusCode::OK);
+    assert_eq!(apply(&world, ours, &stale).await, StatusCode::CONFLICT);
+}
+
+#[tokio::test]
+async fn a_plan_has_the_summary_of_the_command_and_a_migration_is_not_missing() {
+    let world = World::manager();
+    let file = "services:\n  web: {image: w, ports: ['80:80'], depends_on: {migrate: {condition: service_completed_successfully}}}\n  \
+                migrate: {image: w, restart: 'no'}\n  db: {image: d, volumes: ['data:/data']}\nvolumes: {data: {}}";
+    let mut body = json!({ "File": file, "Dialect": "compose", "ResolveImage": "never" });
+    let first = plan(&world, &body).await;
+    let titles: Vec<&str> =
+        first["Plan"]["Summary"].as_array().unwrap().iter().map(|it| it["Title"].as_str().unwrap()).collect();
+    assert_eq!(titles[..3], ["Public", "Starts empty", "No backup"], "{first}");
+    assert!(titles[3].starts_with("Data on "), "{first}");
+    assert!(first["Plan"]["Services"].as_array().unwrap().iter().all(|it| it["IsShort"].is_null()), "{first}");
+
+    assert_eq!(apply(&world, body.clone(), &first).await, StatusCode::OK);
+    body["File"] = "services: {db: {image: d, volumes: ['data:/data']}}\nvolumes: {data: {}}".into();
+    let second = plan(&world, &body).await["Warnings"].to_string();
+    assert!(second.contains("service shop_web is not in the files and keeps running"), "{second}");
 }

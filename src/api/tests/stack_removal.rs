@@ -87,7 +87,9 @@ async fn other_tokens_and_dry_runs_remove_nothing() {
     assert_eq!(remove(&world, Some(&other), "shop").await.0, StatusCode::FORBIDDEN);
     let reader = token(&world, json!({ "Name": "reader", "ReadOnly": true })).await;
     assert_eq!(remove(&world, Some(&reader), "shop").await.0, StatusCode::FORBIDDEN);
-    assert_eq!(world.post("/stacks/shop/remove?dryRun=1", Value::Null).await.status, StatusCode::BAD_REQUEST);
+    let plan = world.post("/stacks/shop/remove?dryRun=1", Value::Null).await.json();
+    assert_eq!((&plan["Services"][0]["IsRemoved"], &plan["Summary"][0]["IsLoss"]), (&json!(true), &json!(true)));
+    assert!(plan["Summary"][0]["Items"].as_array().unwrap().contains(&json!("secret shop_key")), "{plan}");
     assert_eq!(left(&world, "shop").len(), 5);
 }
 

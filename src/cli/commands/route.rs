@@ -80,9 +80,8 @@ async fn ls(client: &Client, args: &ListArgs) -> Result<()> {
 
 /// `https://HOST`, with the port if `proxies`, as in `GET /routes`, has another than the usual one.
 pub fn origin(proxies: &Value, host: &str, is_plain: bool) -> String {
-    let (scheme, field, usual) = if is_plain { ("http", "HTTPPort", 80) } else { ("https", "HTTPSPort", 443) };
-    let port = proxies["Settings"][field].as_u64().filter(|port| *port != usual).map(|port| format!(":{port}"));
-    format!("{scheme}://{host}{}", port.unwrap_or_default())
+    let port = proxies["Settings"][if is_plain { "HTTPPort" } else { "HTTPSPort" }].as_u64();
+    api_types::summary::route_origin(host, is_plain, port)
 }
 
 fn row(route: &Value, proxies: &Value, now: OffsetDateTime) -> Value {

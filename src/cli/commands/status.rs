@@ -7,6 +7,7 @@ use crate::json::{flag, int, list, text};
 use crate::output::escape;
 use crate::output::table::{Output, Table, write_out};
 use crate::units::{binary_size, parse_time};
+use api_types::stacks::StackStatus;
 use clap::{Args, Subcommand, ValueEnum};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -18,6 +19,7 @@ use time::OffsetDateTime;
 const EXIT_ATTENTION: u8 = 2;
 /// Problems of one kind that are printed; the rest are counted.
 const SHOWN_MAX: usize = 10;
+const STACKS_SHOWN_MAX: usize = 5;
 
 const PROBLEMS: Table = Table {
     headers: &[("Severity", "SEVERITY"), ("Kind", "KIND"), ("Name", "NAME"), ("For", "FOR"), ("Message", "PROBLEM")],
@@ -99,6 +101,20 @@ pub async fn run(context: &Context, args: StatusArgs) -> Result<()> {
     if flag(&status, "/Healthy") { Ok(()) } else { Err(CliError::Exit(EXIT_ATTENTION)) }
 }
 
+/// The stacks that need attention come first. Empty without stacks.
+fn stack_line(mut stacks: Vec<StackStatus>) -> String {
+    if stacks.is_empty() {
+        return String::new();
+    }
+    stacks.sort_by_key(|stack| stack.status.tone);
+    let describe = |stack: &StackStatus| format!("{} {}", stack.name, stack.status.label);
+    let mut shown: Vec<String> = stacks.iter().take(STACKS_SHOWN_MAX).map(describe).collect();
+    if let more @ 1.. = stacks.len() - shown.len() {
+        shown.push(format!("and {more} more"));
+    }
+    format!("Stacks:    {}\n", escape::line(&shown.join(", ")))
+}
+
 fn render(status: &Value) -> Result<String> {
     let number = |path| int(status, path);
     let quorum = match flag(status, "/Managers/Quorum") {
@@ -114,9 +130,10 @@ fn render(status: &Value) -> Result<String> {
         wanted => format!(" (elected, {wanted} wanted)"),
     };
     let stale = if flag(status, "/Managers/Quorum") { "" } else { "unknown; last known: " };
+    let stacks = stack_line(crate::client::decode(list(status, "/Stacks").into())?);
     let mut out = format!(
         "Managers:  {} of {} reachable{elected}, {quorum}\nNodes:     {stale}{} of {} ready\nServices:  {stale}{} of {} at \
-         their replica count\nStore:     {} of {}\n{}\n",
+         their replica count\n{stacks}Store:     {} of {}\n{}\n",
         number("/Managers/Reachable"),
         number("/Managers/Total"),
         number("/Nodes/Ready"),

@@ -6,10 +6,13 @@ use super::volume_data::BoundVolumeData;
 use super::{blocking, internal, usage};
 use crate::standalone::Standalone;
 use crate::tasks::LocalEngine;
-use api::backend::{AccessLogQuery, Answer, DiskUsage, Failure, Host, HostInfo, LocalEvent, NodeCounters, NodeSample};
+use api::backend::{
+    AccessLogQuery, Answer, DiskUsage, Failure, Host, HostInfo, LocalEvent, NodeCounters, NodeSample, RouteMinute,
+};
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use swarm_core::ServiceId;
 use swarm_core::model::Channel;
@@ -113,6 +116,13 @@ impl Host for BoundLocal {
                 .check(check)
                 .await
                 .map_err(|error| Failure::Unavailable(format!("the HTTP proxy does not respond: {error}")))
+        })
+    }
+
+    fn route_minutes(&self, since: i64) -> Answer<'_, BTreeMap<i64, Vec<RouteMinute>>> {
+        Box::pin(async move {
+            let minutes = self.engine.net.proxy().minutes(since).await;
+            minutes.map_err(|error| Failure::Unavailable(format!("the HTTP proxy does not respond: {error}")))
         })
     }
 

@@ -1,7 +1,7 @@
 //! The daemon's end of the proxy's control connection. The proxy faces the Internet, so nothing it sends is trusted.
 
 use futures_util::StreamExt;
-use proxy::protocol::{Check, Command, Counters, Event};
+use proxy::protocol::{Check, Command, Counters, Event, RouteMinute};
 use std::io;
 use std::time::Duration;
 use swarm_core::ServiceId;
@@ -62,6 +62,13 @@ impl Control {
     pub async fn counters(&mut self) -> io::Result<Counters> {
         match self.call(&Command::Counters).await? {
             Event::Counters(counters) => Ok(counters),
+            _ => Err(unexpected()),
+        }
+    }
+
+    pub async fn minutes(&mut self, since: i64) -> io::Result<Vec<(i64, Vec<RouteMinute>)>> {
+        match self.call(&Command::Minutes { since }).await? {
+            Event::Minutes(minutes) => Ok(minutes),
             _ => Err(unexpected()),
         }
     }

@@ -8,6 +8,7 @@ mod access_log;
 mod control;
 mod entries;
 mod listeners;
+mod minutes;
 mod process;
 mod sandbox;
 mod supervisor;

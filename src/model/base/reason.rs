@@ -4,6 +4,7 @@
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
+use ts_rs::TS;
 
 crate::codes! {
     /// The kind of a reason. The names are stored and sent.
@@ -90,9 +91,10 @@ impl From<Cause> for &'static str {
     }
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, TS)]
 #[serde(rename_all = "PascalCase")]
 pub struct Reason {
+    #[ts(type = "string")]
     pub cause: Cause,
     pub text: String,
 }

@@ -1,10 +1,12 @@
 //! The forecast of what the loss of a host would mean.
 
 use serde::{Deserialize, Serialize};
+use ts_rs::TS;
 
 /// The worst first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, TS)]
 #[serde(rename_all = "kebab-case")]
+#[ts(rename = "LossOutcome")]
 pub enum Outcome {
     NoQuorum,
     DataLost,
@@ -16,8 +18,9 @@ pub enum Outcome {
     Survives,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, TS)]
 #[serde(rename_all = "lowercase")]
+#[ts(rename = "LossKind")]
 pub enum Kind {
     Cluster,
     Node,
@@ -33,8 +36,9 @@ impl Kind {
 }
 
 /// What happens to one object.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, TS)]
 #[serde(rename_all = "PascalCase")]
+#[ts(rename = "LossEffect")]
 pub struct Effect {
     pub outcome: Outcome,
     pub kind: Kind,
@@ -45,8 +49,9 @@ pub struct Effect {
 }
 
 /// An item of the response to `GET /loss-plan`.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, TS)]
 #[serde(rename_all = "PascalCase")]
+#[ts(rename = "LossForecast")]
 pub struct Forecast {
     #[serde(rename = "NodeID")]
     pub node_id: String,

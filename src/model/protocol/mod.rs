@@ -12,6 +12,7 @@ pub mod progress;
 pub mod restore;
 pub mod runbook;
 pub mod standby;
+pub mod status;
 pub mod trash;
 pub mod volume_files;
 pub mod volume_move;

@@ -6,13 +6,15 @@ use crate::{Mono, Reason};
 use serde::{Deserialize, Serialize};
 use std::hash::{DefaultHasher, Hash, Hasher as _};
 use std::time::Duration;
+use ts_rs::TS;
 
 /// How long a command or a release waits without progress, unless `--timeout` says otherwise.
 pub const TIMEOUT_DEFAULT: Duration = Duration::from_secs(120);
 
 /// How far the present version of a service is.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, TS)]
 #[serde(rename_all = "kebab-case")]
+#[ts(rename = "ServiceState")]
 pub enum State {
     /// A node is pulling, starting or stopping its tasks, or its job is running.
     #[default]
@@ -115,7 +117,7 @@ pub struct SlotProgress {
     pub reason: String,
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, TS)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct Suspect {
     #[serde(rename = "ID")]
@@ -180,7 +182,7 @@ impl Stall {
 }
 
 /// A reason, with the service that it is about.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, TS)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct Finding {
     /// Empty if it is about none.
@@ -188,6 +190,7 @@ pub struct Finding {
     #[serde(flatten)]
     pub reason: Reason,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[ts(optional)]
     pub suspect: Option<Suspect>,
 }
 

@@ -8,6 +8,7 @@ use crate::model::{Checkpoint, CurrentCopy};
 use crate::volume_files::Listing;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
+use ts_rs::TS;
 
 pub const RETENTION_DAYS: u64 = 7;
 /// A copy that no deploy has taken by then is left over from one that was interrupted.
@@ -47,8 +48,9 @@ pub struct Entry {
     pub size_bytes: Option<u64>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, TS)]
 #[serde(rename_all = "kebab-case")]
+#[ts(rename = "TrashReason")]
 pub enum Reason {
     Removed,
     /// A restore, a move or a user has put another copy in its place.

@@ -266,7 +266,8 @@ async fn serve(
     background.spawn("image-holds", ports.clone(), api::release_images_after_leaving);
     background.spawn("staged-binaries", installation, upgrade::Installation::expire_staged);
     let doors = listener::Identified::new(doors);
-    let api = api::serve(doors, connections(carried), ports, crate::DASHBOARD, audit, stop.clone());
+    let history_dir = args.data_dir.join("history");
+    let api = api::serve(doors, connections(carried), ports, crate::DASHBOARD, audit, history_dir, stop.clone());
     let api = node.tasks().spawn_essential("api", &stop, api);
     node.tasks().spawn_with_state("reload", &stop, (reloader, engine.images.clone()), |mut state| async move {
         let (reloader, images) = &mut *state;

@@ -84,6 +84,10 @@ pub async fn list_of_stack(call: Call, name: &str) -> Outcome {
     let of_stack = || subjects.values().filter(|it| it.unit() == Some(name));
     // A stack that was removed may have its backups on any target.
     let is_used = |id| of_stack().next().is_none() || of_stack().any(|it| it.target.id == id);
+    // Checkpoints are needed most when a target does not respond.
+    if call.query.text("checkpoints") == "only" {
+        return ok(json!(super::checkpoints::list(&call, &view, name).await));
+    }
     for target in view.backup_targets().filter(|target| is_used(target.id)).cloned().collect::<Vec<_>>() {
         let manifests = Manifest::all(&history(&call.ports, Location::of_manifests(&target.access, name)).await?);
         let names: BTreeSet<&String> = manifests.iter().flat_map(|manifest| manifest.volumes.keys()).collect();
@@ -274,7 +278,7 @@ async fn start(
     let has_chosen = is_from_trash || ["at", "snapshot"].iter().any(|key| !call.query.text(key).is_empty());
     warnings.extend(recovery::check_standbys(&view, &in_place, has_chosen)?);
     let outcome = Mutex::new((None, Vec::new()));
-    decide_and_submit(call, |view, _| {
+    let decide = |view: &View, _| {
         let plan::Reruns { run, warnings } = plan::with_reruns(view, &in_place, to, started)?;
         *outcome.lock().unwrap_or_else(PoisonError::into_inner) = (run.as_ref().map(|run| run.id), warnings);
         let Some(mut run) = run else { return Ok(start_restore(view, &volumes, to, started)?) };
@@ -283,8 +287,12 @@ async fn start(
         }
         let start = advance::begin(view, &mut run, started)?;
         Ok(restore::store(view, run, start))
-    })
-    .await?;
+    };
+    if is_from_trash && crate::handlers::dry_run::is_wanted(call) {
+        decide(&view, started)?;
+    } else {
+        decide_and_submit(call, decide).await?;
+    }
     let (run_id, missed) = outcome.into_inner().unwrap_or_else(PoisonError::into_inner);
     warnings.extend(missed);
     let write = |one: &Chosen| {

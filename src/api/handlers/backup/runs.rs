@@ -3,11 +3,11 @@
 use super::checkpoints;
 use super::targets::progress;
 use crate::backend::{Failure, SubmitError};
-use crate::handlers::services::decide_and_submit;
+use crate::handlers::services::submit_or_dry_run;
 use crate::json::{parse_moment_ns, rfc3339_ms};
 use crate::peer::volumes::{catalog, volumes_of};
 use crate::server::error::ApiError;
-use crate::server::request::{Call, Outcome, empty, ok};
+use crate::server::request::{Call, Outcome, ok};
 use api_types::backups::{Restore, RestoreRequest, RestoreState, RestoredImage, RestoredStack, RestoredVolume};
 use api_types::warnings::Warnings;
 use axum::http::StatusCode;
@@ -208,8 +208,7 @@ pub async fn inspect(call: Call, id: &str) -> Outcome {
 /// `DELETE /restores/{id}`.
 pub async fn cancel(call: Call, id: &str) -> Outcome {
     let id = parse_id(id)?;
-    decide_and_submit(&call, |view, now| Ok(advance::cancel(view, id, now)?)).await?;
-    empty(StatusCode::NO_CONTENT)
+    submit_or_dry_run(&call, StatusCode::NO_CONTENT, |view, now| Ok(advance::cancel(view, id, now)?)).await
 }
 
 fn write(view: &View, run: &RestoreRun, now: WallTime) -> Restore {

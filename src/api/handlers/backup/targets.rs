@@ -132,6 +132,12 @@ pub async fn of_stack(call: Call, name: &str) -> Outcome {
 pub async fn run_stack(call: Call, name: &str) -> Outcome {
     let is_own = |it: &Subject<'_>| it.unit() == Some(name);
     let none = format!("no service of a stack {name} has used a volume with x-backup; see \"swarm backup ls\"");
+    if crate::handlers::dry_run::is_wanted(&call) {
+        let view = call.view().await?;
+        let chosen = select(&view, Duty::Backup, is_own).ok_or_else(|| ApiError::not_found(&none))?;
+        control::request(&view, &chosen, Duty::Backup, call.ports.cluster.now())?;
+        return ok(json!(chosen.iter().map(|subject| requested(&view, subject, Duty::Backup)).collect::<Vec<_>>()));
+    }
     request(&call, Duty::Backup, |view| select(view, Duty::Backup, is_own).ok_or_else(|| ApiError::not_found(&none)))
         .await
 }
@@ -147,15 +153,17 @@ fn select(view: &View, duty: Duty, is_meant: impl Fn(&Subject<'_>) -> bool) -> O
     Some(own).filter(|own| !own.is_empty())
 }
 
+fn requested(view: &View, subject: &Subject<'_>, duty: Duty) -> Requested {
+    let request = subject.record(view).map_or(0, |record| record.attempts(duty).requested) + 1;
+    Requested { target: subject.target.name.clone(), volume: subject.volume.clone(), request }
+}
+
 /// Responds with the repositories, each with the number that its `Served` reaches when the attempt has ended.
 async fn request(call: &Call, duty: Duty, choose: impl Fn(&View) -> Result<Vec<Subject<'_>>, ApiError>) -> Outcome {
     let response = std::sync::Mutex::new(Vec::new());
     decide_and_submit(call, |view, now| {
         let chosen = choose(view)?;
-        let write = |it: &Subject<'_>| {
-            let request = it.record(view).map_or(0, |record| record.attempts(duty).requested) + 1;
-            json!(Requested { target: it.target.name.clone(), volume: it.volume.clone(), request })
-        };
+        let write = |subject| json!(requested(view, subject, duty));
         *response.lock().unwrap_or_else(std::sync::PoisonError::into_inner) = chosen.iter().map(write).collect();
         Ok(control::request(view, &chosen, duty, now)?)
     })

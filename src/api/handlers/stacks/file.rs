@@ -3,12 +3,13 @@
 //! The file becomes the same request as in the CLI. A plan returns a ticket with the image digests that it found and a
 //! fingerprint of the request and of the stack. Applying requires the same fingerprint, so no manager keeps any state.
 
-use super::{Decide, Terms, Wish, decide_and_admit, write, write_revision};
+use super::{Decide, Terms, Wish, decide_and_admit, summary, write, write_revision};
 use crate::backend::RegistryAuth;
 use crate::handlers::{dry_run, images, registry};
-use crate::json::{Fields, Object, Pinned, stack_request};
+use crate::json::{Object, Pinned, stack_request};
 use crate::server::error::ApiError;
 use crate::server::request::{Call, Outcome, ok};
+use api_types::stack_file::{FileNote, FilePlan, StoredFile};
 use axum::http::StatusCode;
 use compose::{ComposeError, Dialect, Files, Loaded, Note, SourceFile, Warning, defaults};
 use futures_util::{StreamExt as _, stream};
@@ -18,7 +19,7 @@ use std::hash::{DefaultHasher, Hasher as _};
 use std::time::Duration;
 use swarm_core::control::Deployment;
 use swarm_core::image_policy::repository;
-use swarm_core::model::{NetworkSpec, PastedFile, PullPolicy, StackRevision};
+use swarm_core::model::{NetworkSpec, PastedFile, PullPolicy};
 use swarm_core::store::View;
 use swarm_core::warning::WarningCode;
 use tokio::sync::Semaphore;
@@ -178,14 +179,15 @@ impl Fingerprint {
         Self(hasher)
     }
 
-    fn with(&self, stack: &StackRevision) -> String {
+    fn with(&self, deployment: &Deployment) -> String {
         let mut hasher = self.0.clone();
-        hasher.write(serde_json::json!(write_revision(stack)).to_string().as_bytes());
+        hasher.write(serde_json::json!(write_revision(deployment.before())).to_string().as_bytes());
+        hasher.write(deployment.kept_file().map_or("", |file| file.text.expose()).as_bytes());
         format!("{:016x}", hasher.finish())
     }
 }
 
-/// `GET /stacks/{name}/file`. It needs write access, because a file may have passwords.
+/// `GET /stacks/{name}/file`, or with `revision` that of an earlier one. It needs write access, because a file may have passwords.
 pub async fn kept(call: Call, name: &str) -> Outcome {
     if !call.scope.has(Some(name)) {
         return Err(call.scope.outside(&format!("stack {name}")).into());
@@ -194,23 +196,33 @@ pub async fn kept(call: Call, name: &str) -> Outcome {
     let present = Deployment::begin(&view, name, None, call.ports.cluster.now())?;
     let services = &present.before().services;
     let is_compose = services.is_empty() || services.iter().any(|spec| spec.compose.is_some());
-    let file = view.stack_by_name(name).and_then(|stack| stack.pasted.as_ref());
-    ok(Fields::new()
-        .set("Dialect", if is_compose { "compose" } else { "stack" })
-        .set("CanKeep", true)
-        .opt("File", file.map(|file| file.text.expose().as_str()))
-        .opt("Variables", file.map(|file| file.variables.clone()))
-        .opt("Changed", file.map(|_| !present.is_as_pasted())))
+    let file = match call.query.text("revision") {
+        "" => present.kept_file(),
+        text => {
+            let file =
+                view.stack_by_name(name).zip(text.parse().ok()).and_then(|(stack, number)| stack.file_of(number));
+            Some(
+                file.ok_or_else(|| ApiError::not_found(format!("stack {name} has no stored file of revision {text}")))?,
+            )
+        }
+    };
+    ok(json!(StoredFile {
+        dialect: if is_compose { "compose" } else { "stack" },
+        can_keep: true,
+        file: file.map(|file| file.text.expose().clone()),
+        variables: file.map(|file| file.variables.clone()),
+        changed: file.map(|file| present.kept_file() != Some(file) || !present.is_as_pasted()),
+    }))
 }
 
 pub async fn plan(mut call: Call, name: &str) -> Outcome {
     let mut body = Object::root(call.value_within(BODY_BYTES_MAX).await?)?;
     let input = Input::read(&mut body)?;
     body.finish()?;
-    let (resolve, known) = (input.resolve, call.view().await?);
+    let (resolve, prunes, known) = (input.resolve, input.prune, call.view().await?);
     let Parsed { loaded, mut request, file, keep } = match input.load(&call, name).await? {
         Ok(parsed) => parsed,
-        Err(errors) => return ok(write_notes(&errors, &[])),
+        Err(errors) => return ok(json!(with_notes(&errors, &[]))),
     };
     let mut warnings = loaded.warnings.clone();
     let images = look_up(&call, &known, &loaded, resolve, &mut warnings).await;
@@ -222,7 +234,7 @@ pub async fn plan(mut call: Call, name: &str) -> Outcome {
             deployment.paste(&file, keep)?;
             deployment.attribute(&call.audit.caller(), "").map(|()| deployment)
         };
-        let fingerprint = Fingerprint::of(&request).with(begin()?.before());
+        let fingerprint = Fingerprint::of(&request).with(&begin()?);
         let wish = Wish::read(Object::root(request)?)?;
         warnings.extend(wish.networks.iter().filter_map(|network| unchanged_network(&view, &loaded, network)));
         let decide: &Decide = &|deployment, pins, id| wish.decide(deployment, pins, id);
@@ -234,15 +246,21 @@ pub async fn plan(mut call: Call, name: &str) -> Outcome {
         // Only now, because a warning about a volume that the token may not use would name another stack's service.
         let located = |warning: Warning| warning.code.at(locate(&loaded, warning.to_string()));
         warnings.extend(more.into_iter().chain(of_policy).map(located));
-        Ok::<_, ApiError>((dry_run::report(&call, &view, &deployed.txns).await?, fingerprint))
+        let mut report = dry_run::report(&call, &view, &deployed.txns).await?;
+        // A stack token's view lacks the nodes' reports of its volumes.
+        let whole = call.unscoped.cluster.read().await?;
+        warnings.extend(summary::add(&mut report, &whole, &loaded.stack, prunes, call.ports.cluster.now())?);
+        Ok::<_, ApiError>((report, fingerprint))
     };
     match planned.await {
         Ok((plan, fingerprint)) => {
-            let ticket = Fields::new().set("Fingerprint", fingerprint).set("Images", images);
-            ok(write_notes(&[], &warnings).set("Plan", plan).set("Ticket", ticket))
+            let ticket = json!({ "Fingerprint": fingerprint, "Images": images });
+            let stored = view.stack_by_name(name).and_then(|stack| stack.pasted.as_ref());
+            let replaces = stored.filter(|stored| !keep || stored.text != file.text).map(|it| it.text.expose().clone());
+            ok(json!(FilePlan { plan: Some(plan), ticket: Some(ticket), replaces, ..with_notes(&[], &warnings) }))
         }
         Err(error) if error.status == StatusCode::SERVICE_UNAVAILABLE || !error.hazards.is_empty() => Err(error),
-        Err(error) => ok(write_notes(&[locate(&loaded, error.message)], &warnings)),
+        Err(error) => ok(json!(with_notes(&[locate(&loaded, error.message)], &warnings))),
     }
 }
 
@@ -260,7 +278,7 @@ pub async fn apply(mut call: Call, name: &str) -> Outcome {
     let wish = Wish { author, ..Wish::read(Object::root(request)?)? };
     let written =
         write(&call, name, &Terms { project: wish.project(name), ..Terms::default() }, &|mut deployment, pins, id| {
-            if fingerprint.with(deployment.before()) != planned {
+            if fingerprint.with(&deployment) != planned {
                 let message =
                     format!("stack {name}, the file or its variables have changed since the plan; plan again");
                 return Err(ApiError::new(StatusCode::CONFLICT, message));
@@ -365,17 +383,20 @@ fn about(loaded: &Loaded, section: &str, name: &str, key: &str, message: &str) -
         .unwrap_or_else(|| unplaced(format!("{name}: {message}")))
 }
 
-fn write_notes(errors: &[Note], warnings: &[Warning]) -> Fields {
-    let write = |note: &Note| {
-        Fields::new()
-            .filled("File", note.file.as_str())
-            .filled("Line", note.line)
-            .filled("Column", note.column)
-            .filled("Path", note.path.as_str())
-            .set("Message", note.message.as_str())
+fn with_notes(errors: &[Note], warnings: &[Warning]) -> FilePlan {
+    let write = |note: &Note, code: Option<&'static str>| FileNote {
+        file: note.file.clone(),
+        line: Some(note.line).filter(|line| *line > 0),
+        column: Some(note.column).filter(|column| *column > 0),
+        path: note.path.clone(),
+        message: note.message.clone(),
+        code,
     };
-    let errors: Vec<_> = errors.iter().map(write).collect();
-    let warnings: Vec<_> =
-        warnings.iter().map(|warning| write(&warning.note).set("Code", warning.code.name())).collect();
-    Fields::new().set("Errors", errors).set("Warnings", warnings)
+    FilePlan {
+        errors: errors.iter().map(|note| write(note, None)).collect(),
+        warnings: warnings.iter().map(|warning| write(&warning.note, Some(warning.code.name()))).collect(),
+        plan: None,
+        ticket: None,
+        replaces: None,
+    }
 }

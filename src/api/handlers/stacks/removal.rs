@@ -7,23 +7,22 @@ use crate::handlers::dry_run;
 use crate::handlers::services::WRITE_TRIES;
 use crate::server::error::ApiError;
 use crate::server::request::{Call, Outcome, empty};
+use api_types::summary::Section;
 use axum::http::StatusCode;
 use std::time::Duration;
 use swarm_core::audit_log::BATCH_MAX;
 use swarm_core::control::{self, StackPart};
 use swarm_core::store::{Conflict, ObjectRef, View};
+use swarm_core::warning::WarningCode;
 use tokio::time::Instant;
 
 /// The most objects that the error message names.
 const NAMED_MAX: usize = 10;
 /// After this, the services that are left stop together.
-const ORDER_TIMEOUT: Duration = Duration::from_secs(25);
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
+pub(super) const ORDER_TIMEOUT: Duration = Duration::from_secs(25);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 pub async fn remove(call: Call, name: &str) -> Outcome {
-    if dry_run::is_wanted(&call) {
-        return Err(ApiError::bad("dryRun is not supported for removing a stack"));
-    }
     let view = call.view().await?;
     let groups = control::stack_parts(&view, name);
     if groups.iter().all(Vec::is_empty) {
@@ -34,6 +33,9 @@ pub async fn remove(call: Call, name: &str) -> Outcome {
         let (txn, _) = control::remove_stack_parts(&view, parts, call.ports.cluster.now());
         // Not 403: clients take that for a manager without this route, and remove the parts one by one.
         swarm_core::access::check_backups_go_on(&view, &call.scope, &txn).map_err(|denied| ApiError::bad(denied.0))?;
+    }
+    if dry_run::is_wanted(&call) {
+        return plan(&call, &view, name, &groups).await;
     }
     let mut failures = Vec::new();
     let ([mut services, rest], deadline) = (groups, Instant::now() + ORDER_TIMEOUT);
@@ -55,6 +57,22 @@ pub async fn remove(call: Call, name: &str) -> Outcome {
         StatusCode::CONFLICT,
         format!("stack {name} was not removed completely: {}", failures.join("; ")),
     ))
+}
+
+/// The dry run of the services' removal. What they use is listed, because it can only go after them.
+async fn plan(call: &Call, view: &View, name: &str, [services, rest]: &[Vec<StackPart>; 2]) -> Outcome {
+    let (txn, refused) = control::remove_stack_parts(view, services, call.ports.cluster.now());
+    let mut report = dry_run::report(call, view, &[txn]).await?;
+    let mut deleted: Vec<String> = rest.iter().map(|part| format!("{} {}", part.object.words().0, part.name)).collect();
+    if let Some(stack) = view.stack_by_name(name) {
+        deleted.push("its revisions".to_owned());
+        deleted.extend((!stack.checkpoints.is_empty()).then(|| "its checkpoints".to_owned()));
+        deleted.extend(stack.pasted.as_ref().map(|_| "its stored compose file".to_owned()));
+    }
+    report.summary.splice(..0, Section::of_loss("Also deleted", deleted));
+    let stays =
+        |(part, refusal): (&StackPart, _)| WarningCode::LeftUnchanged.with(format!("{} stays: {refusal}", part.name));
+    dry_run::with_warnings(report, refused.into_iter().map(stays).collect())
 }
 
 fn is_stopping(view: &View, services: &[StackPart]) -> bool {

@@ -10,16 +10,18 @@ mod rates;
 
 pub use monitor::Monitor;
 pub use peer::serve;
+pub use rates::Report;
 
+use self::history::{FRAMES, STEP, Series, Subject};
 use super::containers;
 use crate::peer::container_id;
 use crate::server::error::ApiError;
 use crate::server::lookup;
 use crate::server::request::{Call, Outcome, ok};
+use api_types::usage::{ClusterUsage, ContainerUsage, MissingNode, NodeUsage, ServiceUsage};
 use futures_util::StreamExt as _;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
-use history::{FRAMES, STEP, Series, Subject};
 use rates::{FIELDS, TRAFFIC_FIELDS, Usage};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -40,8 +42,8 @@ struct Total {
     usage: Usage,
 }
 
-fn missing(view: &View, node: NodeId, reason: &str) -> Value {
-    json!({ "ID": node, "Name": view.node_name(node), "Reason": reason })
+fn missing(view: &View, node: NodeId, reason: &str) -> MissingNode {
+    MissingNode { id: node.to_string(), name: view.node_name(node), reason: reason.to_owned() }
 }
 
 fn nodes_of(view: &View, service: ServiceId) -> impl Iterator<Item = NodeId> {
@@ -103,33 +105,40 @@ pub async fn current(call: Call, monitor: &Monitor) -> Outcome {
                 total.usage += container.usage;
             }
             if is_shown && with_containers {
-                containers.push(json!({
-                    "ID": container.id, "Name": container.name, "NodeID": node, "NodeName": name,
-                    "TaskID": task.map(|task| task.id.to_string()).unwrap_or_default(),
-                    "ServiceID": task.map(|task| task.service.to_string()).unwrap_or_default(),
-                    "MemoryLimit": container.memory_limit, "Usage": container.usage.to_json(),
-                }));
+                containers.push(ContainerUsage {
+                    id: container.id.clone(),
+                    name: container.name.clone(),
+                    node_id: node.to_string(),
+                    node_name: name.clone(),
+                    task_id: task.map(|task| task.id.to_string()).unwrap_or_default(),
+                    service_id: task.map(|task| task.service.to_string()).unwrap_or_default(),
+                    memory_limit: container.memory_limit,
+                    usage: container.usage.named(),
+                });
             }
         }
         if !is_scoped {
-            nodes.push(json!({
-                "ID": node, "Name": name, "CPUs": report.cpus, "MemoryTotal": report.memory_total,
-                "DiskUsed": report.disk_used, "DiskTotal": report.disk_total, "Containers": report.containers.len(),
-                "Usage": report.usage.to_json(),
-            }));
+            nodes.push(NodeUsage {
+                id: node.to_string(),
+                name,
+                cpus: report.cpus,
+                memory_total: report.memory_total,
+                disk_used: report.disk_used,
+                disk_total: report.disk_total,
+                containers: report.containers.len(),
+                usage: report.usage.named(),
+            });
         }
     }
-    let services = totals.into_iter().map(|(id, total)| {
-        let limit = if total.is_unlimited { 0 } else { total.memory_limit };
-        let mut written =
-            json!({ "ID": id, "Name": total.name, "Tasks": total.tasks, "MemoryLimit": limit, "Usage": total.usage.to_json() });
-        if let Some(sum) = traffic.get(&id) {
-            written["Traffic"] = TRAFFIC_FIELDS.into_iter().zip(sum.traffic()).collect();
-        }
-        written
+    let services = totals.into_iter().map(|(id, total)| ServiceUsage {
+        id: id.to_string(),
+        name: total.name,
+        tasks: total.tasks,
+        memory_limit: if total.is_unlimited { 0 } else { total.memory_limit },
+        usage: total.usage.named(),
+        traffic: traffic.get(&id).map(Usage::traffic),
     });
-    let lists = [("Nodes", nodes), ("Services", services.collect()), ("Containers", containers), ("Missing", absent)];
-    ok(Value::from_iter(lists))
+    ok(json!(ClusterUsage { nodes, services: services.collect(), containers, missing: absent }))
 }
 
 pub async fn of_node(call: Call, monitor: &Monitor, name: &str) -> Outcome {
@@ -193,7 +202,7 @@ async fn merged(call: &Call, monitor: &Monitor, view: &View, nodes: BTreeSet<Nod
 }
 
 /// The newest entry gets the time of this node's last full step.
-fn columns(call: &Call, series: &Series, absent: Vec<Value>, is_traffic: bool) -> Value {
+fn columns(call: &Call, series: &Series, absent: Vec<MissingNode>, is_traffic: bool) -> Value {
     let step = STEP.as_secs() as i64;
     let newest = call.ports.cluster.now().0 / 1000 / step;
     let times: Value = (0..FRAMES as i64).rev().map(|age| (newest - age) * step).collect();
@@ -201,7 +210,7 @@ fn columns(call: &Call, series: &Series, absent: Vec<Value>, is_traffic: bool) -
     let names = if is_traffic { &TRAFFIC_FIELDS[..] } else { &FIELDS };
     for (index, name) in names.iter().enumerate() {
         let value = |usage: &Option<Usage>| match is_traffic {
-            true => Some(usage.unwrap_or_default().traffic()[index].take()),
+            true => Some(json!(usage.unwrap_or_default().traffic())[name].take()),
             false => usage.map(|usage| usage.field(index)),
         };
         body[*name] = series.iter().map(value).collect();

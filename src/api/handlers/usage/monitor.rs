@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use swarm_core::NodeId;
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 
@@ -32,15 +32,22 @@ pub struct Monitor {
     /// The latest sample, and the usage up to it.
     latest: Mutex<Option<(Baseline, Option<Arc<Report>>)>>,
     cache: Mutex<BTreeMap<NodeId, CacheEntry>>,
+    /// The report of the last step.
+    recorded: watch::Sender<Arc<Report>>,
 }
 
 impl Monitor {
     pub fn start(local: Arc<dyn Local>, tasks: &Tasks, shutdown: &CancellationToken) -> Arc<Self> {
-        let (history, latest, cache) = Default::default();
-        let monitor = Arc::new(Self { local, started: Instant::now(), history, latest, cache });
+        let (history, latest, cache, recorded) = Default::default();
+        let monitor = Arc::new(Self { local, started: Instant::now(), history, latest, cache, recorded });
         let recording = Arc::clone(&monitor);
         tasks.spawn("usage-history", shutdown, move || Arc::clone(&recording).record());
         monitor
+    }
+
+    /// The report of each step from now on.
+    pub fn subscribe(&self) -> watch::Receiver<Arc<Report>> {
+        self.recorded.subscribe()
     }
 
     fn tick(&self) -> u64 {
@@ -65,11 +72,13 @@ impl Monitor {
                 }
             };
             let at = Instant::now();
-            let report = previous.replace(Baseline::new(&sample, at)).map(|previous| previous.report(&sample, at));
+            let report =
+                previous.replace(Baseline::new(&sample, at)).map(|previous| Arc::new(previous.report(&sample, at)));
             if let Some(report) = &report {
                 self.history.lock().await.push(tick, report);
+                self.recorded.send_replace(Arc::clone(report));
             }
-            *self.latest.lock().await = Some((Baseline::new(&sample, at), report.map(Arc::new)));
+            *self.latest.lock().await = Some((Baseline::new(&sample, at), report));
         }
     }
 

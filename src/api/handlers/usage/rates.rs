@@ -1,8 +1,9 @@
 //! Turns two samples of cumulative counters into usage per second.
 
 use crate::backend::{ContainerSample, HostSample, NetworkStats, NodeSample, RouteCounters};
+use api_types::usage::TrafficRates;
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value};
+use serde_json::Value;
 use std::collections::BTreeMap;
 use swarm_core::{ServiceId, TaskId};
 use tokio::time::Instant;
@@ -28,21 +29,33 @@ impl Usage {
     /// A value for clients: CPU to four decimals, bytes as integers.
     pub fn field(&self, index: usize) -> Value {
         let value = f64::from(self.0[index]);
-        if index == CPU { ((value * 1e4).round() / 1e4).into() } else { (value.round() as u64).into() }
+        if index == CPU { four_decimals(value).into() } else { (value.round() as u64).into() }
     }
 
-    /// For a service's routes, the values are rates of requests, failures, seconds of latency and responses. This gives
-    /// one for each of [`TRAFFIC_FIELDS`].
-    pub fn traffic(&self) -> [Value; 3] {
+    pub fn cores(&self) -> f32 {
+        self.0[CPU]
+    }
+
+    pub fn memory_bytes(&self) -> f32 {
+        self.0[MEMORY]
+    }
+
+    /// For a service's routes, the values are rates of requests, failures, seconds of latency and responses.
+    pub fn traffic(&self) -> TrafficRates {
         let [requests, failures, seconds, responses, ..] = self.0.map(f64::from);
-        let rounded = |value: f64| Value::from((value * 1e4).round() / 1e4);
-        [rounded(requests), rounded(failures), if responses > 0.0 { rounded(seconds / responses) } else { Value::Null }]
+        let latency = (responses > 0.0).then(|| four_decimals(seconds / responses));
+        TrafficRates { requests: four_decimals(requests), errors: four_decimals(failures), latency }
     }
 
-    pub fn to_json(self) -> Value {
-        let fields = FIELDS.iter().enumerate().map(|(index, name)| ((*name).to_owned(), self.field(index)));
-        fields.collect::<Map<_, _>>().into()
+    pub fn named(self) -> api_types::usage::Usage {
+        let [_, memory, network_rx, network_tx, disk_read, disk_write] = self.0.map(|value| value.round() as u64);
+        let cpu = four_decimals(self.cores().into());
+        api_types::usage::Usage { cpu, memory, network_rx, network_tx, disk_read, disk_write }
     }
+}
+
+fn four_decimals(value: f64) -> f64 {
+    (value * 1e4).round() / 1e4
 }
 
 /// A node's current usage, as it sends it to managers.

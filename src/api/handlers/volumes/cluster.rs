@@ -1,6 +1,7 @@
 //! `/cluster-volumes`, beyond the Engine API: which node holds each named volume, and moving, adopting and releasing them.
 
 use crate::backend::Failure;
+use crate::handlers::dry_run;
 use crate::handlers::services::decide_and_submit;
 use crate::peer::fan_out;
 use crate::peer::volumes::volumes_of;
@@ -8,6 +9,8 @@ use crate::server::error::ApiError;
 use crate::server::filters::Filters;
 use crate::server::lookup;
 use crate::server::request::{Call, Outcome, empty, no_content, ok};
+use api_types::dry_run::Report;
+use api_types::summary::Section;
 use api_types::volumes::{ClusterVolume, ClusterVolumes, Move, NodeCopy, Phase};
 use api_types::warnings::Warnings;
 use axum::http::StatusCode;
@@ -17,7 +20,7 @@ use std::time::Duration;
 use swarm_core::backup::{coverage, restore};
 use swarm_core::control::volume as control;
 use swarm_core::copies::listed_state;
-use swarm_core::model::{CopyStamp, CopyState, MovePhase, NodeState, Volume};
+use swarm_core::model::{CopyContent, CopyStamp, CopyState, HeldCopy, MovePhase, NodeState, Volume};
 use swarm_core::store::View;
 use swarm_core::volume_move::Inventory;
 use swarm_core::warning::{Warning, WarningCode};
@@ -251,6 +254,19 @@ pub async fn remove_copy(call: Call, name: &str) -> Outcome {
         let user = super::needed_by(&view, name).map(|service| format!("service {service}"));
         super::refuse_if_protected(name, user, copy.is_project_data)?;
     }
+    if dry_run::is_wanted(&call) {
+        let copy = volumes.inventory(Some(name), false).await?.copies.remove(name);
+        let copy = copy.ok_or_else(|| ApiError::not_found(format!("{} has no volume {name}", node.display_name())))?;
+        let is_trashed =
+            import_id.is_none() && !call.query.flag("now") && copy.held.is_some_and(|it| has_task_data(&it));
+        let item = [format!("{name} on {}", node.display_name())];
+        let section = if is_trashed {
+            Section::of("Goes to the trash", item)
+        } else {
+            Section::of_loss("May be deleted for good", item)
+        };
+        return ok(json!(Report { summary: Vec::from_iter(section), is_whole: true, ..Report::default() }));
+    }
     let trashed = match import_id {
         Some(id) => volumes.remove_import(name, id).await.map(|()| None)?,
         None => volumes.remove(name, super::disposal(&call, is_other_copy)).await?,
@@ -258,17 +274,26 @@ pub async fn remove_copy(call: Call, name: &str) -> Outcome {
     no_content(trashed.as_ref().map(swarm_core::control::trash::notice))
 }
 
+/// Such a copy always goes to the trash. Its node decides about any other.
+fn has_task_data(copy: &HeldCopy) -> bool {
+    copy.content == CopyContent::Data && copy.stamp.generation > 0
+}
+
 /// With `node=ID`, only if that node still holds the volume.
 pub async fn release(call: Call, name: &str) -> Outcome {
     let before = call.view().await?;
-    decide_and_submit(&call, |view, now| {
+    let decide = |view: &View, now| {
         let (holder, expected) = (control::find(view, name)?.node, call.query.text("node"));
         if !expected.is_empty() && expected != holder.to_string() {
             let message = format!("volume {name} was not released: it is now held by {}", view.node_name(holder));
             return Err(ApiError::new(StatusCode::CONFLICT, message));
         }
         Ok(control::release(view, name, now)?)
-    })
-    .await?;
-    no_content(restore::lost_migrations(&before, |it| coverage::volumes_of(&before, it).contains_key(name)))
+    };
+    let warnings = restore::lost_migrations(&before, |it| coverage::volumes_of(&before, it).contains_key(name));
+    if dry_run::is_wanted(&call) {
+        return dry_run::answer_with(&call, &before, &[decide(&before, call.ports.cluster.now())?], warnings).await;
+    }
+    decide_and_submit(&call, decide).await?;
+    no_content(warnings)
 }

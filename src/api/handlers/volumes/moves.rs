@@ -1,13 +1,15 @@
 //! Starts and cancels the moves of volumes and stacks. Whatever is already known to make a move fail rejects the request.
 
 use super::cluster::{CANDIDATES_MAX, inventory};
-use crate::handlers::services::decide_and_submit;
+use crate::handlers::dry_run;
+use crate::handlers::services::{decide_and_submit, submit_or_dry_run};
 use crate::server::error::ApiError;
 use crate::server::lookup;
-use crate::server::request::{Call, Outcome, empty, ok};
+use crate::server::request::{Call, Outcome, ok};
 use api_types::volumes::{MovedVolume, StartedMove};
 use axum::http::StatusCode;
 use serde_json::json;
+use std::collections::BTreeSet;
 use swarm_core::NodeId;
 use swarm_core::backup::restore;
 use swarm_core::control::{Refusal, volume as control};
@@ -76,11 +78,13 @@ async fn start(call: &Call, view: &View, what: &str, units: &[Unit], candidates:
             first_error.get_or_insert(error);
             continue;
         }
-        if !units.is_empty() {
+        if !units.is_empty() && !dry_run::is_wanted(call) {
             decide_and_submit(call, |view, now| Ok(begin(view, to, now)?)).await?;
         }
         let volumes = sizes.into_iter().flatten().map(|(name, size)| MovedVolume { name, size }).collect();
-        return ok(json!(StartedMove { node_id: to.to_string(), node: view.node_name(to), volumes }));
+        let tasks = units.iter().flat_map(|unit| unit.tasks(view)).filter(|task| task.is_wanted());
+        let restarts = Vec::from_iter(tasks.map(|task| task.service_name.clone()).collect::<BTreeSet<_>>());
+        return ok(json!(StartedMove { node_id: to.to_string(), node: view.node_name(to), volumes, restarts }));
     }
     Err(first_error.unwrap_or_else(|| rejected("no other node can run its tasks".to_owned())))
 }
@@ -129,7 +133,7 @@ async fn check_room(
 
 /// Cancels the move of the volume and of those that move with it.
 pub async fn cancel_move(call: Call, name: &str) -> Outcome {
-    decide_and_submit(&call, |view, now| {
+    submit_or_dry_run(&call, StatusCode::NO_CONTENT, |view, now| {
         let is_in_place = |it: &Volume| it.cutover().is_some_and(|to| to.to == it.node && !view.is_node_lost(it.node));
         if is_in_place(control::find(view, name)?) {
             let message =
@@ -140,6 +144,5 @@ pub async fn cancel_move(call: Call, name: &str) -> Outcome {
         let names = together.map_or_else(|| vec![name.to_owned()], |plan| plan.names);
         Ok(plan::for_each(&names, |name| control::cancel_move(view, name, "cancelled by a user", now))?)
     })
-    .await?;
-    empty(StatusCode::NO_CONTENT)
+    .await
 }

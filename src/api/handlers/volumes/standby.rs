@@ -37,7 +37,9 @@ pub async fn promote(call: Call, name: &str) -> Outcome {
         let start = if call.query.flag("hostIsOff") { promotion::with_host_off } else { promotion::manual };
         let txn = start(view, &group, now).map_err(|refusal| conflict(refusal.to_string()))?;
         let warnings = Warnings::all(WarningCode::NotRunAgain, promotion::warnings(view, &group, now));
-        let shown = StandbyGroup { warnings, ..describe(view, &group, now) };
+        let described = describe(view, &group, now);
+        let effects = described.promotion_effects(call.query.flag("hostIsOff"));
+        let shown = StandbyGroup { effects, warnings, ..described };
         let expected = call.query.text("node");
         match shown.copy.as_ref().filter(|copy| !expected.is_empty() && copy.node_id != expected) {
             Some(copy) => Err(conflict(format!("volume {name} was not promoted: its standby is now on {}", copy.node))),
@@ -111,6 +113,7 @@ fn describe(view: &View, group: &Group, now: WallTime) -> StandbyGroup {
         misfit: group.misfit(view).unwrap_or_default(),
         error: failed.map(|standby| standby.error.clone()).unwrap_or_default(),
         problem: status::problem(view, group, now).map(|problem| problem.message).unwrap_or_default(),
+        effects: Vec::new(),
         warnings: Warnings::default(),
     }
 }

@@ -4,17 +4,21 @@
 //! may have changed is rendered again, and the rows whose hash differs from the last one are sent.
 
 use crate::backend::SwarmStatus;
-use crate::handlers::{routes, volumes};
-use crate::json::{Fields, Written as _, row, write_route};
+use crate::handlers::volumes;
+use crate::json::row::{self, Rows};
+use crate::json::{Fields, Written as _};
+use api_types::watch::{ClusterRow, VolumeRow};
+use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hasher as _};
 use std::sync::Arc;
 use std::time::Duration;
 use swarm_core::access::{Scope, visible};
-use swarm_core::health::{Measurements, assess, progress};
-use swarm_core::model::{Service, caution, stack_of};
-use swarm_core::store::{Delta, View};
-use swarm_core::{ServiceId, WallTime, certificate, route};
+use swarm_core::health::status::{self, Judge, Member};
+use swarm_core::health::{Health, Measurements, assess, progress};
+use swarm_core::model::{Service, stack_of};
+use swarm_core::store::{Delta, ObjectRef, View};
+use swarm_core::{ServiceId, WallTime, route};
 
 /// How often rows with a countdown ("restarts in 4 s") are rendered.
 const COUNTDOWN_INTERVAL: Duration = Duration::from_secs(1);
@@ -42,6 +46,10 @@ pub struct Tables {
     visible: View,
     services: BTreeMap<ServiceId, Hashes>,
     others: Hashes,
+    /// As of the last view.
+    judge: Judge,
+    /// What each service's rows have said, for the row of its stack.
+    members: BTreeMap<ServiceId, Member>,
     /// Services whose rows may hold a countdown.
     counting: BTreeSet<ServiceId>,
     counted: WallTime,
@@ -73,19 +81,29 @@ impl Tables {
             Some(_) | None => visible(&inputs.view, &self.scope),
         };
         let (mut changes, now) = (Changes::default(), inputs.now);
-        for id in self.outdated(&view, now) {
+        let health = health(&view, &inputs, &self.scope);
+        let judge = Judge::new(&view, &health, inputs.status.leader.is_some());
+        let rows = Rows { view: &view, judge: &judge, status: &inputs.status, now };
+        let mut outdated = self.outdated(&view, now);
+        if judge != self.judge {
+            outdated.extend(self.services.keys().filter(|id| !judge.agrees_on(&self.judge, **id)));
+        }
+        for id in outdated {
             let mut group = changes.group(self.services.remove(&id).unwrap_or_default());
             self.counting.remove(&id);
+            self.members.remove(&id);
             if let Some(service) = view.service(id).filter(|service| !service.removing) {
-                render_service(service, &view, now, &mut group);
+                self.members.insert(id, render_service(service, rows, &mut group));
                 self.counting.extend(may_count_down(service, &view, now).then_some(id));
             }
             self.services.extend(Some(group.finish()).filter(|rows| !rows.is_empty()).map(|rows| (id, rows)));
         }
         let mut group = changes.group(std::mem::take(&mut self.others));
-        render_health(&view, &inputs, &self.scope, &mut group);
-        render_objects(&view, &inputs.status, &self.scope, &mut group);
+        render_health(&health, rows, &mut group);
+        render_stacks(&self.members, rows, &self.scope, &mut group);
+        render_objects(rows, &self.scope, &mut group);
         self.others = group.finish();
+        self.judge = judge;
         self.visible = view;
         match self.last.replace(inputs) {
             None => changes.line("snapshot", now),
@@ -135,32 +153,25 @@ fn may_count_down(service: &Service, view: &View, now: WallTime) -> bool {
         || is_watched()
 }
 
-fn render_service(service: &Service, view: &View, now: WallTime, group: &mut Group<'_>) {
-    let id = service.id.to_string();
-    group.row("Services", id.clone(), &|fields| row::service(service, view, now, fields));
+fn render_service(service: &Service, rows: Rows<'_>, group: &mut Group<'_>) -> Member {
+    let view = rows.view;
+    let row = rows.service(service, progress::of_service(view, service, None, rows.now));
+    group.put("Services", &row.named.id, &row);
+    let steps = row.rollout.as_ref().map(|rollout| status::rollout_steps(view, service, rollout)).unwrap_or_default();
     for task in view.tasks_of_service(service.id) {
-        group.row("Tasks", task.id.to_string(), &|fields| {
-            row::task(task, service, view, now, fields.set("ServiceID", &id))
-        });
+        let row = rows.task(task, service, steps.get(&task.id).copied());
+        group.put("Tasks", &row.id, &row);
     }
-    if service.spec.endpoint.routes.is_empty() {
-        return;
+    if !service.spec.endpoint.routes.is_empty() {
+        for entry in route::stored(view, service) {
+            let row = rows.route(service, &entry);
+            group.put("Routes", &row.id, &row);
+        }
     }
-    for entry in route::stored(view, service) {
-        let (route, key) = (&entry.route, format!("{id} {}{}", entry.route.host, entry.route.path));
-        let fields = write_route(route)
-            .set("ID", &key)
-            .set("ServiceID", &id)
-            .set("Service", &service.spec.name)
-            .opt("Stack", stack_of(&service.spec.labels))
-            .filled("ScalesToZero", entry.wake)
-            .set("Backends", entry.backends.len())
-            .opt("Certificate", certificate::status(view, &route.host, &route.tls, now).map(routes::write_certificate));
-        group.put("Routes", key, &fields);
-    }
+    Member::new(view, service, row.state, row.status)
 }
 
-fn render_health(view: &View, inputs: &Inputs, scope: &Scope, group: &mut Group<'_>) {
+fn health(view: &View, inputs: &Inputs, scope: &Scope) -> Health {
     let status = &inputs.status;
     let measured = inputs.measured.as_deref();
     // Gossip notices a lost manager sooner than the next measurement does.
@@ -168,70 +179,75 @@ fn render_health(view: &View, inputs: &Inputs, scope: &Scope, group: &mut Group<
     let replicating = reachable.filter(|node| measured.is_none_or(|measured| measured.replicating.contains(node)));
     let of_cluster = measured.filter(|_| scope.stacks().is_none()).cloned().unwrap_or_default();
     let measured = Measurements { replicating: replicating.collect(), ..of_cluster };
-    let health = assess(view, status.leader.is_some(), &measured, inputs.now);
-    group.row("Cluster", status.cluster.map(|id| id.to_string()).unwrap_or_default(), &|fields| {
-        fields
-            .opt("NodeID", status.node.map(|node| node.to_string()))
-            .set("Quorum", status.leader.is_some())
-            .opt("LeaderID", status.leader.map(|node| node.to_string()))
-            .set("Managers", health.quorum.voters)
-            .set("Reachable", health.quorum.reachable)
-            .set("Needed", health.quorum.needed)
-            .set("MayFail", health.quorum.may_fail)
-    });
-    let muted = health.muted.iter().map(|(problem, until)| (problem, Some(until.0)));
+    assess(view, status.leader.is_some(), &measured, inputs.now)
+}
+
+fn render_health(health: &Health, rows: Rows<'_>, group: &mut Group<'_>) {
+    let cluster = ClusterRow {
+        id: rows.status.cluster.map(|id| id.to_string()).unwrap_or_default(),
+        node_id: rows.status.node.map(|node| node.to_string()),
+        quorum: rows.status.leader.is_some(),
+        leader_id: rows.status.leader.map(|node| node.to_string()),
+        managers: health.quorum.voters,
+        reachable: health.quorum.reachable,
+        needed: health.quorum.needed,
+        may_fail: health.quorum.may_fail,
+    };
+    group.put("Cluster", &cluster.id, &cluster);
+
+    let muted = health.muted.iter().map(|(problem, until)| (problem, Some(*until)));
+    let mut problems: Vec<_> = health.problems.iter().map(|problem| (problem, None)).chain(muted).collect();
+    problems.sort_by_key(|(problem, _)| status::urgency(problem));
     let mut counts = BTreeMap::new();
-    for (problem, muted_until) in health.problems.iter().map(|problem| (problem, None)).chain(muted) {
+    for (rank, (problem, muted_until)) in problems.into_iter().enumerate() {
         let (kind, name) = (problem.kind.as_str(), problem.name.as_str());
         let number = counts.entry((kind, name)).and_modify(|count| *count += 1).or_insert(1_u32);
-        group.row("Problems", format!("{kind}/{name}/{number}"), &|fields| {
-            fields
-                .set("Kind", kind)
-                .set("Name", name)
-                .set("Message", &problem.message)
-                .set("Code", &problem.code)
-                .set("Severity", problem.severity.as_str())
-                // One that has just been found starts now, which would change its row each time.
-                .opt("Since", (problem.since != inputs.now).then_some(problem.since.0))
-                .set("Remedy", &problem.remedy)
-                .opt("Caution", caution(&problem.commands))
-                .set("Runbook", problem.runbook())
-                .filled("Recovering", problem.is_recovering)
-                .opt("MutedUntil", muted_until)
-        });
+        let row = rows.problem(format!("{kind}/{name}/{number}"), problem, rank, muted_until);
+        group.put("Problems", &row.id, &row);
     }
 }
 
-fn render_objects(view: &View, status: &SwarmStatus, scope: &Scope, group: &mut Group<'_>) {
-    for node in view.nodes() {
-        group.row("Nodes", node.id.to_string(), &|fields| row::node(node, status, fields));
+fn render_stacks(members: &BTreeMap<ServiceId, Member>, rows: Rows<'_>, scope: &Scope, group: &mut Group<'_>) {
+    let mut stacks: BTreeMap<&str, Vec<&Member>> =
+        rows.view.stacks().map(|it| (it.name.as_str(), Vec::new())).collect();
+    for service in rows.view.services().filter(|service| !service.removing) {
+        let Some(name) = stack_of(&service.spec.labels) else { continue };
+        stacks.entry(name).or_default().extend(status::member_of(service).and(members.get(&service.id)));
     }
-    let services = view.services().filter(|service| !service.removing);
-    let labelled = services.filter_map(|service| stack_of(&service.spec.labels));
-    let names: BTreeSet<&str> = labelled.chain(view.stacks().map(|stack| stack.name.as_str())).collect();
-    for name in names.into_iter().filter(|name| scope.has(Some(name))) {
-        group.row("Stacks", name.to_owned(), &|fields| {
-            row::stack(name, view.stack_by_name(name).map(AsRef::as_ref), fields)
-        });
+    for (name, members) in stacks.into_iter().filter(|(name, _)| scope.has(Some(name))) {
+        group.put("Stacks", name, &rows.stack(name, &members));
     }
-    for network in view.networks().filter(|network| !network.removing) {
-        group.row("Networks", network.id.to_string(), &|fields| row::network(network, fields));
+}
+
+fn render_objects(rows: Rows<'_>, scope: &Scope, group: &mut Group<'_>) {
+    let view = rows.view;
+    for row in view.nodes().map(|node| rows.node(node)) {
+        group.put("Nodes", &row.id, &row);
     }
+    for row in view.networks().filter(|network| !network.removing).map(|network| row::network(network)) {
+        group.put("Networks", &row.named.id, &row);
+    }
+    // A stack's token sees neither the nodes' reports nor the backups.
+    let mut protections = if scope.stacks().is_none() { status::protections(view, rows.now) } else { BTreeMap::new() };
     for volume in view.volumes().filter(|volume| swarm_core::copies::is_listed(view, volume)) {
-        let fields = Fields::from(serde_json::json!(volumes::cluster::write(view, volume))).set("ID", &volume.name);
-        group.put("Volumes", volume.name.clone(), &fields);
+        let row = VolumeRow {
+            id: volume.name.clone(),
+            volume: volumes::cluster::write(view, volume),
+            stack: view.volume_owner(&volume.name).map(str::to_owned),
+            status: rows.judge.volume(view, volume),
+            protection: protections.remove(volume.name.as_str()),
+        };
+        group.put("Volumes", &row.id, &row);
     }
     for secret in view.secrets() {
-        group.row("Secrets", secret.id.to_string(), &|fields| {
-            row::named(&secret.spec.name, &secret.spec.labels, secret.meta, fields)
-                .set("ContentVersion", secret.content_version)
-        });
+        let named = row::named(secret.id, &secret.spec.name, &secret.spec.labels, secret.meta);
+        let row = rows.content(ObjectRef::Secret(secret.id), named, secret.content_version);
+        group.put("Secrets", &row.named.id, &row);
     }
     for config in view.configs() {
-        group.row("Configs", config.id.to_string(), &|fields| {
-            row::named(&config.spec.name, &config.spec.labels, config.meta, fields)
-                .set("ContentVersion", config.content_version)
-        });
+        let named = row::named(config.id, &config.spec.name, &config.spec.labels, config.meta);
+        let row = rows.content(ObjectRef::Config(config.id), named, config.content_version);
+        group.put("Configs", &row.named.id, &row);
     }
 }
 
@@ -272,14 +288,10 @@ struct Group<'a> {
 }
 
 impl Group<'_> {
-    fn row(&mut self, table: &'static str, id: String, fill: &dyn Fn(Fields) -> Fields) {
-        let fields = fill(Fields::new().set("ID", &id));
-        self.put(table, id, &fields);
-    }
-
-    fn put(&mut self, table: &'static str, id: String, fields: &Fields) {
-        let (mut text, mut hasher, key) = (Vec::new(), DefaultHasher::new(), (table, id));
-        fields.write(&mut text);
+    fn put(&mut self, table: &'static str, id: &str, row: &impl Serialize) {
+        // A row has no keys but strings, so this cannot fail.
+        let Ok(mut text) = serde_json::to_vec(row) else { return };
+        let (mut hasher, key) = (DefaultHasher::new(), (table, id.to_owned()));
         hasher.write(&text);
         if self.before.remove(&key) != Some(hasher.finish()) {
             let rows = self.changes.rows.entry(table).or_default();

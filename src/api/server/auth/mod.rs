@@ -89,7 +89,9 @@ pub async fn enter(
     // From all that was acknowledged anywhere: a token that was removed is void at every manager.
     // Metrics and the dashboard's state are needed most when there is no quorum. They are then shown to the tokens that
     // are valid in this manager's last known state.
-    let view = match is_scrape(path) || matches!((method, path), ("GET", ["watch"] | ["ui", "session"])) {
+    let is_for_dashboard =
+        matches!((method, path), ("GET", ["watch"] | ["stacks" | "services", _, "report"]) | (_, ["ui", "session"]));
+    let view = match is_scrape(path) || is_for_dashboard {
         true => recent_view(&**cluster).await?.0,
         false => cluster.read().await?,
     };
@@ -137,21 +139,22 @@ fn admit(view: &View, shown: &[Credential], now: swarm_core::WallTime) -> Result
 pub async fn explain(call: &Call, whole: &Ports, path: &[&str]) -> Result<(), ApiError> {
     let scope = &call.scope;
     let (Some(_), [kind, name, ..]) = (scope.stacks(), path) else { return Ok(()) };
-    if is_scrape(path) || matches!(*name, "create" | "prune" | "json") {
+    if is_scrape(path) || matches!(path, [_, _, "report"]) || matches!(*name, "create" | "prune" | "json") {
         return Ok(());
     }
-    let (all, seen) = (whole.cluster.read().await?, call.ports.cluster.read().await?);
-    let is = |found: fn(&View, &str) -> bool| found(&all, name) && !found(&seen, name);
-    let outside = match *kind {
-        "services" => is(|view, name| lookup::service(view, name).is_ok()),
-        "tasks" => is(|view, name| lookup::task(view, name).is_ok()),
-        "networks" => is(|view, name| lookup::network(view, name).is_ok()),
-        "secrets" => is(|view, name| lookup::secret(view, name).is_ok()),
-        "configs" => is(|view, name| lookup::config(view, name).is_ok()),
-        "stacks" => is(|view, name| view.stack_by_name(name).is_some()),
-        "containers" => is(|view, name| crate::peer::exactly(view, name).is_some()),
-        _ => false,
+    let found: fn(&View, &str) -> bool = match *kind {
+        "services" => |view, name| lookup::service(view, name).is_ok(),
+        "tasks" => |view, name| lookup::task(view, name).is_ok(),
+        "networks" => |view, name| lookup::network(view, name).is_ok(),
+        "secrets" => |view, name| lookup::secret(view, name).is_ok(),
+        "configs" => |view, name| lookup::config(view, name).is_ok(),
+        "stacks" => |view, name| view.stack_by_name(name).is_some(),
+        "containers" => |view, name| crate::peer::exactly(view, name).is_some(),
+        // Some of the other routes answer without a quorum.
+        _ => return Ok(()),
     };
+    let (all, seen) = (whole.cluster.read().await?, call.ports.cluster.read().await?);
+    let outside = found(&all, name) && !found(&seen, name);
     match outside {
         true => Err(scope.outside(&format!("{} {name}", kind.trim_end_matches('s'))).into()),
         false => Ok(()),

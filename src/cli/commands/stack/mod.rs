@@ -11,6 +11,7 @@ mod list;
 mod plan;
 pub mod project;
 mod quota;
+mod report;
 mod rollback;
 mod secret_command;
 
@@ -42,6 +43,8 @@ pub enum StackCommand {
     Config(deploy::ConfigArgs),
     /// List a stack's revisions
     History(history::HistoryArgs),
+    /// Show a stack's requests, response times, usage and events of the last 30 days
+    Report(report::ReportArgs),
     /// Roll a stack back to an earlier revision, including its networks, secrets and configs
     Rollback(rollback::RollbackArgs),
     /// Back up a stack's volumes now
@@ -99,6 +102,7 @@ pub async fn run(context: &Context, command: StackCommand) -> Result<()> {
         StackCommand::Diff(args) => diff::run(context, args).await,
         StackCommand::Config(args) => deploy::config(&args),
         StackCommand::History(args) => history::run(&context.client().await?, args).await,
+        StackCommand::Report(args) => report::run(&context.client().await?, args).await,
         StackCommand::Rollback(args) => rollback::run(&context.client().await?, args).await,
         StackCommand::Backup { detach, stack } => {
             backup::scheduled::run(

@@ -45,6 +45,10 @@ pub async fn run(context: &Context, args: UiArgs, page: Page) -> Result<()> {
         let message = format!("the daemon at {} does not support the dashboard", context.endpoint.host);
         if error.is_not_found() { CliError::hinted(message, "upgrade swarm on that host") } else { error }
     })?;
+    if !upstream::suits_page(&session) {
+        let message = format!("the daemon at {} is too old for this client's dashboard", context.endpoint.host);
+        return Err(CliError::hinted(message, "upgrade swarm on that host, or run \"swarm ui\" of its release"));
+    }
     let port = args.port.unwrap_or(0);
     let failed =
         |error| CliError::hinted(format!("cannot listen on 127.0.0.1:{port}: {error}"), "choose another --port");

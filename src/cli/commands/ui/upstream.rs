@@ -47,6 +47,17 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
+/// Whether the page can use the manager that has sent this session. An earlier release would carry out some dry runs.
+pub fn suits_page(session: &Value) -> bool {
+    session["FeatureLevel"].as_u64() >= Some(5)
+}
+
+enum Unusable {
+    Unavailable,
+    /// It does not accept the context's credentials.
+    Rejects,
+}
+
 /// One manager, with its connections.
 struct Manager {
     endpoint: Endpoint,
@@ -76,18 +87,25 @@ impl Manager {
         self.endpoint.send(request).await.map_err(|error| error.to_string())
     }
 
-    async fn get(&self, path: &str) -> Option<Value> {
-        let get = async { read_json(self.send(self.request().uri(path), empty()).await?.map(Body::new)).await };
-        timeout(PROBE_TIMEOUT, get).await.ok()?.ok()
+    async fn get(&self, path: &str) -> Result<Value, Unusable> {
+        let get = async {
+            let response = self.send(self.request().uri(path), empty()).await.map_err(|_| Unusable::Unavailable)?;
+            if response.status() == StatusCode::UNAUTHORIZED {
+                return Err(Unusable::Rejects);
+            }
+            read_json(response.map(Body::new)).await.map_err(|_| Unusable::Unavailable)
+        };
+        timeout(PROBE_TIMEOUT, get).await.unwrap_or(Err(Unusable::Unavailable))
     }
 
     /// The response to `GET /ui/session`, if this is a manager that has a leader.
-    async fn probe(&self) -> Option<Value> {
-        self.get(SESSION_PATH).await.filter(|session| session["HasLeader"] == true)
+    async fn probe(&self) -> Result<Value, Unusable> {
+        let session = self.get(SESSION_PATH).await?;
+        if session["HasLeader"] == true && suits_page(&session) { Ok(session) } else { Err(Unusable::Unavailable) }
     }
 
     async fn cluster_id(&self) -> Option<String> {
-        self.get("/info").await?["Swarm"]["Cluster"]["ID"].as_str().map(str::to_owned)
+        self.get("/info").await.ok()?["Swarm"]["Cluster"]["ID"].as_str().map(str::to_owned)
     }
 
     /// Unlike a probe, this does not wait for a quorum.
@@ -156,7 +174,7 @@ impl Upstream {
         Ok(response.map(|body| Body::new(StreamBody::new(BodyStream::new(body).take_until(over)))))
     }
 
-    /// Checks the current manager for ever, and replaces it when it fails. `session` is its first response.
+    /// Checks the current manager while the credentials are valid, and replaces it when it fails. `session` is its first response.
     pub async fn supervise(self: Arc<Self>, mut session: Value) {
         let (mut failures, cluster) = (0, Manager::new(self.context.clone()).cluster_id().await);
         // Kept during an outage, so that each is logged in to once.
@@ -164,10 +182,20 @@ impl Upstream {
         loop {
             let current = lock(&self.current).clone();
             sleep(PROBE_INTERVAL).await;
-            if let Some(response) = current.probe().await {
-                (session, failures) = (response, 0);
-                others.clear();
-                continue;
+            match current.probe().await {
+                Ok(response) => {
+                    (session, failures) = (response, 0);
+                    others.clear();
+                    continue;
+                }
+                // No other manager would accept them, and each attempt is an audit record.
+                Err(Unusable::Rejects) => {
+                    eprintln!(
+                        "The cluster no longer accepts this context's credentials. Renew them, and run \"swarm ui\" again."
+                    );
+                    return;
+                }
+                Err(Unusable::Unavailable) => {}
             }
             failures += 1;
             if failures < FAILURES_MAX {
@@ -198,7 +226,7 @@ impl Upstream {
 /// unless the first manager did not report one.
 async fn find_healthy(managers: &[Arc<Manager>], cluster: Option<&str>) -> Option<Arc<Manager>> {
     let probe = |manager: Arc<Manager>| async move {
-        manager.probe().await?;
+        manager.probe().await.ok()?;
         (cluster.is_none() || manager.cluster_id().await.as_deref() == cluster).then_some(manager)
     };
     let probes: FuturesUnordered<_> = managers.iter().cloned().map(probe).collect();
@@ -267,7 +295,8 @@ mod tests {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let managers = [Manager::new(Endpoint::new(Host::Tcp(listener.local_addr().unwrap().to_string()), None))];
         tokio::spawn(async move {
-            let body = json!({ "HasLeader": true, "Swarm": { "Cluster": { "ID": "staging" } } }).to_string();
+            let body = json!({ "HasLeader": true, "FeatureLevel": 5, "Swarm": { "Cluster": { "ID": "staging" } } })
+                .to_string();
             let service = hyper::service::service_fn(|_| {
                 std::future::ready(Ok::<_, hyper::Error>(Response::new(Full::<Bytes>::from(body.clone()))))
             });
@@ -276,5 +305,22 @@ mod tests {
         });
         assert!(find_healthy(&managers, Some("production")).await.is_none());
         assert!(find_healthy(&managers, Some("staging")).await.is_some());
+    }
+
+    #[tokio::test]
+    async fn the_checks_end_once_the_credentials_are_rejected() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let upstream = Upstream::new(Endpoint::new(Host::Tcp(listener.local_addr().unwrap().to_string()), None));
+        tokio::spawn(async move {
+            while let Ok((stream, _)) = listener.accept().await {
+                let service = hyper::service::service_fn(|_| {
+                    std::future::ready(Response::builder().status(401).body(Full::<Bytes>::from("{}")))
+                });
+                tokio::spawn(
+                    hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(stream), service),
+                );
+            }
+        });
+        timeout(Duration::from_secs(30), Arc::new(upstream).supervise(json!({}))).await.expect("it stops by itself");
     }
 }

@@ -86,37 +86,8 @@ pub async fn promote(client: &Client, args: PromoteArgs) -> Result<()> {
     let host_is_off = ("hostIsOff", args.host_is_off.then_some("1"));
     let group: StandbyGroup = decode(client.post(&route, &[("check", Some("1")), host_is_off], None).await?)?;
     let copy = group.copy.as_ref().ok_or_else(|| CliError::usage(format!("volume {} has no standby", args.name)))?;
-    let (source, target) = (escape::line(&group.node), escape::line(&copy.node));
-    let copied = swarm_model::WallTime(copy.time).rfc3339();
-    let (lossless, others): (Vec<&str>, Vec<&str>) =
-        group.volumes.iter().map(String::as_str).partition(|name| group.lossless.iter().any(|it| it == name));
-    if !lossless.is_empty() {
-        eprintln!("The standby of {} on {target} has every commit.", lossless.join(", "));
-    }
-    if !others.is_empty() {
-        let names = others.join(", ");
-        eprintln!("The standby of {names} on {target} is {} old. The writes since {copied} are given up.", age(copy));
-    }
-    eprintln!("The data on {source} is kept as a separate copy.");
-    let awaits_lease = group.lease_wait_ms > 0 && !args.host_is_off;
-    if awaits_lease {
-        eprintln!(
-            "The promotion waits until the lease of the tasks on {source} has passed, {} after its loss. If that host is \
-             switched off, --host-is-off ends the wait.",
-            rough_duration(Duration::from_millis(group.lease_wait_ms))
-        );
-    }
-    // With automatic promotion, every writer has a lease.
-    if group.may_have_writers && !(awaits_lease && group.is_automatic) {
-        eprintln!(
-            "If {source} is only cut off, its tasks may still be running there. Make sure that it is switched off."
-        );
-    }
-    if !group.misfit.is_empty() {
-        eprintln!(
-            "The service stays down after the promotion, because {}. \"swarm volume move\" then takes it elsewhere.",
-            escape::line(&group.misfit)
-        );
+    for effect in group.promotion_effects(args.host_is_off) {
+        eprintln!("{}", escape::line(&effect));
     }
     show(&group.warnings.0);
     if !args.force && !confirm("Promote the standby?")? {

@@ -10,6 +10,7 @@ pub mod progress;
 mod restarts;
 mod services;
 mod stalls;
+pub mod status;
 mod waiting;
 
 pub use crate::model::{Problem, ProblemKind as Kind};

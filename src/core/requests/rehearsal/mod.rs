@@ -152,7 +152,10 @@ impl Rehearsal {
     pub fn run_while(mut self, may_go_on: &dyn Fn() -> bool) -> Rehearsed {
         let changed = self.view();
         let objects = objects(&self.start, &changed, &self.events);
-        let about = &touched(&changed, &objects) | &self.awaited;
+        let mut about = &touched(&changed, &objects) | &self.awaited;
+        // The services that a cancelled restore lets go.
+        let held = self.start.restores().iter().flat_map(|run| &run.stacks).flat_map(|stack| &stack.held);
+        about.extend(held.filter(|id| self.start.holder(**id).is_some() && changed.holder(**id).is_none()));
         let mut touched = about.clone();
         let mut diary = Diary::new(self.now);
         diary.note(self.now, &changed, &self.events);
@@ -332,6 +335,18 @@ fn touched(view: &View, objects: &[Event]) -> BTreeSet<ServiceId> {
         own.chain(secrets).chain(configs).chain(networks).any(|reference| changed.contains(&reference))
     };
     let mut touched: BTreeSet<ServiceId> = view.services().filter(|service| uses(service)).map(|s| s.id).collect();
+    for volume in view.volumes().filter(|volume| changed.contains(&ObjectRef::Volume(volume.id))) {
+        touched.extend(view.tasks_of_volume(volume.id).map(|task| task.service));
+    }
+    for node in view.nodes().filter(|node| changed.contains(&ObjectRef::Node(node.id))) {
+        touched.extend(view.tasks_of_node(node.id).filter(|task| task.is_wanted()).map(|task| task.service));
+        // These may get a task on it.
+        let lacks_tasks = |service: &&Arc<Service>| {
+            let (up, wanted) = crate::health::replicas(view, service);
+            up < wanted && !crate::dependency::release::has_completed(view, service) || service.spec.mode.is_global()
+        };
+        touched.extend(view.services().filter(lacks_tasks).map(|service| service.id));
+    }
     loop {
         let names: BTreeSet<&str> =
             touched.iter().filter_map(|id| view.service(*id)).map(|service| service.spec.name.as_str()).collect();
@@ -383,7 +398,10 @@ fn counts(service: &Service, view: &View) -> (u64, u64) {
             count += 1;
             up += u64::from(task.is_up());
         }
-        return (up, view.wanted_replicas(service).unwrap_or(count));
+        // A migration that has exited with 0 is not missing.
+        let ended = crate::plan::ended_slots(view, service);
+        let completed = ended.into_iter().filter(|task| service.spec.has_succeeded(task)).count() as u64;
+        return (up + completed, view.wanted_replicas(service).unwrap_or(count));
     };
     let (mut completed, mut places) = (BTreeSet::new(), BTreeSet::new());
     for task in tasks.filter(|task| task.job_iteration == Some(job.iteration)) {

@@ -2,6 +2,7 @@
 
 use crate::{NodeId, WallTime};
 use serde::{Deserialize, Serialize};
+use ts_rs::TS;
 
 /// A state that a stack can return to, with its code and its data.
 ///
@@ -25,7 +26,7 @@ pub struct Checkpoint {
     pub data_origin: Option<super::DataOrigin>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, TS)]
 #[serde(rename_all = "lowercase")]
 pub enum CheckpointReason {
     /// A deploy was about to run a migration, or to give a database another image.

@@ -1,8 +1,9 @@
 //! The state that the list of volumes shows for a copy.
 
 use serde::{Deserialize, Serialize};
+use ts_rs::TS;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, TS)]
 pub enum CopyState {
     #[serde(rename = "current")]
     Current,

@@ -4,8 +4,9 @@ use super::{FailureAction, ServiceMode, ServiceSpec, Stack, StackRevision};
 use crate::{Reason, TaskId, WallTime};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
+use ts_rs::TS;
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, TS)]
 #[serde(rename_all = "kebab-case")]
 pub enum Outcome {
     #[default]

@@ -3,8 +3,9 @@
 use super::{Checkpoint, RestoreSource};
 use crate::{NodeId, ServiceId, WallTime};
 use serde::{Deserialize, Serialize};
+use ts_rs::TS;
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, TS)]
 #[serde(rename_all = "lowercase")]
 pub enum RestoreScope {
     /// All volumes of one stack.
@@ -100,7 +101,7 @@ pub struct ImageRestore {
 }
 
 /// In order.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, TS)]
 #[serde(rename_all = "lowercase")]
 pub enum RestoreStep {
     #[default]

@@ -8,9 +8,10 @@ use api_types::backups::StackBackup;
 use api_types::json::{Object, read_project_mount};
 use api_types::services::{Files, Mount, Service};
 use api_types::stacks::StackVolume;
+use api_types::summary::Existing;
 use compose::Stack;
 use std::collections::BTreeMap;
-use swarm_model::model::{LABEL_IGNORED_FILES, PortConfig, ProjectMount, clean_path};
+use swarm_model::model::{LABEL_IGNORED_FILES, ProjectMount, clean_path};
 
 #[derive(Debug, Default)]
 pub struct Deployed {
@@ -50,23 +51,17 @@ impl Deployed {
         })
     }
 
-    /// The services that are no longer in the files.
+    pub fn existing(&self) -> Existing<'_> {
+        let Self { services, volumes, has_default_target, data_from, .. } = self;
+        Existing { services, volumes, has_default_target: *has_default_target, data_from: data_from.as_deref() }
+    }
+
     pub fn orphans(&self, stack: &Stack, untouched: &[String]) -> Vec<&Service> {
-        let names = || stack.services.iter().map(|service| &service.spec.name).chain(untouched);
-        self.services.iter().filter(|service| names().all(|name| *name != service.spec.name)).collect()
+        self.existing().orphans(stack, untouched)
     }
 
     pub fn service(&self, name: &str) -> Option<&Service> {
-        self.services.iter().find(|it| it.spec.name == name)
-    }
-
-    /// Whether the service publishes this port without an address.
-    pub fn is_open(&self, service: &str, port: &PortConfig) -> bool {
-        let mut ports = self.service(service).into_iter().flat_map(|service| &service.spec.endpoint_spec.ports);
-        ports.any(|other| {
-            (other.target_port, other.published_port) == (port.target_port, port.published_port)
-                && other.host_ip.is_none()
-        })
+        self.existing().service(name)
     }
 
     pub fn has_data(&self, volume: &str) -> bool {
@@ -74,7 +69,7 @@ impl Deployed {
     }
 
     pub fn mounts(&self) -> impl Iterator<Item = &Mount> {
-        self.services.iter().flat_map(|service| &service.container().mounts)
+        self.existing().mounts()
     }
 
     /// The record of this path of the project. Releases before feature level 4 wrote none.

@@ -81,11 +81,8 @@ impl<'a> Rollout<'a> {
             self.project.warnings.iter().chain(&plan.warnings).filter(|warning| verbose && warning.code.is_verbose()),
         );
         let orphans = if options.prune { Vec::new() } else { deployed.orphans(stack, &options.extras.untouched) };
-        for name in orphans.iter().map(|service| &service.spec.name) {
-            warn(
-                WarningCode::LeftUnchanged,
-                format!("service {name} is not in the files and keeps running; --prune removes it"),
-            );
+        for orphan in &orphans {
+            warn(WarningCode::LeftUnchanged, api_types::summary::orphan_notice(orphan));
         }
         if deployed.expires.is_some() && options.ttl.is_none() {
             warn(

@@ -19,6 +19,7 @@ pub use failure::{automatic_rollback, cause_of_failure, permanent_failure};
 pub use goals::{ended, of_run, paused};
 pub use release::of_release;
 pub use routes::are_proxies_starting;
+pub(super) use routes::no_proxy;
 pub use service::of_service;
 pub(super) use service::shortfall;
 pub use swarm_model::progress::*;

@@ -31,7 +31,7 @@ fn proxies(view: &View) -> impl Iterator<Item = Option<String>> {
     nodes.map(|node| proxy_fault(node).map(|fault| format!("node {}: {fault}", node.display_name())))
 }
 
-fn no_proxy(view: &View) -> Option<Reason> {
+pub(in super::super) fn no_proxy(view: &View) -> Option<Reason> {
     let faults: Vec<String> = proxies(view).collect::<Option<_>>()?;
     let why = faults.first().map_or("no node that is up matches --proxy-nodes", String::as_str);
     Some(Cause::NoProxy.with(format!("no node serves the routes: {why}")))

@@ -10,7 +10,8 @@ pub use swarm_model::loss::*;
 
 use super::Rehearsal;
 use crate::image::copies::is_ready;
-use crate::model::{Node, NodeState, NodeStatus, Task};
+use crate::model::{Node, NodeState, NodeStatus, Task, stack_of};
+use crate::spec::host_paths;
 use crate::store::{Change, Txn, View};
 use crate::{NodeId, ServiceId, WallTime};
 use std::collections::BTreeSet;
@@ -62,4 +63,25 @@ pub fn forecast(view: &View, node: &Node, now: WallTime, may_go_on: &dyn Fn() ->
     effects.sort();
     effects.dedup();
     Forecast { node_id: node.id.to_string(), node: node.display_name(), effects }
+}
+
+/// Whether the stack has a task or a volume on the node.
+pub fn concerns_node(view: &View, stack: &str, node: NodeId) -> bool {
+    let mut tasks = view.tasks_of_node(node).filter(|task| task.is_wanted() && !task.status.state.is_terminal());
+    tasks.any(|task| stack_of(&task.service_labels) == Some(stack))
+        || view.volumes().any(|volume| volume.node == node && view.volume_owner(&volume.name) == Some(stack))
+}
+
+/// Whether the effect is on one of the stack's objects, or on the cluster as a whole.
+pub fn concerns_stack(view: &View, stack: &str, effect: &Effect) -> bool {
+    let mut services = view.services().filter(|service| stack_of(&service.spec.labels) == Some(stack));
+    match effect.kind {
+        Kind::Cluster => true,
+        Kind::Node => false,
+        Kind::Service => services.any(|service| service.spec.name == effect.name),
+        Kind::Volume => view.volume_owner(&effect.name) == Some(stack),
+        Kind::Directory => {
+            services.any(|service| host_paths(&service.spec.task.container).any(|(_, path)| path == effect.name))
+        }
+    }
 }
