@@ -9,7 +9,7 @@ const htmlSinks =
 const asText = "Render text with JSX or textContent.";
 
 export default defineConfig(
-  { ignores: ["dist"] },
+  { ignores: ["dist", "app/api/generated.ts"] },
   js.configs.recommended,
   {
     files: ["**/*.{ts,tsx}"],

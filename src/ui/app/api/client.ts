@@ -2,6 +2,7 @@
 import { signal } from "@preact/signals";
 import { load, save } from "../lib/storage";
 import { withQuery, type Query } from "../lib/url";
+import type { RefusedHazard } from "./types";
 
 export { path } from "../lib/url";
 
@@ -39,16 +40,8 @@ export interface Options {
   accepted?: string[];
 }
 
-/** Why the manager has refused a change. */
-interface Hazard {
-  Code: string;
-  Message: string;
-  Remedy: string;
-  CanAccept: boolean;
-}
-
 /** A plan goes on in spite of them, so that the user is asked once, when the change is about to be made. */
-function accepts(hazards: Hazard[], { query, isPlan, accepted = [] }: Options): boolean {
+function accepts(hazards: RefusedHazard[], { query, isPlan, accepted = [] }: Options): boolean {
   if (!hazards.every((hazard) => hazard.CanAccept && !accepted.includes(hazard.Code))) return false;
   if (isPlan || query?.dryRun) return true;
   const reasons = hazards.map((hazard) => `${hazard.Message}.\nTo avoid that, ${hazard.Remedy}.`);
@@ -77,7 +70,7 @@ export async function request(method: string, path: string, options: Options = {
   }
   if (response.ok) return response;
   if (response.status === 401 && path !== SESSION_ROUTE) rejections.value++;
-  const failure = (await response.json().catch(() => null)) as { message?: string; Hazards?: Hazard[] } | null;
+  const failure = (await response.json().catch(() => null)) as { message?: string; Hazards?: RefusedHazard[] } | null;
   if (failure?.Hazards && accepts(failure.Hazards, options)) {
     const accepted = [...(options.accepted ?? []), ...failure.Hazards.map((hazard) => hazard.Code)];
     return request(method, path, { ...options, accepted });
@@ -93,5 +86,5 @@ async function json<T>(method: string, path: string, options?: Options): Promise
 export const api = {
   get: <T>(path: string, options?: Options) => json<T>("GET", path, options),
   post: <T = unknown>(path: string, options?: Options) => json<T>("POST", path, options),
-  delete: (path: string, options?: Options) => json<unknown>("DELETE", path, options),
+  delete: <T = unknown>(path: string, options?: Options) => json<T>("DELETE", path, options),
 };

@@ -2,6 +2,7 @@
 import { Check, Copy, type LucideIcon } from "lucide-preact";
 import type { ButtonHTMLAttributes, ComponentChildren } from "preact";
 import { useEffect, useState } from "preact/hooks";
+import type { Status } from "../api/types";
 import { dateTime, percent, relativeTime } from "../lib/format";
 import { commandLine } from "../lib/quote";
 import { stateTone, type Tone } from "../lib/tone";
@@ -12,9 +13,18 @@ export function Badge({ tone = "neutral", children }: { tone?: Tone; children: C
   return <span class={`badge tone-${tone}`}>{children}</span>;
 }
 
-/** The state of a task, node, update, job run or certificate, in its usual colour. */
+/** A plain state, such as that of a job's run or a certificate, in its usual colour. */
 export function StateBadge({ state, tone = stateTone(state) }: { state: string; tone?: Tone }) {
   return <span class={`badge state tone-${tone}`}>{state.replaceAll("_", " ")}</span>;
+}
+
+/** The server's verdict on an object. */
+export function StatusBadge({ status: { Label, Tone, Reason } }: { status: Status }) {
+  return (
+    <span class={`badge state tone-${Tone}`} title={Reason || undefined}>
+      {Label}
+    </span>
+  );
 }
 
 /** For a text field that the browser must not correct, remember or send to a spell checker. */

@@ -53,7 +53,7 @@ export function Dialog({ label, class: style = "", children }: DialogProps) {
   );
 }
 
-interface ActionDialogProps {
+export interface ActionDialogProps {
   title: string;
   /** The equivalent command, starting with "swarm". */
   command: readonly string[];

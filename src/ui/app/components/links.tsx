@@ -1,10 +1,9 @@
 // Links to the cluster's objects, and their states.
 import type { Node, Service, Task } from "../api/types";
 import { count, shortId } from "../lib/format";
-import { isJob, nodeStatus, serviceStatus, taskStatus } from "../lib/status";
 import { href } from "../lib/url";
 import { nodes, services, taskName } from "../state/store";
-import { Meter, None, StateBadge } from "./basics";
+import { Meter, None, StatusBadge } from "./basics";
 
 export function NodeLink({ id }: { id: string | undefined }) {
   const node = nodes.get(id);
@@ -26,16 +25,17 @@ export function TaskLink({ task }: { task: Task }) {
   return <a href={href(["tasks", task.ID])}>{taskName(task)}</a>;
 }
 
-export const NodeBadge = ({ node }: { node: Node }) => <StateBadge {...nodeStatus(node)} />;
-export const ServiceBadge = ({ service }: { service: Service }) => <StateBadge {...serviceStatus(service)} />;
-export const TaskBadge = ({ task }: { task: Task }) => <StateBadge {...taskStatus(task)} />;
+export const NodeBadge = ({ node }: { node: Node }) => <StatusBadge status={node.Status} />;
+export const ServiceBadge = ({ service }: { service: Service }) => <StatusBadge status={service.Status} />;
+export const TaskBadge = ({ task }: { task: Task }) => <StatusBadge status={task.Status} />;
 
 /** "2/3" with a bar: tasks that are up, or a job's completions. */
 export function Replicas({ service }: { service: Service }) {
   if (service.Schedule && !service.ScheduleStatus?.Active.length) return <None />;
-  const job = isJob(service);
+  if (!service.Job && service.State === "completed") return <None />;
+  const job = service.Job;
   const value = job ? (service.Completed ?? 0) : service.Up;
-  const tone = job || service.Stale ? "neutral" : value < service.Desired ? "warn" : "ok";
+  const tone = job ? "neutral" : service.Status.Tone;
   return (
     <span class="gauge">
       <span>{`${count(value)}/${count(service.Desired)}`}</span>

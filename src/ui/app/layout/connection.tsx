@@ -2,12 +2,12 @@
 import { Button, Notice, StateBadge } from "../components";
 import { clockTime, plural } from "../lib/format";
 import { sortBy } from "../lib/list";
-import type { Status } from "../lib/status";
+import type { Tone } from "../lib/tone";
 import { session } from "../state/session";
 import { cluster, nodeName } from "../state/store";
 import { outage, reconnect } from "../state/stream";
 
-function status(): Status {
+function status(): { state: string; tone: Tone } {
   if (outage.value) return { state: "Offline", tone: "bad" };
   if (!cluster.value) return { state: "Connecting", tone: "neutral" };
   return cluster.value.Quorum ? { state: "Live", tone: "ok" } : { state: "No quorum", tone: "bad" };

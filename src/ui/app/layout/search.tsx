@@ -4,7 +4,7 @@ import { useEffect, useState } from "preact/hooks";
 import type { Task } from "../api/types";
 import { closeDialog, Dialog } from "../components";
 import { rank, sortBy } from "../lib/list";
-import { hasEnded } from "../lib/status";
+import { hasEnded } from "../lib/phase";
 import { href } from "../lib/url";
 import { navigate } from "../state/router";
 import * as store from "../state/store";

@@ -28,11 +28,11 @@ const section = (label: string, icon: LucideIcon, path = label.toLowerCase()): S
 
 /** The sidebar's links, by heading. */
 export const SECTIONS: [string, Section[]][] = [
-  ["", [section("Overview", Gauge, ""), section("Map", LayoutGrid), section("Nodes", Server)]],
   [
-    "Workloads",
-    [section("Stacks", Layers), section("Services", Boxes), section("Tasks", Box), section("Jobs", CalendarClock)],
+    "",
+    [section("Stacks", Layers), section("Overview", Gauge, ""), section("Map", LayoutGrid), section("Nodes", Server)],
   ],
+  ["Workloads", [section("Services", Boxes), section("Tasks", Box), section("Jobs", CalendarClock)]],
   [
     "Resources",
     [

@@ -1,7 +1,6 @@
 import { LogOut, Monitor, Moon, Sun } from "lucide-preact";
 import { Button, closeDialog, toast } from "../components";
 import { count, errorMessage } from "../lib/format";
-import { problemTone } from "../lib/problems";
 import { href } from "../lib/url";
 import { theme } from "../state/display";
 import { pathname } from "../state/router";
@@ -45,7 +44,7 @@ export function Sidebar() {
                 <Icon size={16} aria-hidden />
                 {label}
                 {path === "" && worst && (
-                  <span class={`badge tone-${problemTone(worst)}`} aria-hidden>
+                  <span class={`badge tone-${worst.Status.Tone}`} aria-hidden>
                     {count(unmutedProblems.value.length)}
                   </span>
                 )}

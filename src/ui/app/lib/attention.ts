@@ -1,7 +1,7 @@
 // Groups the waiting and the failed tasks for the overview.
 import type { Task } from "../api/types";
 import { groupBy, sortBy } from "./list";
-import { hasFailed, isWaiting, taskReason } from "./status";
+import { hasFailed, isWaiting } from "./phase";
 
 /** Tasks of one service with the same reason. `task` stands for them. */
 export interface TaskGroup {
@@ -10,7 +10,7 @@ export interface TaskGroup {
 }
 
 function group(tasks: Task[], order: (task: Task) => number): TaskGroup[] {
-  const groups = groupBy(tasks, (task) => `${task.ServiceID} ${taskReason(task) || task.State}`);
+  const groups = groupBy(tasks, (task) => `${task.ServiceID} ${task.Reason ?? task.State}`);
   const first = (members: Task[]) => members.reduce((a, b) => (order(b) < order(a) ? b : a));
   return sortBy(
     Array.from(groups.values(), (members) => ({ task: first(members), size: members.length })),

@@ -1,24 +1,6 @@
-// The API's `Restore`, and what it is doing.
+// What a restore is doing.
+import type { RestoredStack } from "../api/types";
 import { bytes } from "./format";
-
-export interface RestoredStack {
-  Name: string;
-  Step: "queued" | "downloading" | "stopping" | "installing" | "starting" | "done" | "failed";
-  Volumes: { Name: string; Time: string; Size: number; Downloaded: number }[];
-  Reruns: string[];
-  Waiting: string[];
-  IsLeftStopped: boolean;
-}
-
-export interface Restore {
-  ID: number;
-  Request: { Stack: string };
-  State: "planning" | "running" | "succeeded" | "failed";
-  Started: string;
-  Stacks: RestoredStack[];
-  Warnings: string[];
-  Errors: string[];
-}
 
 export function describeStep(stack: RestoredStack, errors: string[]): string {
   const total = (key: "Size" | "Downloaded") => bytes(stack.Volumes.reduce((sum, volume) => sum + volume[key], 0));

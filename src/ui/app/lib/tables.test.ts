@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Problem } from "../api/types";
+import type { Problem, Stack } from "../api/types";
 import { applyLine, MAX_EVENTS, mergeEvents, NO_TABLES } from "./tables";
 
-const stack = (ID: string, Revision = 1) => ({ ID, Name: ID, Revision });
+const stack = (ID: string, Revision = 1) => ({ ID, Name: ID, Revision }) as Stack;
 const Problems = [{ ID: "p", Kind: "node", Name: "host1" } as Problem];
 const first = applyLine(NO_TABLES, { Type: "snapshot", Now: 0, Stacks: [stack("a"), stack("b")], Problems });
 

@@ -1,4 +1,11 @@
-export type Tone = "ok" | "info" | "warn" | "bad" | "neutral";
+// The colours of the server's verdicts, and of the plain states that have no verdict.
+import type { Status, Tone } from "../api/types";
+
+export type { Tone };
+
+/** Sorts the worst first. */
+export const severity = ({ Status }: { Status: Status }): number =>
+  ["bad", "warn", "info", "ok", "neutral"].indexOf(Status.Tone);
 
 const STATES: [Tone, string][] = [
   ["ok", "running ready active reachable healthy valid succeeded success completed current ok"],

@@ -89,12 +89,13 @@ function Time({ record }: { record: AuditRecord }) {
   );
 }
 
-/** A phone has no room for the columns of the object and the user. */
+/** A phone has no room for the columns of the object, the user and the details. */
 function Action({ record }: { record: AuditRecord }) {
   return (
     <>
       <code>{record.Action}</code>
       {isPhone.value && <p class="muted">{`${record.Object} by ${userName(record)}`}</p>}
+      {isPhone.value && record.Detail && <p class="muted">{record.Detail}</p>}
     </>
   );
 }
@@ -103,9 +104,9 @@ const columns = (narrow: boolean): Column<AuditRecord>[] => [
   { title: "Time", width: narrow ? "108px" : "178px", wrap: true, cell: (record) => <Time record={record} /> },
   { title: "User", width: "12%", hide: "phone", cell: userName },
   { title: "Action", wrap: true, cell: (record) => <Action record={record} /> },
-  { title: "Object", hide: "phone", cell: ({ Object }) => Object || <None /> },
+  { title: "Object", hide: "phone", wrap: true, cell: ({ Object }) => Object || <None /> },
   { title: "Result", width: "106px", cell: ({ Result }) => <StateBadge state={Result} /> },
-  { title: "Details", width: "28%", hide: "narrow", wrap: true, cell: (record) => details(record) || <None /> },
+  { title: "Details", width: "22%", hide: "phone", wrap: true, cell: (record) => details(record) || <None /> },
 ];
 
 export function AuditPage() {

@@ -1,12 +1,13 @@
-// What the loss of a node would mean. It is a dry run on the manager, so it is repeated only after a change.
+// What the loss of a host would mean. It is a dry run on the manager, so it is repeated only after a change.
 import { RotateCw } from "lucide-preact";
+import type { LossEffect, LossForecast, LossOutcome, Task, Tone } from "../api/types";
 import { Badge, Button, Card, Loading, Notice } from "../components";
 import { errorMessage } from "../lib/format";
-import { withQuery } from "../lib/url";
+import { withQuery, type Query } from "../lib/url";
 import { useResource } from "../state/resource";
-import { nodes, tasksOfNode } from "../state/store";
+import { nodes, volumes } from "../state/store";
 
-const OUTCOMES = {
+const OUTCOMES: Record<LossOutcome, [string, Tone]> = {
   "no-quorum": ["No quorum", "bad"],
   "data-lost": ["Data lost", "bad"],
   down: ["Down", "bad"],
@@ -15,39 +16,51 @@ const OUTCOMES = {
   degraded: ["Degraded", "warn"],
   restarts: ["Restarts", "info"],
   survives: ["Survives", "ok"],
-} as const;
+};
 
-interface Effect {
-  Outcome: keyof typeof OUTCOMES;
-  Kind: string;
-  Name: string;
-  Message: string;
-  Remedy: string;
+function Effect({ effect: { Outcome, Kind, Name, Message, Remedy } }: { effect: LossEffect }) {
+  const [label, tone] = OUTCOMES[Outcome];
+  return (
+    <div>
+      <Badge tone={tone}>{label}</Badge> {`${Kind} ${Name}: ${Message}`}
+      {Remedy && <div class="muted">Remedy: {Remedy}</div>}
+    </div>
+  );
 }
 
-export function LossCard({ node }: { node: string }) {
-  const states = nodes.all.map(({ State, Availability }) => `${State} ${Availability}`);
-  const running = tasksOfNode(node).filter(({ Up }) => Up);
-  const version = [...states, ...running.map(({ ID }) => ID)].join();
-  const { data, error, reload } = useResource<{ Effects: Effect[] }[]>(withQuery("/loss-plan", { node }), { version });
-  const effects = error ? undefined : data?.[0]?.Effects;
+interface LossProps {
+  title: string;
+  /** Selects one `node`, or the hosts of one `stack`. */
+  query: Query;
+  /** The forecast is repeated when these change. */
+  tasks: readonly Task[];
+}
+
+export function LossCard({ title, query, tasks }: LossProps) {
+  const version = [
+    ...nodes.all.map(({ State, Availability }) => `${State} ${Availability}`),
+    ...tasks.filter(({ Up }) => Up).map(({ ID }) => ID),
+    ...volumes.all.map(({ NodeID, StandbyNode, Protection }) => [NodeID, StandbyNode, Protection?.BackedUpAt]),
+  ].join();
+  const { data, error, reload } = useResource<LossForecast[]>(withQuery("/loss-plan", query), { version });
+  const forecasts = error ? undefined : data?.filter(({ Effects }) => Effects.length > 0);
+  const refresh = (
+    <Button small icon={RotateCw} onClick={reload}>
+      Refresh
+    </Button>
+  );
   return (
-    <Card
-      title="If this host is lost"
-      actions={
-        <Button small icon={RotateCw} onClick={reload}>
-          Refresh
-        </Button>
-      }
-    >
+    <Card title={title} actions={refresh}>
       <div class="column">
         {error && <Notice tone="warn">{errorMessage(error)}</Notice>}
-        {!error && !effects && <Loading rows={2} />}
-        {effects?.length === 0 && <p class="muted">No service or data is affected.</p>}
-        {effects?.map(({ Outcome, Kind, Name, Message, Remedy }) => (
-          <div>
-            <Badge tone={OUTCOMES[Outcome][1]}>{OUTCOMES[Outcome][0]}</Badge> {`${Kind} ${Name}: ${Message}`}
-            {Remedy && <div class="muted">Remedy: {Remedy}</div>}
+        {!error && !forecasts && <Loading rows={2} />}
+        {forecasts?.length === 0 && <p class="muted">No service or data is affected.</p>}
+        {forecasts?.map(({ NodeID, Node, Effects }) => (
+          <div key={NodeID} class="forecast">
+            {!query.node && <h3>{Node}</h3>}
+            {Effects.map((effect) => (
+              <Effect effect={effect} />
+            ))}
           </div>
         ))}
       </div>

@@ -15,7 +15,8 @@ import {
 import { count, plural } from "../lib/format";
 import { distinct, groupBy, matches, sortBy } from "../lib/list";
 import { describePath } from "../lib/paths";
-import { hasEnded, severity, taskReason, taskStatus } from "../lib/status";
+import { hasEnded } from "../lib/phase";
+import { severity } from "../lib/tone";
 import { href } from "../lib/url";
 import { useResource } from "../state/resource";
 import { param, setParams } from "../state/router";
@@ -157,26 +158,22 @@ function NodeCard({ node, tasks, usage, path }: NodeCardProps) {
         </dl>
       )}
       {path && <p class="muted">{path}</p>}
-      <Chips tasks={tasks} more={href(["nodes", node.ID])} lost={lost} />
+      <Chips tasks={tasks} more={href(["nodes", node.ID])} />
     </section>
   );
 }
 
-/** The tasks of a `lost` node are in their last reported state, so they get no colour. */
-function Chips({ tasks, more, lost }: { tasks: Task[]; more: string; lost?: boolean }) {
+function Chips({ tasks, more }: { tasks: Task[]; more: string }) {
   if (tasks.length === 0) return <p class="task-chips muted">No tasks</p>;
-  const worstFirst = sortBy(sortBy(tasks, taskName), (task) => severity(taskStatus(task).tone));
+  const worstFirst = sortBy(sortBy(tasks, taskName), severity);
   return (
     <div class="task-chips">
       {worstFirst.slice(0, TASKS_PER_CARD).map((task) => {
-        const { state, tone } = taskStatus(task);
-        const description = [taskName(task), lost ? `last seen ${state}` : state, taskReason(task)]
-          .filter(Boolean)
-          .join(": ");
+        const description = [taskName(task), task.Status.Label, task.Reason].filter(Boolean).join(": ");
         return (
           <a
             key={task.ID}
-            class={`key tone-${lost ? "neutral" : tone}`}
+            class={`key tone-${task.Status.Tone}`}
             href={href(["tasks", task.ID])}
             title={description}
             aria-label={description}

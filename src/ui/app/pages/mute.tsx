@@ -4,8 +4,10 @@ import { api } from "../api/client";
 import type { Problem } from "../api/types";
 import { ActionButton, ActionDialog, Loaded } from "../components";
 import { plural } from "../lib/format";
-import { muteTargets } from "../lib/problems";
 import { useResource } from "../state/resource";
+
+/** The targets of a mute that cover the problem, the narrowest first. */
+const muteTargets = ({ Kind, Name, Code }: Problem) => [`${Kind}/${Name}/${Code}`, `${Kind}/${Name}`, Name] as const;
 
 interface Props {
   problem: Problem;

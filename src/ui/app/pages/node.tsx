@@ -1,10 +1,9 @@
 // One node, and the actions that change its availability.
 import { Box, LogOut, Pause, Play, SearchX } from "lucide-preact";
 import { api, path } from "../api/client";
-import type { Node } from "../api/types";
+import type { DryRun, Node } from "../api/types";
 import {
   ActionButton,
-  ActionDialog,
   Ago,
   Card,
   Empty,
@@ -17,8 +16,7 @@ import {
   UsageCharts,
 } from "../components";
 import { bytes, plural } from "../lib/format";
-import { isOfNode } from "../lib/problems";
-import { hasEnded } from "../lib/status";
+import { hasEnded } from "../lib/phase";
 import { href } from "../lib/url";
 import { param, setParams } from "../state/router";
 import { whyNot } from "../state/session";
@@ -27,6 +25,7 @@ import { LossCard } from "./loss";
 import { RoleBadge } from "./nodes";
 import { ProblemCards } from "./problems";
 import { TaskList } from "./tasks";
+import { DryRunDialog } from "./workloads/diff/dry-run-dialog";
 
 const CRUMBS = [["Nodes", href(["nodes"])]] as const;
 
@@ -81,7 +80,7 @@ export function NodePage({ id }: { id: string }) {
       <Card flush title="Tasks" actions={toggle}>
         <TaskList ofNode rows={rows} empty={<Empty icon={Box} title="No tasks on this node" />} />
       </Card>
-      {!whyNot("cluster read") && <LossCard node={node.ID} />}
+      {!whyNot("cluster read") && <LossCard title="If this host is lost" query={{ node: node.ID }} tasks={rows} />}
     </Page>
   );
 }
@@ -90,7 +89,7 @@ const tasksLeft = (node: Node) => tasksOfNode(node.ID).filter((task) => !hasEnde
 const volumesOn = (node: Node) => volumes.all.filter(({ NodeID }) => NodeID === node.ID);
 
 function Notices({ node }: { node: Node }) {
-  const reported = problems.value.filter((problem) => isOfNode(problem) && problem.Name === node.Name);
+  const reported = problems.value.filter((problem) => problem.NodeID === node.ID);
   const left = tasksLeft(node);
   return (
     <>
@@ -112,9 +111,10 @@ function Notices({ node }: { node: Node }) {
   );
 }
 
-async function setAvailability(id: string, Availability: Node["Availability"]) {
+async function setAvailability(id: string, Availability: Node["Availability"], dryRun: boolean): Promise<DryRun> {
   const { Spec, Version } = await api.get<{ Spec: object; Version: { Index: number } }>(path`/nodes/${id}`);
-  await api.post(path`/nodes/${id}/update`, { query: { version: Version.Index }, body: { ...Spec, Availability } });
+  const query = { version: Version.Index, dryRun };
+  return api.post(path`/nodes/${id}/update`, { query, body: { ...Spec, Availability } });
 }
 
 function Actions({ node }: { node: Node }) {
@@ -124,42 +124,36 @@ function Actions({ node }: { node: Node }) {
     title: `${verb} ${Name}?`,
     confirm: verb,
     command: ["swarm", "node", "update", "--availability", availability, ambiguous ? ID : Name],
-    run: () => setAvailability(ID, availability),
+    request: (dryRun: boolean) => setAvailability(ID, availability, dryRun),
   });
-  const pinned = volumesOn(node).map((volume) => volume.Name);
-  const alone = !nodes.all.some(
-    (other) => other.ID !== ID && other.Availability === "active" && other.State === "ready",
-  );
+  const held = volumesOn(node).map((volume) => volume.Name);
   return (
     <>
       {Availability !== "active" && (
         <ActionButton label="Activate" icon={Play} variant="primary" need="cluster write">
-          <ActionDialog {...change("active", "Activate")} done={`Activated ${Name}`}>
+          <DryRunDialog {...change("active", "Activate")} done={`Activated ${Name}`}>
             <p>The node gets new tasks again. Tasks that have moved away do not return unless you rebalance.</p>
-          </ActionDialog>
+          </DryRunDialog>
         </ActionButton>
       )}
       {Availability === "active" && (
         <ActionButton label="Pause" icon={Pause} need="cluster write">
-          <ActionDialog {...change("pause", "Pause")} done={`Paused ${Name}`}>
+          <DryRunDialog {...change("pause", "Pause")} done={`Paused ${Name}`}>
             <p>The node keeps its tasks, and gets no new ones.</p>
-          </ActionDialog>
+          </DryRunDialog>
         </ActionButton>
       )}
       {Availability !== "drain" && (
         <ActionButton label="Drain" icon={LogOut} need="cluster write">
-          <ActionDialog {...change("drain", "Drain")} destructive done={`Draining ${Name}`}>
-            <p>
-              The node has {plural(tasksLeft(node), "task")}. Its tasks are stopped and replaced on other nodes, and it
-              gets no new ones.
-            </p>
-            {alone && <Notice tone="warn">No other node is active and ready, so the tasks have nowhere to go.</Notice>}
-            {pinned.length > 0 && (
-              <Notice tone="warn" title="Tasks with local volumes stay.">
-                This node holds {pinned.join(", ")}. To move them too, run the command with <code>--move-volumes</code>.
-              </Notice>
+          <DryRunDialog {...change("drain", "Drain")} destructive done={`Draining ${Name}`}>
+            <p>The node gets no new tasks, and those that can leave do so.</p>
+            {held.length > 0 && (
+              <p>
+                It holds {held.join(", ")}. A volume with a standby switches over to that. The tasks of any other volume
+                stay, unless you run the command with <code>--move-volumes</code>.
+              </p>
             )}
-          </ActionDialog>
+          </DryRunDialog>
         </ActionButton>
       )}
     </>

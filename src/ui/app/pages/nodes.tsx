@@ -15,7 +15,8 @@ import {
 } from "../components";
 import { count, percent, plural } from "../lib/format";
 import { matches } from "../lib/list";
-import { nodeStatus, severity } from "../lib/status";
+import { isRunning } from "../lib/phase";
+import { severity } from "../lib/tone";
 import { useUsage } from "../state/resource";
 import { param } from "../state/router";
 import { session } from "../state/session";
@@ -51,7 +52,7 @@ export function nodeMatches(query: string, { Name, ID, Addr, Labels = {} }: Node
   return matches(query, Name, ID, Addr, ...Object.entries(Labels).map((label) => label.join("=")));
 }
 
-const running = ({ ID }: Node) => tasksOfNode(ID).filter((task) => task.State === "running").length;
+const running = ({ ID }: Node) => tasksOfNode(ID).filter(isRunning).length;
 
 export function NodesPage() {
   const usage = useNodeUsage();
@@ -72,12 +73,12 @@ export function NodesPage() {
     },
   });
   const columns: Column<Node>[] = [
-    { title: "Name", cell: ({ ID }) => <NodeLink id={ID} />, sort: ({ Name }) => Name },
+    { title: "Name", wrap: true, cell: ({ ID }) => <NodeLink id={ID} />, sort: ({ Name }) => Name },
     {
       title: "Status",
       width: "126px",
       cell: (node) => <NodeBadge node={node} />,
-      sort: (node) => severity(nodeStatus(node).tone),
+      sort: severity,
     },
     {
       title: "Availability",

@@ -1,4 +1,4 @@
-// The first page: what is wrong and why, then the totals, then all services.
+// The first page: what is wrong and why, then the stacks, the totals and all services.
 import { computed } from "@preact/signals";
 import { Clock, RefreshCw, Rocket, TriangleAlert, type LucideIcon } from "lucide-preact";
 import type { ComponentChildren } from "preact";
@@ -20,17 +20,28 @@ import {
 import { failureGroups, waitingGroups, type TaskGroup } from "../lib/attention";
 import { bytes, count, percent, plural } from "../lib/format";
 import { matches, sortBy } from "../lib/list";
-import { problemTone } from "../lib/problems";
-import { isWaiting, nodeStatus, serviceStatus, severity, taskReason, taskStatus } from "../lib/status";
+import { isRunning, isWaiting } from "../lib/phase";
 import type { Tone } from "../lib/tone";
 import { href } from "../lib/url";
 import { useUsage } from "../state/resource";
 import { param } from "../state/router";
 import { session } from "../state/session";
-import { cluster, hasQuorum, nodeName, nodes, now, problems, services, tasks, unmutedProblems } from "../state/store";
+import {
+  cluster,
+  hasQuorum,
+  nodeName,
+  nodes,
+  now,
+  problems,
+  services,
+  stacks,
+  tasks,
+  unmutedProblems,
+} from "../state/store";
 import { outage } from "../state/stream";
 import { ProblemItem } from "./problems";
 import { DeployLink, ServiceTable } from "./services";
+import { StackTable } from "./workloads/stack/list";
 
 /** Entries of each list. The rest is behind a link. */
 const SHOWN = 4;
@@ -39,7 +50,7 @@ const RECENT_MS = 3_600_000;
 const waiting = computed(() => waitingGroups(tasks.all));
 const failures = computed(() => failureGroups(tasks.all, now() - RECENT_MS));
 const rollouts = computed(() => {
-  const active = services.all.filter(({ UpdateStatus }) => UpdateStatus && !UpdateStatus.State.endsWith("completed"));
+  const active = services.all.filter(({ Rollout }) => Rollout);
   return sortBy(active, ({ Name }) => Name);
 });
 
@@ -48,6 +59,11 @@ export function OverviewPage() {
   return (
     <Page title="Overview" subtitle={<Managers />} actions={<DeployLink />}>
       <Attention />
+      {stacks.all.length > 0 && (
+        <Card flush title="Stacks">
+          <StackTable rows={stacks.all} sort="status" />
+        </Card>
+      )}
       <Totals usage={usage} />
       <Card flush title="Services" actions={services.all.length > 0 && <SearchFilter label="Filter services" />}>
         <ServiceTable rows={listed.value} usage={usage} sort="status" />
@@ -84,13 +100,7 @@ function Attention() {
       )}
       <div class="attention">
         {worst && (
-          <List
-            title="Problems"
-            tone={problemTone(worst)}
-            total={open.length}
-            all={href(["problems"])}
-            note={mutedLink}
-          >
+          <List title="Problems" tone={worst.Status.Tone} total={open.length} all={href(["problems"])} note={mutedLink}>
             {open.slice(0, SHOWN).map((problem) => (
               <ProblemItem key={problem.ID} problem={problem} />
             ))}
@@ -103,12 +113,12 @@ function Attention() {
           {rollouts.value.slice(0, SHOWN).map((service) => (
             <Item
               key={service.ID}
-              icon={service.UpdateStatus?.Canary ? Rocket : RefreshCw}
+              icon={service.Rollout?.CanPromote ? Rocket : RefreshCw}
               tone="info"
               name={<ServiceLink id={service.ID} />}
               aside={<ServiceBadge service={service} />}
             >
-              {service.UpdateStatus?.Message}
+              {service.Rollout?.Status.Reason}
             </Item>
           ))}
         </List>
@@ -155,23 +165,23 @@ function List({ title, tone, total, all, note, children }: ListProps) {
 }
 
 function TaskItem({ task, size, icon }: TaskGroup & { icon: LucideIcon }) {
-  const { state, tone } = taskStatus(task);
+  const { Label, Tone } = task.Status;
   const name = (
     <>
       <TaskLink task={task} /> {size > 1 && <span class="muted">and {count(size - 1)} more</span>}
     </>
   );
   return (
-    <Item icon={icon} tone={tone} name={name} aside={<Ago time={task.Since} />}>
-      {taskReason(task) || (task.NodeID ? `${state} on ${nodeName(task.NodeID)}` : state)}
+    <Item icon={icon} tone={Tone} name={name} aside={<Ago time={task.Since} />}>
+      {task.Reason ?? (task.NodeID ? `${Label} on ${nodeName(task.NodeID)}` : Label)}
     </Item>
   );
 }
 
 const totals = computed(() => ({
-  ready: nodes.all.filter((node) => nodeStatus(node).state === "ready").length,
-  troubled: services.all.filter((service) => severity(serviceStatus(service).tone) <= severity("warn")).length,
-  running: tasks.all.filter((task) => task.State === "running").length,
+  ready: nodes.all.filter(({ Status }) => Status.Tone === "ok").length,
+  troubled: services.all.filter(({ Status }) => Status.Tone === "bad" || Status.Tone === "warn").length,
+  running: tasks.all.filter(isRunning).length,
   waiting: tasks.all.filter(isWaiting).length,
 }));
 
@@ -211,7 +221,7 @@ function Totals({ usage }: { usage: ClusterUsage | undefined }) {
       />
       <Stat
         label="Running tasks"
-        value={count(running)}
+        value={hasQuorum.value ? count(running) : "–"}
         href={href(["tasks"])}
         {...note(waiting, "waiting", "None waiting")}
       />

@@ -15,11 +15,11 @@ import type { Problem } from "../api/types";
 import { Ago, Badge, Card, Empty, Item, NoMatches, Page, SearchFilter } from "../components";
 import { dateTime, duration } from "../lib/format";
 import { matches } from "../lib/list";
-import { isOfNode, isOfService, problemTone } from "../lib/problems";
 import { href } from "../lib/url";
 import { param } from "../state/router";
 import { whyNot } from "../state/session";
-import { hasQuorum, nodes, now, problems } from "../state/store";
+import { hasQuorum, now, problems } from "../state/store";
+import { outage } from "../state/stream";
 import { Mute, Unmute } from "./mute";
 
 const ICONS: Partial<Record<string, LucideIcon>> = {
@@ -33,19 +33,17 @@ const ICONS: Partial<Record<string, LucideIcon>> = {
   notification: Bell,
 };
 
-function objectUrl(problem: Problem): string | undefined {
-  const { Kind, Name, Code } = problem;
-  if (isOfService(problem)) return href(["services", Name]);
-  if (Kind === "stack") return href(["stacks", Name]);
+function objectUrl({ Kind, Name, ServiceID, NodeID, Stacks: [stack] }: Problem): string | undefined {
+  if (ServiceID) return href(["services", Name]);
+  if (NodeID) return href(["nodes", NodeID]);
   if (Kind === "volume") return href(["volumes"], { q: Name });
-  if (Kind === "certificate" && Code === "route") return href(["routes"], { q: Name });
-  const node = isOfNode(problem) ? nodes.find(Name) : undefined;
-  return node && href(["nodes", node.ID]);
+  if (Kind === "certificate" && stack) return href(["routes"], { q: Name });
+  return stack && href(["stacks", stack]);
 }
 
 export function ProblemItem({ problem }: { problem: Problem }) {
   const { Kind, Name, Severity, Since, Message, Remedy, Caution, Runbook, Recovering, MutedUntil } = problem;
-  const [url, tone] = [objectUrl(problem), MutedUntil ? "neutral" : problemTone(problem)];
+  const [url, tone] = [objectUrl(problem), MutedUntil ? "neutral" : problem.Status.Tone];
   const name = (
     <>
       {url ? <a href={url}>{Name}</a> : <strong>{Name}</strong>} <span class="muted">{Kind}</span>{" "}
@@ -111,7 +109,7 @@ export function ProblemsPage() {
         <SearchFilter label="Filter problems" />
       </div>
       <ProblemCards rows={rows} />
-      {rows.length === 0 && (
+      {rows.length === 0 && !outage.value && (
         <Card>{query ? <NoMatches /> : <Empty icon={CircleCheck} tone="ok" title="No problems" />}</Card>
       )}
     </Page>

@@ -19,7 +19,7 @@ import {
 } from "../components";
 import { bytes, imageName, percent, plural } from "../lib/format";
 import { distinct, matches, sortBy } from "../lib/list";
-import { serviceStatus, severity } from "../lib/status";
+import { severity } from "../lib/tone";
 import { href } from "../lib/url";
 import { isPhone } from "../state/display";
 import { useUsage } from "../state/resource";
@@ -42,7 +42,7 @@ export function ServicesPage() {
   const rows = services.all.filter(
     (service) =>
       (!stack || service.Stack === stack) &&
-      (!status || serviceStatus(service).state === status) &&
+      (!status || service.Status.Label === status) &&
       matches(query, service.Name, service.Image),
   );
   const usage = useUsage();
@@ -60,7 +60,7 @@ export function ServicesPage() {
           label="Status"
           name="status"
           all="Any status"
-          options={distinct(services.all, (service) => serviceStatus(service).state)}
+          options={distinct(services.all, (service) => service.Status.Label)}
         />
         <span class="muted total">{plural(rows.length, "service")}</span>
       </div>
@@ -98,7 +98,7 @@ function columns(usage: ClusterUsage | undefined, phone: boolean): Column<Servic
       title: "Status",
       width: "132px",
       cell: (service) => <ServiceBadge service={service} />,
-      sort: (service) => severity(serviceStatus(service).tone),
+      sort: severity,
     },
     {
       title: "Tasks",

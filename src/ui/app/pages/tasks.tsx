@@ -19,7 +19,8 @@ import {
 } from "../components";
 import { plural } from "../lib/format";
 import { matches } from "../lib/list";
-import { hasEnded, hasFailed, isWaiting, severity, taskReason, taskStatus } from "../lib/status";
+import { hasEnded, hasFailed, isWaiting } from "../lib/phase";
+import { severity } from "../lib/tone";
 import { href } from "../lib/url";
 import { isPhone } from "../state/display";
 import { param } from "../state/router";
@@ -27,7 +28,8 @@ import { nodeName, taskName, tasks } from "../state/store";
 
 const NODE: Column<Task> = {
   title: "Node",
-  width: "14%",
+  width: "16%",
+  wrap: true,
   hide: "phone",
   cell: ({ NodeID }) => <NodeLink id={NodeID} />,
   sort: ({ NodeID }) => nodeName(NodeID),
@@ -38,7 +40,7 @@ function Name({ task }: { task: Task }) {
   return (
     <>
       <TaskLink task={task} />
-      {isPhone.value && <p class="muted">{taskReason(task)}</p>}
+      {isPhone.value && <p class="muted">{task.Reason}</p>}
     </>
   );
 }
@@ -49,11 +51,11 @@ const COLUMNS: Column<Task>[] = [
     title: "State",
     width: "128px",
     cell: (task) => <TaskBadge task={task} />,
-    sort: (task) => severity(taskStatus(task).tone),
+    sort: severity,
   },
   NODE,
   { ...RESTARTS, hide: "narrow" },
-  { title: "Reason", width: "38%", hide: "phone", wrap: true, cell: (task) => taskReason(task) || <None /> },
+  { title: "Reason", width: "38%", hide: "phone", wrap: true, cell: (task) => task.Reason || <None /> },
   {
     title: "Since",
     width: "96px",

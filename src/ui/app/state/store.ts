@@ -1,8 +1,7 @@
 // The cluster as signals. A component that reads one renders again when it changes. stream.ts writes them.
-import { computed, signal } from "@preact/signals";
+import { computed, effect, signal } from "@preact/signals";
 import type { EngineEvent, Rows, Task } from "../api/types";
-import { groupBy } from "../lib/list";
-import { assess, byUrgency, isOfNode, isOfService } from "../lib/problems";
+import { groupBy, sortBy } from "../lib/list";
 import { NO_TABLES } from "../lib/tables";
 
 export const tables = signal(NO_TABLES);
@@ -11,9 +10,8 @@ export const loaded = computed(() => tables.value !== NO_TABLES);
 
 type ById<Name extends keyof Rows> = ReadonlyMap<string, Rows[Name]>;
 
-function table<Name extends keyof Rows>(name: Name, extend = (rows: ById<Name>) => rows) {
-  const received = computed(() => tables.value[name] as ById<Name>);
-  const byId = computed(() => extend(received.value));
+function table<Name extends keyof Rows>(name: Name) {
+  const byId = computed(() => tables.value[name] as ById<Name>);
   const list = computed<readonly Rows[Name][]>(() => [...byId.value.values()]);
   return {
     /** In no particular order. The array keeps its identity until a row changes. */
@@ -32,12 +30,12 @@ export const hasQuorum = computed(() => cluster.value?.Quorum ?? false);
 
 const problemRows = table("Problems");
 /** The most urgent first, including those that are muted. */
-export const problems = computed(() => byUrgency(problemRows.all));
+export const problems = computed(() => sortBy(problemRows.all, ({ Rank }) => Rank));
 export const unmutedProblems = computed(() => problems.value.filter(({ MutedUntil }) => !MutedUntil));
 
-export const nodes = table("Nodes", (rows) => assess(rows, problems.value.filter(isOfNode), hasQuorum.value));
+export const nodes = table("Nodes");
 export const stacks = table("Stacks");
-export const services = table("Services", (rows) => assess(rows, problems.value.filter(isOfService), hasQuorum.value));
+export const services = table("Services");
 export const tasks = table("Tasks");
 export const networks = table("Networks");
 export const volumes = table("Volumes");
@@ -57,6 +55,18 @@ export const nodeName = (id: string | undefined) => nodes.get(id)?.Name ?? id ??
 /** "web.3", or "agent.host1" for a global service. */
 export function taskName(task: Task): string {
   return `${services.get(task.ServiceID)?.Name ?? task.ServiceID}.${task.Slot ?? nodeName(task.NodeID)}`;
+}
+
+const ARRIVAL_TIMEOUT_MS = 3000;
+
+/** Waits for a moment until the stream shows a change whose request has succeeded. */
+export function arrival(isShown: () => boolean): Promise<void> {
+  const { promise, resolve } = Promise.withResolvers<undefined>();
+  setTimeout(resolve, ARRIVAL_TIMEOUT_MS);
+  const dispose = effect(() => {
+    if (isShown()) resolve(undefined);
+  });
+  return promise.finally(dispose);
 }
 
 /** Newest first. Filled only while a view asks for events. */

@@ -1,20 +1,9 @@
 // Scheduled backups: the age of the last good backup and verification of each volume, and of the cluster's state.
-import { Ago, Badge, Card, None, Notice, Table, type Column } from "../../components";
+import type { Attempts, Backup, Unprotected } from "../../api/types";
+import { Ago, Card, None, Notice, StatusBadge, Table, type Column } from "../../components";
 import { useResource } from "../../state/resource";
 import { whyNot } from "../../state/session";
-
-interface Attempts {
-  LastSuccess: string | null;
-}
-
-export interface Backup {
-  Target: string;
-  Volume: string;
-  Paused: boolean;
-  Problem: string;
-  Backup: Attempts;
-  Verification: Attempts | null;
-}
+import { Detailed } from "./common";
 
 const POLL_MS = 10_000;
 
@@ -25,32 +14,30 @@ function Age({ attempts }: { attempts: Attempts | null }) {
   return attempts.LastSuccess ? <Ago time={attempts.LastSuccess} /> : <>never</>;
 }
 
-function State({ backup }: { backup: Backup }) {
-  if (backup.Paused) return <Badge tone="warn">paused</Badge>;
-  if (backup.Problem) return <span title={backup.Problem}>{backup.Problem}</span>;
-  return backup.Backup.LastSuccess ? <Badge tone="ok">ok</Badge> : <Badge>waiting</Badge>;
+function State({ backup: { Status } }: { backup: Backup }) {
+  return (
+    <Detailed detail={Status.Reason}>
+      <StatusBadge status={Status} />
+    </Detailed>
+  );
 }
 
 const COLUMNS: Column<Backup>[] = [
-  { title: "Name", cell: nameOf },
+  { title: "Name", wrap: true, cell: nameOf },
   { title: "Target", hide: "phone", cell: (backup) => backup.Target },
-  { title: "Last good backup", cell: (backup) => <Age attempts={backup.Backup} /> },
+  { title: "Last good", cell: (backup) => <Age attempts={backup.Backup} /> },
   { title: "Last verified", hide: "phone", cell: (backup) => <Age attempts={backup.Verification} /> },
   { title: "State", width: "36%", wrap: true, cell: (backup) => <State backup={backup} /> },
 ];
 
-interface Unprotected {
-  Stack: string;
-  Name: string;
-}
-
 const NAMES_MAX = 20;
 
-/** The data that no backup covers, of one stack or of all. */
-export function MissingBackups({ stack }: { stack?: string }) {
+/** The data that no backup covers, of one stack or of all. `except` is what the page shows as such already. */
+export function MissingBackups({ stack, except = [] }: { stack?: string; except?: string[] }) {
   const url = whyNot("cluster read") ? undefined : "/backups/missing";
   const { data = [] } = useResource<Unprotected[]>(url, { poll: POLL_MS });
-  const names = data.filter((one) => stack === undefined || one.Stack === stack).map((one) => one.Name);
+  const own = data.filter((one) => stack === undefined || one.Stack === stack);
+  const names = own.map((one) => one.Name).filter((name) => !except.includes(name));
   if (names.length === 0) return null;
   const more = names.length > NAMES_MAX ? ` and ${names.length - NAMES_MAX} more` : "";
   return (

@@ -4,7 +4,6 @@ import { api, path } from "../../api/client";
 import type { Content } from "../../api/types";
 import {
   ActionButton,
-  ActionDialog,
   Ago,
   Card,
   Empty,
@@ -23,34 +22,29 @@ import { matches } from "../../lib/list";
 import { href } from "../../lib/url";
 import { useResource } from "../../state/resource";
 import { param } from "../../state/router";
-import { configs, secrets, services } from "../../state/store";
+import { configs, secrets } from "../../state/store";
 import { inline, NotFound, ServiceLinks } from "./common";
 import { configText, whyNoText, type ConfigDetails } from "./config-text";
+import { DryRunDialog } from "./diff/dry-run-dialog";
 import { ChangeSecretDialog, CreateSecretDialog } from "./secret-forms";
 
 type Kind = "secret" | "config";
 
-function usersOf({ ID }: Content): string[] {
-  return services.all
-    .filter(({ Secrets, Configs }) => !!Secrets?.includes(ID) || Configs?.includes(ID))
-    .map((service) => service.ID);
-}
-
 function Remove({ kind, content }: { kind: Kind; content: Content }) {
   const { ID, Name, Stack } = content;
-  if (usersOf(content).length > 0) return null;
+  if (content.UsedBy.length > 0) return null;
   return (
     <ActionButton label="Remove" small need={{ stack: Stack }}>
-      <ActionDialog
+      <DryRunDialog
         title={`Remove ${kind} ${Name}`}
         command={["swarm", kind, "rm", Name]}
         confirm="Remove"
         destructive
-        run={() => api.delete(path`/${kind}s/${ID}`)}
+        request={(dryRun) => api.delete(path`/${kind}s/${ID}`, { query: { dryRun } })}
         done={`Removed ${Name}`}
       >
         <p>Its content is deleted, and no service can be rolled back to a version that used it.</p>
-      </ActionDialog>
+      </DryRunDialog>
     </ActionButton>
   );
 }
@@ -71,7 +65,7 @@ const columns = (kind: Kind): Column<Content>[] => [
   {
     title: "Used by",
     hide: kind === "secret" ? "phone" : undefined,
-    cell: (content) => <ServiceLinks ids={usersOf(content)} />,
+    cell: (content) => <ServiceLinks ids={content.UsedBy} />,
   },
   { title: "Version", width: "90px", hide: "phone", cell: ({ ContentVersion }) => ContentVersion },
   {
@@ -151,7 +145,7 @@ export function ConfigPage({ name }: { name: string }) {
         <Facts
           items={[
             ["Stack", config.Stack && <StackLink name={config.Stack} />],
-            ["Used by", inline(usersOf(config).map((id) => <ServiceLink id={id} />)) ?? <None />],
+            ["Used by", inline(config.UsedBy.map((id) => <ServiceLink id={id} />)) ?? <None />],
             ["Version", config.ContentVersion],
             ["Updated", <Ago time={config.UpdatedAt} />],
             ["Template driver", spec?.Templating?.Name],

@@ -17,6 +17,7 @@ import {
   SearchFilter,
   ServiceLink,
   StateBadge,
+  StatusBadge,
   Table,
   toast,
   type Column,
@@ -36,15 +37,18 @@ const routeName = ({ Host, Path }: HttpRoute) => Host + (Path === "/" ? "" : Pat
 export function RouteLink({ route }: { route: HttpRoute }) {
   if (route.Host.startsWith("*")) return <>{routeName(route)}</>;
   return (
-    <a href={`${route.TLS === "off" ? "http" : "https"}://${routeName(route)}`} target="_blank" rel="noreferrer">
+    <a href={route.URL} target="_blank" rel="noreferrer">
       {routeName(route)}
     </a>
   );
 }
 
-function Backends({ route: { Backends, ScalesToZero } }: { route: HttpRoute }) {
-  if (Backends > 0) return <Badge tone="ok">{count(Backends)} ready</Badge>;
-  return ScalesToZero ? <Badge>asleep</Badge> : <Badge tone="bad">none ready</Badge>;
+function Backends({ route: { Backends, Status } }: { route: HttpRoute }) {
+  return Status.Tone === "ok" && Backends > 0 ? (
+    <Badge tone="ok">{count(Backends)} ready</Badge>
+  ) : (
+    <StatusBadge status={Status} />
+  );
 }
 
 /** One line that fits the row; its title has all of it. */

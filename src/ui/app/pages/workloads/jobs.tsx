@@ -16,7 +16,7 @@ import {
 } from "../../components";
 import { count, duration, plural } from "../../lib/format";
 import { matches } from "../../lib/list";
-import { isJob, serviceStatus, severity } from "../../lib/status";
+import { severity } from "../../lib/tone";
 import { isPhone } from "../../state/display";
 import { param } from "../../state/router";
 import { now, services } from "../../state/store";
@@ -52,7 +52,7 @@ const JOB_COLUMNS: Column<Service>[] = [
     title: "Status",
     hide: "phone",
     width: "120px",
-    sort: (job) => severity(serviceStatus(job).tone),
+    sort: severity,
     cell: (job) => <ServiceBadge service={job} />,
   },
   {
@@ -72,7 +72,7 @@ const JOB_COLUMNS: Column<Service>[] = [
 ];
 
 export function JobsPage() {
-  const jobs = services.all.filter(isJob);
+  const jobs = services.all.filter((service) => service.Job);
   const example = ["--name", "backup", "--mode", "replicated-job", "--schedule", "@daily", "IMAGE"];
   const empty = (
     <Empty icon={CalendarClock} title="No jobs" command={["swarm", "service", "create", ...example]}>
@@ -88,7 +88,7 @@ export function JobsPage() {
         <Table
           label="Jobs"
           columns={JOB_COLUMNS}
-          rows={jobs.filter((job) => matches(param("q"), job.Name, serviceStatus(job).state))}
+          rows={jobs.filter((job) => matches(param("q"), job.Name, job.Status.Label))}
           rowKey={(job) => job.ID}
           rowHeight={56}
           sort="name"

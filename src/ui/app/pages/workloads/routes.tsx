@@ -10,7 +10,7 @@ import { DeployPage } from "./stack/deploy";
 import { StacksPage } from "./stack/list";
 import { StackPage } from "./stack/page";
 import { TaskPage } from "./task/page";
-import { VolumesPage } from "./volumes";
+import { VolumesPage } from "./volume/list";
 import "./workloads.css";
 
 export const routes: Route[] = [

@@ -1,13 +1,12 @@
 // Forms that create a secret or replace its value. The value goes only into request bodies.
 import { useState } from "preact/hooks";
 import { api, path } from "../../api/client";
-import type { Content } from "../../api/types";
+import type { Content, DryRun } from "../../api/types";
 import { Notice, VERBATIM } from "../../components";
 import { base64 } from "../../lib/base64";
 import { secrets } from "../../state/store";
 import { PlannedDialog } from "./diff/planned-dialog";
 import { retryConflicts } from "./service/spec";
-import type { DryRun } from "./types";
 
 const dryRun = (secret: object) => api.post<DryRun>("/rehearsal", { body: { Secrets: [secret] } });
 

@@ -1,6 +1,7 @@
 // What differs between two specs, two revisions, or before and after a dry run.
 import { sortBy } from "../../../lib/list";
-import type { ContentUse, DryRun, ServiceRevision, StackRevision } from "../types";
+import type { DryRun } from "../../../api/types";
+import type { ContentUse, ServiceRevision, StackRevision } from "../types";
 import { fieldsOf, type Field, type Fields, type NetworkName } from "./fields";
 
 export interface FieldChange {
@@ -33,10 +34,11 @@ const isChange = ({ action, fields, content }: ObjectChange) => action !== "upda
 
 export function planChanges({ Objects }: DryRun, knownName: NetworkName): ObjectChange[] {
   const networkName = (id: string) => Objects.find((object) => object.ID === id)?.Name ?? knownName(id);
-  const changes = Objects.filter(({ Kind }) => Kind !== "stack").map((object): ObjectChange => {
+  const changes = Objects.flatMap((object): ObjectChange[] => {
+    if (object.Kind === "stack" || object.Action === "keep") return [];
     const fields = object.Action === "remove" ? [] : diffSpecs(object.Before, object.After, networkName);
     const content = object.ContentChanged ? true : undefined;
-    return { action: object.Action, kind: object.Kind, name: object.Name, fields, content };
+    return [{ action: object.Action, kind: object.Kind, name: object.Name, fields, content }];
   });
   return changes.filter(isChange);
 }

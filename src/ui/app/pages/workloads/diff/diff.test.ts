@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { DryRun, ServiceSpec, StackRevision } from "../types";
+import type { DryRun } from "../../../api/types";
+import type { ServiceSpec, StackRevision } from "../types";
 import { diffSpecs, planChanges, serviceChanges, stackChanges, summary } from "./changes";
 import { fieldsOf, goDuration } from "./fields";
 import { diffText } from "./text";

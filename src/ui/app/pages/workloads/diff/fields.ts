@@ -23,7 +23,7 @@ const RENAMED = new Map([
 ]);
 /** Repeats of other fields, and the canary, which belongs to one update and not to the service. */
 const OMITTED = new Set([
-  ...["Name", "Runtime", "Canary", "Id", "Created", "SecretID", "ConfigID"],
+  ...["Name", "Runtime", "Canary", "Id", "Created", "SecretID", "ConfigID", "HealthCheck"],
   ...[
     "Labels.com.docker.stack.namespace",
     "Labels.com.docker.stack.image",
@@ -34,8 +34,9 @@ const OMITTED = new Set([
 const USER_MAPS = new Set(["Labels", "ContainerLabels", "Options", "DriverOpts", "Sysctls"]);
 const COMMANDS = new Set(["Command", "Args", "Test"]);
 const DURATIONS = new Set(
-  `AtMostOne CatchUp Delay Idle Interval Monitor PromoteAfter ReplaceAfter RestartBackoffMax ScaleDownDelay
-   StartInterval StartPeriod StopGracePeriod Timeout Window`.split(/\s+/),
+  `AtMostOne AutoPromoteWithin CatchUp Deadline Delay Every FailoverAfter Idle Interval LostAfter MaxFreeze MaxLatency
+   Monitor PromoteAfter ReplaceAfter RestartBackoffMax RestartGrace ScaleDownDelay StableAfter StartInterval StartPeriod
+   StopGracePeriod Timeout Window`.split(/\s+/),
 );
 /** The fields that identify an item of a list, so that inserting one item does not change all that follow. */
 const IDENTITIES = new Map([

@@ -1,8 +1,7 @@
 // The result of a dry run: which objects change, what happens to tasks, and how the services end up.
-import { Badge, Loading, Notice } from "../../../components";
+import { Badge, Facts, Notice } from "../../../components";
 import { count, plural } from "../../../lib/format";
-import { useDryRun } from "../../../state/dry-run";
-import type { DryRun, TaskStep } from "../types";
+import type { DryRun, Section, TaskStep } from "../../../api/types";
 import { planChanges } from "./changes";
 import { goDuration } from "./fields";
 import { Changes, networkName } from "./view";
@@ -12,16 +11,15 @@ const STEP_TONES = { start: "ok", replace: "info", move: "info", stop: "neutral"
 
 export function Plan({ plan }: { plan: DryRun }) {
   const changes = planChanges(plan, networkName);
-  const short = plan.Whole
-    ? plan.Services.filter(({ Up, Wanted, Message }) => Up < Wanted && Message !== "removed")
-    : [];
+  const short = plan.Services.filter(({ IsShort }) => IsShort);
   return (
     <div class="column">
-      {plan.Warnings?.map((warning) => (
-        <Notice tone="warn">{warning}</Notice>
-      ))}
+      <Warnings of={plan} />
+      {plan.Summary && <Summary sections={plan.Summary} />}
       {changes.length === 0 && plan.Tasks.every(({ Action }) => Action === "wait") && (
-        <Notice tone="ok">No service, network, secret or config would change.</Notice>
+        <Notice tone="neutral">
+          No task would start or stop, and no service, network, secret or config would change.
+        </Notice>
       )}
       {short.map(({ ID, Name, Up, Wanted, Job, Message }) => (
         <Notice key={ID} tone="warn" title={`${Name}:`}>
@@ -32,6 +30,31 @@ export function Plan({ plan }: { plan: DryRun }) {
       {changes.length > 0 && <Changes changes={changes} />}
       {plan.Tasks.length > 0 && <Steps steps={plan.Tasks} whole={plan.Whole} />}
     </div>
+  );
+}
+
+export function Warnings({ of }: { of: { Warnings?: string[] } | undefined }) {
+  return (
+    <>
+      {of?.Warnings?.map((warning) => (
+        <Notice tone="warn">{warning}</Notice>
+      ))}
+    </>
+  );
+}
+
+function Summary({ sections }: { sections: Section[] }) {
+  const losses = sections.filter(({ IsLoss }) => IsLoss);
+  const others = sections.filter(({ IsLoss }) => !IsLoss);
+  return (
+    <>
+      {losses.map(({ Title, Items }) => (
+        <Notice key={Title} tone="warn" title={`${Title}:`}>
+          {Items.join(", ")}
+        </Notice>
+      ))}
+      {others.length > 0 && <Facts items={others.map(({ Title, Items }) => [Title, Items.join(", ")])} />}
+    </>
   );
 }
 
@@ -67,22 +90,5 @@ function Steps({ steps, whole }: { steps: TaskStep[]; whole: boolean }) {
       </table>
       {(steps.length > STEPS_MAX || !whole) && <p class="muted">More steps of the same kind follow.</p>}
     </div>
-  );
-}
-
-/** Runs a dry run and shows its plan, and again whenever `input` changes. */
-export function Preview({ input = "", dryRun }: { input?: string | number; dryRun: () => Promise<DryRun> }) {
-  const result = useDryRun(input, dryRun);
-  return (
-    <section class="field" aria-label="Plan" aria-busy={!result}>
-      <span>Plan</span>
-      {!result && <Loading rows={3} />}
-      {result?.plan && <Plan plan={result.plan} />}
-      {result?.error && (
-        <Notice tone="warn" title="The dry run failed:">
-          {result.error}
-        </Notice>
-      )}
-    </section>
   );
 }

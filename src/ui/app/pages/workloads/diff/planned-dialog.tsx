@@ -4,7 +4,7 @@ import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 import { ActionDialog, Button, Loading, Notice } from "../../../components";
 import { errorMessage } from "../../../lib/format";
-import type { DryRun } from "../types";
+import type { DryRun } from "../../../api/types";
 import { Plan } from "./plan";
 
 export interface Planned {

@@ -108,6 +108,19 @@ function FieldChanges({ fields, text }: { fields: FieldChange[]; text: Text }) {
 
 const DIFF_LINES_MAX = 2000;
 
+export function TextDiff({ before, after }: { before: string; after: string }) {
+  const lines = diffText(before, after);
+  return (
+    <div class="text-diff">
+      {lines.slice(0, DIFF_LINES_MAX).map(({ sign, text }) => {
+        if (sign === "+") return <ins>{text}</ins>;
+        return sign === "-" ? <del>{text}</del> : <span>{sign === "…" ? sign : text}</span>;
+      })}
+      {lines.length > DIFF_LINES_MAX && <span>… and {plural(lines.length - DIFF_LINES_MAX, "more line")}</span>}
+    </div>
+  );
+}
+
 function ConfigDiff({ id, versions }: { id: string; versions: [number, number] }) {
   const before = useResource<ConfigDetails>(path`/configs/${id}?contentVersion=${versions[0]}`);
   const after = useResource<ConfigDetails>(path`/configs/${id}?contentVersion=${versions[1]}`);
@@ -115,16 +128,7 @@ function ConfigDiff({ id, versions }: { id: string; versions: [number, number] }
     const old = configText(oldConfig);
     const current = configText(currentConfig);
     if (old === undefined || current === undefined) return <p class="text-diff">{whyNoText(currentConfig)}.</p>;
-    const lines = diffText(old, current);
-    return (
-      <div class="text-diff">
-        {lines.slice(0, DIFF_LINES_MAX).map(({ sign, text }) => {
-          if (sign === "+") return <ins>{text}</ins>;
-          return sign === "-" ? <del>{text}</del> : <span>{sign === "…" ? sign : text}</span>;
-        })}
-        {lines.length > DIFF_LINES_MAX && <span>… and {plural(lines.length - DIFF_LINES_MAX, "more line")}</span>}
-      </div>
-    );
+    return <TextDiff before={old} after={current} />;
   };
   return (
     <Loaded resource={before}>{(old) => <Loaded resource={after}>{(current) => show(old, current)}</Loaded>}</Loaded>

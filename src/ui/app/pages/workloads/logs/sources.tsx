@@ -4,7 +4,7 @@ import { path } from "../../../api/client";
 import type { Service, Task } from "../../../api/types";
 import { Card, Empty, Loaded, Page } from "../../../components";
 import { sortBy } from "../../../lib/list";
-import { hasEnded } from "../../../lib/status";
+import { hasEnded } from "../../../lib/phase";
 import { href } from "../../../lib/url";
 import { useResource } from "../../../state/resource";
 import { navigate, param } from "../../../state/router";

@@ -84,7 +84,8 @@ export function LogView({ source }: { source: LogSource }) {
     (row) =>
       (!task || origin(row).task === task) &&
       (!stream || row.stderr === (stream === "stderr")) &&
-      (!pattern || pattern.test(row.text)),
+      // What the nodes have searched has matches only, and the line that says which node did not respond.
+      (!pattern || selection.text === query || pattern.test(row.text)),
   );
   const save = () =>
     download(`${source.name}.log`, rows.map((row) => `${row.time} ${origin(row).task} | ${row.text}\n`).join(""));

@@ -1,14 +1,14 @@
 // What can be done to a service.
-import { ChevronsUp, Play, RotateCw, Scaling, Trash2, Undo2 } from "lucide-preact";
+import { ChevronsUp, Play, RotateCw, Scaling, Square, Trash2, Undo2 } from "lucide-preact";
 import { useState } from "preact/hooks";
 import { api, path, request } from "../../../api/client";
-import type { Service } from "../../../api/types";
-import { ActionButton, ActionDialog, Notice } from "../../../components";
+import type { DryRun, Service } from "../../../api/types";
+import { ActionButton, Notice } from "../../../components";
 import { count, plural } from "../../../lib/format";
 import { href } from "../../../lib/url";
 import { navigate } from "../../../state/router";
-import { Preview } from "../diff/plan";
-import type { DryRun, ServiceDetails, ServiceRevision } from "../types";
+import { DryRunDialog } from "../diff/dry-run-dialog";
+import type { ServiceDetails, ServiceRevision } from "../types";
 import { editService, restart, retryConflicts, scale, type Edit } from "./spec";
 
 interface Props {
@@ -35,7 +35,12 @@ function rollBack({ ID, Name, Revision }: Service, to: number | undefined, dryRu
 
 export function Scale({ service }: Props) {
   return (
-    <ActionButton label="Scale" icon={Scaling} need={{ stack: service.Stack }}>
+    <ActionButton
+      label="Scale"
+      icon={Scaling}
+      need={{ stack: service.Stack }}
+      unavailable={service.Stopped ? "The service is stopped" : undefined}
+    >
       <ScaleDialog service={service} />
     </ActionButton>
   );
@@ -46,13 +51,14 @@ function ScaleDialog({ service: { ID, Name, Desired, Autoscale } }: Props) {
   const replicas = /^\d{1,9}$/.test(text) ? Number(text) : undefined;
   const edit = scale(replicas ?? Desired);
   return (
-    <ActionDialog
+    <DryRunDialog
       title={`Scale ${Name}`}
       command={["swarm", "service", "scale", `${Name}=${replicas ?? "REPLICAS"}`]}
       confirm="Scale"
       destructive={replicas === 0}
       disabled={replicas === undefined}
-      run={() => update(ID, edit)}
+      input={text}
+      request={(dryRun) => update(ID, edit, dryRun)}
       done={`Scaled ${Name} to ${count(replicas ?? 0)}`}
     >
       <label class="field">
@@ -64,28 +70,24 @@ function ScaleDialog({ service: { ID, Name, Desired, Autoscale } }: Props) {
           The autoscaler continues from this count, between {Autoscale.Min} and {Autoscale.Max}.
         </Notice>
       )}
-      {replicas !== undefined && replicas !== Desired && (
-        <Preview input={replicas} dryRun={() => update(ID, edit, true)} />
-      )}
-    </ActionDialog>
+    </DryRunDialog>
   );
 }
 
 export function Restart({ service: { ID, Name, Stack, UpdateStatus } }: Props) {
   return (
     <ActionButton label="Restart" icon={RotateCw} need={{ stack: Stack }}>
-      <ActionDialog
+      <DryRunDialog
         title={`Restart ${Name}`}
         command={["swarm", "service", "update", "--force", Name]}
         confirm="Restart"
         destructive
-        run={() => update(ID, restart)}
+        request={(dryRun) => update(ID, restart, dryRun)}
         done={`Restarting ${Name}`}
       >
         <p>Every task is replaced, in the batches and the order of a rolling update.</p>
         {UpdateStatus?.Canary && <Notice tone="warn">This ends the canary: all tasks get the new version.</Notice>}
-        <Preview dryRun={() => update(ID, restart, true)} />
-      </ActionDialog>
+      </DryRunDialog>
     </ActionButton>
   );
 }
@@ -95,18 +97,16 @@ export function RollBack({ service, to, unavailable }: Props & { to?: number; un
   const target = to === undefined ? "" : ` to revision ${to}`;
   return (
     <ActionButton label={`Roll back${target}`} icon={Undo2} need={{ stack: Stack }} unavailable={unavailable}>
-      <ActionDialog
+      <DryRunDialog
         title={`Roll back ${Name}${target}`}
         command={["swarm", "service", "rollback", ...(to === undefined ? [] : ["--to", String(to)]), Name]}
         confirm="Roll back"
         destructive
-        wide
-        run={() => rollBack(service, to)}
+        request={(dryRun) => rollBack(service, to, dryRun)}
         done={`Rolling back ${Name}`}
       >
         <p>The service returns to an earlier spec, with its secrets and configs. Data in volumes is not changed.</p>
-        <Preview dryRun={() => rollBack(service, to, true)} />
-      </ActionDialog>
+      </DryRunDialog>
     </ActionButton>
   );
 }
@@ -115,16 +115,15 @@ export function Promote({ service: { ID, Name, Stack } }: Props) {
   const promote = (dryRun: boolean) => api.post<DryRun>(path`/services/${ID}/promote`, { query: { dryRun } });
   return (
     <ActionButton label="Promote" icon={ChevronsUp} variant="primary" need={{ stack: Stack }}>
-      <ActionDialog
+      <DryRunDialog
         title={`Promote ${Name}`}
         command={["swarm", "service", "promote", Name]}
         confirm="Promote"
-        run={() => promote(false)}
+        request={promote}
         done={`Promoted ${Name}`}
       >
         <p>The update continues with the remaining tasks.</p>
-        <Preview dryRun={() => promote(true)} />
-      </ActionDialog>
+      </DryRunDialog>
     </ActionButton>
   );
 }
@@ -137,40 +136,61 @@ export function RunNow({ service, small }: Props & { small?: boolean }) {
     isActive && Schedule?.Overlap === "forbid" ? "A run is active, and runs may not overlap" : undefined;
   return (
     <ActionButton label="Run now" icon={Play} small={small} need={{ stack: Stack }} unavailable={unavailable}>
-      <ActionDialog
+      <DryRunDialog
         title={`Run ${Name} now`}
         command={["swarm", "service", "run", Name]}
         confirm="Run now"
         destructive={replaces}
-        run={() => api.post(path`/services/${ID}/run`)}
+        request={(dryRun) => api.post(path`/services/${ID}/run`, { query: { dryRun } })}
         done={`Started ${Name}`}
       >
         <p>
           {Schedule ? "This starts an extra run. The next scheduled one stays as it is." : "This runs the job again."}
         </p>
         {replaces && <Notice tone="warn">The active run is stopped first.</Notice>}
-      </ActionDialog>
+      </DryRunDialog>
+    </ActionButton>
+  );
+}
+
+export function StopOrStart({ service: { ID, Name, Stack, Stopped } }: Props) {
+  if (!Stack) return null;
+  const [label, verb] = Stopped ? ["Start", "start"] : ["Stop", "stop"];
+  return (
+    <ActionButton
+      label={label}
+      icon={Stopped ? Play : Square}
+      variant={Stopped ? "primary" : "default"}
+      need={{ stack: Stack }}
+    >
+      <DryRunDialog
+        title={`${label} ${Name}`}
+        command={["swarm", "compose", "-p", Stack, verb, Name.replace(`${Stack}_`, "")]}
+        confirm={label}
+        destructive={!Stopped}
+        request={(dryRun) => api.post(path`/services/${ID}/${verb}`, { query: { dryRun } })}
+        done={`${Stopped ? "Starting" : "Stopping"} ${Name}`}
+      >
+        <p>A stopped service keeps its settings, its number of replicas and its volumes.</p>
+      </DryRunDialog>
     </ActionButton>
   );
 }
 
 export function Remove({ service: { ID, Name, Stack, Up } }: Props) {
-  const remove = async () => {
-    await api.delete(path`/services/${ID}`);
-    navigate(href(["services"]));
-  };
   return (
     <ActionButton label="Remove" icon={Trash2} need={{ stack: Stack }}>
-      <ActionDialog
+      <DryRunDialog
         title={`Remove ${Name}`}
         command={["swarm", "service", "rm", Name]}
         confirm="Remove"
         destructive
-        run={remove}
+        request={(dryRun) => api.delete(path`/services/${ID}`, { query: { dryRun } })}
+        onDone={() => navigate(href(["services"]))}
         done={`Removed ${Name}`}
       >
-        <p>This stops {plural(Up, "running task")} and deletes the service with its history and logs. Volumes stay.</p>
-      </ActionDialog>
+        <p>This stops {plural(Up, "running task")} and deletes the service with its history and logs.</p>
+      </DryRunDialog>
     </ActionButton>
   );
 }

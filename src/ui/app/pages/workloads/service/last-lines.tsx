@@ -2,18 +2,17 @@
 import { path } from "../../../api/client";
 import type { Service, Task } from "../../../api/types";
 import { Ago, Card, TaskBadge } from "../../../components";
-import { hasEnded } from "../../../lib/status";
+import { hasEnded } from "../../../lib/phase";
 import { href } from "../../../lib/url";
-import { now, taskName, tasksOfService } from "../../../state/store";
+import { taskName, tasks } from "../../../state/store";
 import { useLogs } from "../logs/follow";
 import { Line } from "../logs/view";
-import { suspectOf } from "./suspect";
 
 const LINES = 10;
 
-export function LastLines({ service: { ID, Problem } }: { service: Service }) {
-  const task = Problem && suspectOf(Problem, tasksOfService(ID), now());
-  return task ? <TaskLines task={task} /> : null;
+export function LastLines({ service }: { service: Service }) {
+  const task = tasks.get(service.SuspectID);
+  return task ? <TaskLines key={task.ID} task={task} /> : null;
 }
 
 function TaskLines({ task }: { task: Task }) {
@@ -25,7 +24,7 @@ function TaskLines({ task }: { task: Task }) {
       <a href={href(["tasks", task.ID, "logs"])}>Whole log</a>
     </>
   );
-  const none = status.error ?? (status.state === "loading" ? "Loading…" : "The task has written no lines.");
+  const none = status.error ?? (status.state === "ended" ? "The task has written no lines." : "Waiting for lines…");
   return (
     <Card flush title={`Last log lines of ${taskName(task)}`} actions={actions}>
       <div class="logs-lines last-lines" role="log" aria-live="off" aria-label="Last log lines" tabIndex={0}>

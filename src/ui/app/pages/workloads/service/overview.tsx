@@ -2,7 +2,6 @@
 import type { Port, Service } from "../../../api/types";
 import { Ago, Card, Facts, Meter, None, StackLink, Stat } from "../../../components";
 import { bytes, count, percent } from "../../../lib/format";
-import { isJob, serviceStatus } from "../../../lib/status";
 import { href } from "../../../lib/url";
 import { useUsage } from "../../../state/resource";
 import { configs, httpRoutes, networks, secrets, tasksOfService } from "../../../state/store";
@@ -13,8 +12,10 @@ import { TaskTables } from "../task/table";
 import type { ServiceDetails } from "../types";
 
 function idleReason(service: Service): string {
+  if (service.Stopped) return "It is stopped. Press Start to run it again.";
+  if (service.State === "completed") return "It has completed.";
   if (service.Asleep) return "It is scaled to zero. The next request to one of its routes starts a task.";
-  if (isJob(service)) return "A job has tasks only while it runs.";
+  if (service.Job) return "A job has tasks only while it runs.";
   if (service.Desired > 0) return "Its restart policy decides when a new one starts.";
   return service.Mode === "global" ? "No node is eligible for it." : "Scale the service to start one.";
 }
@@ -23,16 +24,15 @@ export function ServiceOverview({ service, details }: { service: Service; detail
   const { ID, Name, Desired } = service;
   const usage = useUsage({ service: ID, containers: 1 });
   const own = usage?.Services.find((other) => other.ID === ID);
-  const done = isJob(service) ? (service.Completed ?? 0) : service.Up;
-  const { tone } = serviceStatus(service);
+  const done = service.Job ? (service.Completed ?? 0) : service.Up;
   const charts = href(["services", Name, "charts"]);
   return (
     <>
       <div class="stats">
-        <Stat label={isJob(service) ? "Tasks completed" : "Tasks up"} value={`${count(done)} / ${count(Desired)}`}>
-          <Meter value={done} max={Desired} label="Tasks" tone={done < Desired || service.Stale ? tone : "ok"} />
+        <Stat label={service.Job ? "Tasks completed" : "Tasks up"} value={`${count(done)} / ${count(Desired)}`}>
+          <Meter value={done} max={Desired} label="Tasks" tone={service.Status.Tone} />
         </Stat>
-        <Stat label="Restarts" value={count(service.Restarts ?? 0)} note="since the last update" />
+        <Stat label="Restarts" value={count(service.Restarts)} note="since the last update" />
         <Stat label="CPU" value={own ? percent(own.Usage.CPU) : <None />} note="of one core" href={charts} />
         <Stat
           label="Memory"

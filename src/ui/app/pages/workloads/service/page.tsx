@@ -3,23 +3,21 @@ import { path } from "../../../api/client";
 import type { Service } from "../../../api/types";
 import { Ago, Loaded, Notice, Page, ServiceBadge, TrafficCharts, UsageCharts } from "../../../components";
 import { imageName } from "../../../lib/format";
-import { isOfService } from "../../../lib/problems";
-import { isJob, serviceStatus } from "../../../lib/status";
 import { href } from "../../../lib/url";
 import { useResource } from "../../../state/resource";
-import { httpRoutes, problems, services, tasksOfService } from "../../../state/store";
+import { httpRoutes, problems, services } from "../../../state/store";
 import { ProblemCards } from "../../problems";
 import { NotFound, Sections } from "../common";
 import { serviceChanges } from "../diff/changes";
 import { History } from "../diff/history";
 import { networkName, SpecCard } from "../diff/view";
+import { HistoryCharts } from "../report";
 import { ServiceLogs } from "../logs/sources";
 import type { ServiceDetails, ServiceRevision } from "../types";
-import { Remove, Restart, RollBack, RunNow, Scale } from "./actions";
+import { Remove, Restart, RollBack, RunNow, Scale, StopOrStart } from "./actions";
 import { ChangeButtons } from "./forms";
 import { LastLines } from "./last-lines";
 import { ServiceOverview } from "./overview";
-import { rolloutOf } from "./rollout";
 import { RolloutCard } from "./rollout-card";
 
 export function ServicePage({ name, tab }: { name: string; tab?: string }) {
@@ -32,17 +30,22 @@ export function ServicePage({ name, tab }: { name: string; tab?: string }) {
 }
 
 function ServiceView({ service, tab }: { service: Service; tab?: string }) {
-  const { ID, Name, Stack, UpdateStatus } = service;
-  const Reason = service.Reason ?? service.RouteFault ?? service.StateReason;
+  const { ID, Name, Stack, Status, UpdateStatus, Rollout: rollout } = service;
   const details = useResource<ServiceDetails>(path`/services/${ID}`, { version: service.Version });
-  const rollout = rolloutOf(service, tasksOfService(ID));
   const isFirst = details.data && !details.data.PreviousSpec;
-  const reported = problems.value.filter((problem) => isOfService(problem) && problem.Name === Name);
+  const isGoingBack = rollout && !rollout.CanRollBack;
+  const noRollBack = isFirst
+    ? "There is no previous spec"
+    : isGoingBack
+      ? "Choose a revision under History"
+      : undefined;
+  const reported = problems.value.filter((problem) => problem.ServiceID === ID);
   const actions = (
     <>
       {service.Mode.startsWith("replicated") && <Scale service={service} />}
-      {isJob(service) ? <RunNow service={service} /> : <Restart service={service} />}
-      {!rollout && <RollBack service={service} unavailable={isFirst ? "There is no previous spec" : undefined} />}
+      {service.Job ? <RunNow service={service} /> : <Restart service={service} />}
+      <RollBack service={service} unavailable={noRollBack} />
+      {service.State !== "completed" && <StopOrStart service={service} />}
       <Remove service={service} />
     </>
   );
@@ -52,9 +55,7 @@ function ServiceView({ service, tab }: { service: Service; tab?: string }) {
         <ProblemCards rows={reported} />
         <LastLines service={service} />
         {rollout && <RolloutCard service={service} rollout={rollout} details={details.data} />}
-        {Reason && !rollout && !reported.some(({ Message }) => Message.includes(Reason)) && (
-          <Notice tone={serviceStatus(service).tone === "bad" ? "bad" : "warn"}>{Reason}</Notice>
-        )}
+        {Status.Reason && !rollout && reported.length === 0 && <Notice tone={Status.Tone}>{Status.Reason}</Notice>}
         {UpdateStatus?.State === "rollback_completed" && (
           <Notice tone="neutral">
             The last update was rolled back <Ago time={UpdateStatus.CompletedAt} />.
@@ -64,12 +65,12 @@ function ServiceView({ service, tab }: { service: Service; tab?: string }) {
       </>
     ),
     Charts: () => (
-      <>
+      <HistoryCharts path={path`/services/${ID}/report`}>
         {httpRoutes.all.some(({ ServiceID }) => ServiceID === ID) && (
           <TrafficCharts path={path`/services/${ID}/traffic`} />
         )}
         <UsageCharts path={path`/services/${ID}/usage`} />
-      </>
+      </HistoryCharts>
     ),
     Logs: () => <ServiceLogs service={service} />,
     History: () => <ServiceHistory service={service} />,

@@ -1,11 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Problem, Service, Task, UpdateStatus } from "../../../api/types";
 import type { ServiceSpec } from "../types";
 import { isImageName, pinImage } from "./pin";
-import { rolloutOf } from "./rollout";
 import { editService, restart, retryConflicts, scale, setVariable, type Edit } from "./spec";
-import { suspectOf } from "./suspect";
 
 const inspected = (spec: string) => `{"Version":{"Index":7},"Spec":${spec}}`;
 
@@ -68,56 +65,4 @@ test("only version conflicts are retried, and not for ever", async () => {
   assert.equal(calls, 1);
   await assert.rejects(failing(Infinity, "update out of sequence"));
   assert.equal(calls, 8);
-});
-
-const service = (status: Partial<UpdateStatus>) =>
-  ({ SpecVersion: 2, UpdateStatus: { StartedAt: new Date(1000).toISOString(), Message: "", ...status } }) as Service;
-const task = (Slot: number, rest: Partial<Task>): Task => {
-  return { ID: "t", ServiceID: "s", Slot, State: "running", Since: 2000, CreatedAt: 0, SpecVersion: 2, ...rest };
-};
-const OLD = { SpecVersion: 1, Outdated: true, Up: true } as const;
-const OLD_FAILED = { State: "failed", Desired: "shutdown", SpecVersion: 1 };
-const FAILED = { ...OLD_FAILED, UpToDate: true } as const;
-
-test("each slot is in one state", () => {
-  const tasks = [
-    [task(10, OLD), task(10, OLD_FAILED), task(10, { ...FAILED, Since: 500 })],
-    [task(1, FAILED), task(1, { Up: true })],
-    [task(2, OLD), task(2, { State: "starting" })],
-    [task(3, FAILED), task(3, { State: "ready", Desired: "ready" })],
-    [task(4, { State: "shutdown", Desired: "shutdown" })],
-  ].flat();
-  const slots = rolloutOf(service({ State: "updating" }), tasks)?.slots.map(({ state }) => state);
-  assert.deepEqual(slots, ["updated", "starting", "failed", "old"]);
-});
-
-test("the actions follow the state of the update", () => {
-  const actions = (status: Partial<UpdateStatus>) => {
-    const rollout = rolloutOf(service(status), []);
-    return rollout && [rollout.canPromote, rollout.canRollBack];
-  };
-  assert.deepEqual(actions({ State: "updating" }), [false, true]);
-  assert.deepEqual(actions({ State: "updating", Canary: { Tasks: 1 } }), [true, true]);
-  assert.deepEqual(actions({ State: "paused", Canary: { Tasks: 1 } }), [false, true]);
-  assert.deepEqual(actions({ State: "rollback_started" }), [false, false]);
-  assert.equal(actions({ State: "completed" }), undefined);
-});
-
-test("a canary's message keeps only the time of automatic promotion", () => {
-  const message = (Message: string) =>
-    rolloutOf(service({ State: "updating", Canary: { Tasks: 1 }, Message }), [])?.message;
-  assert.match(message(`canary: 1 of 3 updated; waiting for 1h5m, "swarm service promote web"`) ?? "", /up for 1h5m/);
-  assert.equal(message(`canary: 1 of 3 updated; waiting for "swarm service promote web"`), "");
-});
-
-test("the last lines are those of a recent failure, or else of a task that is not ready", () => {
-  const suspect = (Kind: string, ...tasks: Task[]) => suspectOf({ Kind, Since: 1e7 } as Problem, tasks, 2e7)?.Slot;
-  const [up, unready, old] = [task(1, {}), task(2, { Ready: false }), task(3, FAILED)];
-  assert.equal(
-    suspect("service", up, unready, task(4, { ...FAILED, Since: 1e7 }), task(5, { ...FAILED, Since: 2e7 })),
-    5,
-  );
-  assert.equal(suspect("service", up, unready, old), 2);
-  assert.equal(suspect("service", up, old), undefined);
-  assert.equal(suspect("route", up, old), 1);
 });

@@ -1,24 +1,22 @@
-// Rolling a stack back, and removing it.
-import { Trash2, Undo2 } from "lucide-preact";
+// What can be done to a whole stack.
+import { Play, Square, Trash2, Undo2 } from "lucide-preact";
 import { useState } from "preact/hooks";
-import { api, ApiError, path } from "../../../api/client";
-import type { Stack } from "../../../api/types";
-import { ActionButton, ActionDialog, Facts, Loaded } from "../../../components";
+import { api, path } from "../../../api/client";
+import type { DryRun, Stack, StackRecord } from "../../../api/types";
+import { ActionButton, Loaded } from "../../../components";
 import { dateTime } from "../../../lib/format";
 import { href } from "../../../lib/url";
 import { useResource } from "../../../state/resource";
 import { navigate } from "../../../state/router";
 import { session } from "../../../state/session";
-import { configs, networks, secrets, services } from "../../../state/store";
-import { Preview } from "../diff/plan";
-import type { DryRun, StackRevision } from "../types";
+import { DryRunDialog } from "../diff/dry-run-dialog";
 
 /** For a stack's history. */
 export const author = () => [session.value?.Name, "dashboard"].filter(Boolean).join("@");
 
 export function RollBackStack({ stack, to }: { stack: Stack; to?: number }) {
-  const label = to === undefined ? "Roll back stack" : `Roll back to revision ${to}`;
-  const unavailable = stack.Revision ? undefined : "The stack has no history";
+  const label = to === undefined ? "Roll back" : `Roll back to revision ${to}`;
+  const unavailable = stack.CanRollBack ? undefined : "The stack has no earlier revision";
   return (
     <ActionButton label={label} icon={Undo2} need={{ stack: stack.Name }} unavailable={unavailable}>
       <RollBackDialog stack={stack} initial={to} />
@@ -27,23 +25,26 @@ export function RollBackStack({ stack, to }: { stack: Stack; to?: number }) {
 }
 
 function RollBackDialog({ stack: { Name, Version }, initial }: { stack: Stack; initial: number | undefined }) {
-  const history = useResource<{ Revisions: StackRevision[] }>(path`/stacks/${Name}`);
+  const history = useResource<StackRecord>(path`/stacks/${Name}?brief=1`);
   // Without a choice, the manager picks the last good revision.
   const [to, setChosen] = useState(initial);
   // With the version, the server refuses if someone has deployed since the dialog opened.
   const rollBack = (dryRun: boolean) =>
     api.post<DryRun>(path`/stacks/${Name}/rollback`, { query: { to, dryRun }, body: { Author: author(), Version } });
   return (
-    <ActionDialog
+    <DryRunDialog
       title={`Roll back ${Name}`}
       command={["swarm", "stack", "rollback", ...(to === undefined ? [] : ["--to", String(to)]), Name]}
       confirm="Roll back"
       destructive
-      wide
-      run={() => rollBack(false)}
+      input={to}
+      request={rollBack}
       done={`Rolling back ${Name}`}
     >
-      <p>This restores the services and the contents of secrets and configs. Data in volumes is not changed.</p>
+      <p>
+        This restores the services, the contents of secrets and configs, and the stored file. Data in volumes is not
+        changed.
+      </p>
       <Loaded resource={history}>
         {({ Revisions }) => (
           <label class="field">
@@ -59,54 +60,46 @@ function RollBackDialog({ stack: { Name, Version }, initial }: { stack: Stack; i
           </label>
         )}
       </Loaded>
-      <Preview input={to ?? 0} dryRun={() => rollBack(true)} />
-    </ActionDialog>
+    </DryRunDialog>
   );
 }
 
-export function partsOf(stack: string) {
-  const own = (rows: readonly { ID: string; Name: string; Stack?: string }[]) =>
-    rows.filter((row) => row.Stack === stack);
-  return {
-    Services: own(services.all),
-    Secrets: own(secrets.all),
-    Configs: own(configs.all),
-    Networks: own(networks.all),
-  };
-}
-
-/** The leader deletes the history once nothing else is left. */
-async function removeStack(name: string) {
-  await api.post(path`/stacks/${name}/remove`).catch((error: unknown) => {
-    if (!(error instanceof ApiError && error.status === 404)) throw error;
-  });
-  navigate(href(["stacks"]));
+/** Stops all services of a stack, or starts those that are stopped. */
+export function StopOrStartStack({ stack: { Name }, verb }: { stack: Stack; verb: "stop" | "start" }) {
+  const isStop = verb === "stop";
+  const label = isStop ? "Stop" : "Start";
+  return (
+    <ActionButton label={label} icon={isStop ? Square : Play} need={{ stack: Name }}>
+      <DryRunDialog
+        title={`${label} ${Name}`}
+        command={["swarm", "compose", "-p", Name, verb]}
+        confirm={label}
+        destructive={isStop}
+        request={(dryRun) => api.post(path`/stacks/${Name}/${verb}`, { query: { dryRun } })}
+        done={`${isStop ? "Stopping" : "Starting"} ${Name}`}
+      >
+        <p>
+          Stopped services keep their settings and their volumes. A migration that has completed does not run again.
+        </p>
+      </DryRunDialog>
+    </ActionButton>
+  );
 }
 
 export function RemoveStack({ stack: { Name } }: { stack: Stack }) {
   return (
     <ActionButton label="Remove" icon={Trash2} need={{ stack: Name }}>
-      <RemoveDialog name={Name} />
+      <DryRunDialog
+        title={`Remove ${Name}`}
+        command={["swarm", "stack", "rm", Name]}
+        confirm="Remove"
+        destructive
+        request={(dryRun) => api.post(path`/stacks/${Name}/remove`, { query: { dryRun } })}
+        onDone={() => navigate(href(["stacks"]))}
+        done={`Removed ${Name}`}
+      >
+        <p>This cannot be undone.</p>
+      </DryRunDialog>
     </ActionButton>
-  );
-}
-
-function RemoveDialog({ name }: { name: string }) {
-  return (
-    <ActionDialog
-      title={`Remove ${name}`}
-      command={["swarm", "stack", "rm", name]}
-      confirm="Remove"
-      destructive
-      run={() => removeStack(name)}
-      done={`Removed ${name}`}
-    >
-      <p>
-        This stops all its tasks, and deletes the following with the stack's history. It cannot be undone. Volumes stay.
-      </p>
-      <Facts
-        items={Object.entries(partsOf(name)).map(([kind, rows]) => [kind, rows.map((row) => row.Name).join(", ")])}
-      />
-    </ActionDialog>
   );
 }

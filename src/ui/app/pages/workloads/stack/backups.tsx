@@ -1,175 +1,155 @@
-// A stack's complete backups: making one, restoring one, and following that restore.
-import { Archive } from "lucide-preact";
-import { useState } from "preact/hooks";
-import { api, path } from "../../../api/client";
-import {
-  ActionButton,
-  ActionDialog,
-  Ago,
-  Card,
-  Empty,
-  Loaded,
-  Notice,
-  Table,
-  VERBATIM,
-  type Column,
-} from "../../../components";
+// What a stack's data can go back to: its backups, its checkpoints, and its volumes in the trash.
+import { Archive, History, Undo2 } from "lucide-preact";
+import { ApiError, path } from "../../../api/client";
+import type { CheckpointReason, Stack, StackSnapshot, StackVolume } from "../../../api/types";
+import { ActionButton, Ago, Card, Empty, Item, Loaded, Loading, Notice, Table, type Column } from "../../../components";
 import { bytes, dateTime } from "../../../lib/format";
-import { describeStep, type Restore } from "../../../lib/restore";
-import { useDryRun } from "../../../state/dry-run";
-import { useResource } from "../../../state/resource";
+import { href } from "../../../lib/url";
+import { useResource, type Resource } from "../../../state/resource";
 import { whyNot } from "../../../state/session";
-import { MissingBackups, type Backup } from "../backups";
+import { stacks } from "../../../state/store";
+import { TrashItem, undeletable, useTrash } from "../volume/trash";
+import { DataCard, volumesOf } from "./data";
+import { RestoreButton, UndoDialog } from "./restore";
 
-interface Snapshot {
-  ID: string;
-  Time: string;
-  OldestTime: string;
-  Size: number;
-  Revision: number;
-  Target: string;
-  Cluster: string;
-  IsOwn: boolean;
-  Volumes: string[];
-  Missing: string[];
+/** Of each kind on the stack's first tab. */
+const SHOWN = 2;
+const REASONS: Record<CheckpointReason, string> = {
+  release: "before a release",
+  restore: "before a restore",
+  request: "on request",
+};
+
+/** Newest first. A stack that has none gets 404. */
+function useSnapshots(route: string, version: string): Resource<StackSnapshot[]> {
+  const resource = useResource<StackSnapshot[]>(route, { version });
+  const hasNone = resource.error instanceof ApiError && resource.error.status === 404;
+  return hasNone ? { ...resource, data: [], error: undefined } : { ...resource, data: resource.data?.toReversed() };
 }
 
-const POLL_MS = 2000;
-
-function RestorePlan({ plan, isCopy }: { plan: Restore; isCopy: boolean }) {
-  const reruns = plan.Stacks.flatMap((part) => part.Reruns);
-  const title = isCopy
-    ? "The copy runs beside the original, and uses its secrets."
-    : "The services stop, and start again on the older data.";
-  return (
-    <Notice tone={isCopy ? "info" : "warn"} title={title}>
-      {plan.Stacks.flatMap((part) => part.Volumes).map((volume) => (
-        <div key={volume.Name}>
-          {volume.Name} {isCopy ? "gets the data of" : "goes back to"} {dateTime(volume.Time)}.
-        </div>
-      ))}
-      {reruns.length > 0 && <div>These run again: {reruns.join(", ")}.</div>}
-      {plan.Warnings.map((warning) => (
-        <div key={warning}>Warning: {warning}.</div>
-      ))}
-      {!isCopy && "The replaced copies stay in the trash for seven days."}
-    </Notice>
-  );
+/** Listing runs restic, so it is repeated only after a backup. */
+function useBackups(stack: string): Resource<StackSnapshot[]> {
+  const times = volumesOf(stack).map(({ Protection }) => [Protection?.BackedUpAt, Protection?.Backup.Label]);
+  return useSnapshots(path`/stacks/${stack}/snapshots`, times.join());
 }
 
-function RestoreDialog({ stack, snapshot: { Time, Cluster, IsOwn } }: { stack: string; snapshot: Snapshot }) {
-  const [copy, setCopy] = useState("");
-  const from = IsOwn ? "" : Cluster;
-  const body = { Stack: stack, At: Time, FromCluster: from, As: copy };
-  const result = useDryRun(copy, () => api.post<Restore>("/restores/plan", { body, isPlan: true }));
-  const options = [...(from ? ["--from-cluster", from] : []), ...(copy ? ["--as", copy] : [])];
+function useCheckpoints(stack: string): Resource<StackSnapshot[]> {
+  return useSnapshots(path`/stacks/${stack}/snapshots?checkpoints=only`, String(stacks.get(stack)?.Version));
+}
+
+function SnapshotItem({ stack, snapshot }: { stack: string; snapshot: StackSnapshot }) {
+  const { ID, Time, Revision, Target, Checkpoint, LogUntil } = snapshot;
+  const name = <strong>{Checkpoint ? `Checkpoint ${ID}` : `Backup on ${Target}`}</strong>;
   return (
-    <ActionDialog
-      title={`Restore ${stack}`}
-      command={["swarm", "stack", "restore", "--at", Time, ...options, stack]}
-      confirm={copy ? "Restore as a copy" : "Replace the data"}
-      destructive={!copy}
-      disabled={!result?.plan}
-      run={() => api.post("/restores", { body })}
-      done={`Restoring ${copy || stack}`}
+    <Item
+      icon={Checkpoint ? History : Archive}
+      tone="neutral"
+      name={name}
+      aside={<RestoreButton stack={stack} snapshot={snapshot} />}
     >
-      <label class="field">
-        <span>Restore as a new stack instead</span>
-        <input {...VERBATIM} value={copy} onInput={(event) => setCopy(event.currentTarget.value.trim())} />
-      </label>
-      {!result && <p>Reading the backup…</p>}
-      {result?.error && <Notice tone="bad">{result.error}</Notice>}
-      {result?.plan && <RestorePlan plan={result.plan} isCopy={copy !== ""} />}
-    </ActionDialog>
+      Taken <Ago time={Time} /> {Checkpoint && REASONS[Checkpoint]} at revision {Revision}.
+      {LogUntil && ` Its databases can go to any second up to ${dateTime(LogUntil)}.`}
+    </Item>
   );
 }
 
-function LastRestore({ stack }: { stack: string }) {
-  const { data } = useResource<Restore[]>("/restores", { poll: POLL_MS });
-  const concerns = ({ Request, Stacks }: Restore) =>
-    Request.Stack === stack || Stacks.some((part) => part.Name === stack);
-  const last = data?.filter(concerns).at(-1);
-  const running = last?.State === "running" ? path`/restores/${String(last.ID)}` : undefined;
-  const restore = useResource<Restore>(running, { poll: POLL_MS }).data ?? last;
-  const part = restore?.Stacks.find(({ Name }) => Name === stack) ?? restore?.Stacks[0];
-  if (!restore || !part) return null;
-  const id = String(restore.ID);
-  const label = part.IsLeftStopped ? "Start anyway" : "Cancel restore";
-  const cancel = (running !== undefined || part.IsLeftStopped) && (
-    <ActionButton label={label} small need="full">
-      <ActionDialog
-        title={`${label}: ${part.Name}`}
-        command={["swarm", "backup", "cancel", id]}
-        confirm={label}
-        destructive
-        run={() => api.delete(path`/restores/${id}`)}
-        done={`Cancelled restore ${id}`}
-      >
-        <p>The volumes keep the data that they have now.</p>
-      </ActionDialog>
+function UndoButton({ stack }: { stack: Stack }) {
+  return (
+    <ActionButton
+      label="Undo"
+      icon={Undo2}
+      small
+      need="full"
+      unavailable={stack.CanUndo ? undefined : "The stack has no checkpoint"}
+    >
+      <UndoDialog stack={stack.Name} />
     </ActionButton>
   );
-  const tone = part.Step === "failed" ? "bad" : part.Step === "done" ? "ok" : "info";
+}
+
+/** The newest of each kind. */
+export function GoBackCard({ name }: { name: string }) {
+  const stack = stacks.get(name);
+  const backups = useBackups(name);
+  const checkpoints = useCheckpoints(name);
+  const trash = useTrash();
+  const own = useResource<StackVolume[]>(path`/stacks/${name}/volumes`, { version: trash.data?.Entries.length });
+  const trashed = undeletable(trash.data).filter(({ Volume }) => own.data?.some(({ Name }) => Name === Volume));
+  const snapshots = [checkpoints, backups].flatMap(({ data }) => data?.slice(0, SHOWN) ?? []);
+  const sources = [backups, checkpoints, trash, own];
+  const errors = new Set(sources.flatMap(({ error }) => error?.message ?? []));
+  const isLoading = sources.some(({ data, error }) => !data && !error);
+  const actions = (
+    <>
+      {stack && <a href={href(["stacks", name, "backups"])}>All backups</a>}
+      {stack && <UndoButton stack={stack} />}
+    </>
+  );
   return (
-    <Notice tone={tone} title={`Restore ${id} of ${part.Name}:`} actions={cancel || undefined}>
-      {describeStep(part, restore.Errors)} It began <Ago time={restore.Started} />.
-    </Notice>
+    <Card flush title="Go back" actions={actions}>
+      <ul class="items" aria-label="Go back">
+        {snapshots.map((snapshot) => (
+          <SnapshotItem key={snapshot.ID} stack={name} snapshot={snapshot} />
+        ))}
+        {trashed.slice(0, SHOWN).map((entry) => (
+          <TrashItem key={entry.ID} entry={entry} />
+        ))}
+      </ul>
+      {isLoading && <Loading rows={1} />}
+      {[...errors].map((message) => (
+        <Notice tone="warn">{message}</Notice>
+      ))}
+      {!isLoading && errors.size + snapshots.length + trashed.length === 0 && (
+        <p class="card-note">There is no backup, checkpoint or deleted volume. A rollback takes back only the code.</p>
+      )}
+    </Card>
   );
 }
 
-function Snapshots({ stack }: { stack: string }) {
-  // Listing runs restic, so it is repeated only after a backup.
-  const backups = useResource<Backup[]>("/backups", { poll: POLL_MS }).data;
-  const own = backups?.filter((backup) => backup.Volume).map((backup) => backup.Backup.LastSuccess);
-  const snapshots = useResource<Snapshot[]>(backups && path`/stacks/${stack}/snapshots`, { version: own?.join() });
-  const columns: Column<Snapshot>[] = [
-    { title: "Time", cell: (one) => dateTime(one.Time) },
-    { title: "Oldest data", cell: (one) => dateTime(one.OldestTime) },
+function BackupTable({ stack }: { stack: string }) {
+  const backups = useBackups(stack);
+  const columns: Column<StackSnapshot>[] = [
+    { title: "Time", wrap: true, cell: (one) => dateTime(one.Time) },
+    { title: "Oldest data", hide: "phone", cell: (one) => dateTime(one.OldestTime) },
     { title: "Revision", hide: "phone", cell: (one) => one.Revision },
     { title: "Size", hide: "phone", cell: (one) => bytes(one.Size) },
-    { title: "Target", hide: "narrow", cell: (one) => one.Target },
+    { title: "Target", hide: "phone", cell: (one) => one.Target },
     { title: "Written by", hide: "narrow", cell: (one) => (one.IsOwn ? "this cluster" : one.Cluster) },
-    {
-      title: "",
-      width: "124px",
-      align: "right",
-      cell: (one) =>
-        one.Missing.length > 0 ? (
-          <span title={`Deleted from the target: ${one.Missing.join(", ")}`}>Incomplete</span>
-        ) : (
-          <ActionButton label="Restore" small need="full">
-            <RestoreDialog stack={stack} snapshot={one} />
-          </ActionButton>
-        ),
-    },
+    { title: "", width: "124px", align: "right", cell: (one) => <RestoreButton stack={stack} snapshot={one} /> },
   ];
-  const backUp = (
-    <ActionButton label="Back up now" small need="full">
-      <ActionDialog
-        title={`Back up ${stack}`}
-        command={["swarm", "stack", "backup", stack]}
-        confirm="Back up"
-        run={() => api.post(path`/stacks/${stack}/backup`)}
-        done={`Backing up ${stack}`}
-      >
-        <p>The backup appears in the list once it is complete. A failure is listed under Problems.</p>
-      </ActionDialog>
-    </ActionButton>
+  const empty = (
+    <Empty icon={Archive} title="No complete backup yet">
+      A default target, or <code>x-backup</code> in the Compose file, backs up the stack's volumes.
+    </Empty>
   );
   return (
-    <Card title="Complete backups" flush actions={backUp}>
-      <Loaded resource={snapshots}>
-        {(all) => (
+    <Card title="Complete backups" flush>
+      <Loaded resource={backups}>
+        {(rows) => (
           <Table
             label="Complete backups"
             columns={columns}
-            rows={[...all].reverse()}
+            rows={rows}
             rowKey={(one) => one.ID}
             rowHeight={56}
-            empty={<Empty icon={Archive} title="No complete backup yet" />}
+            empty={empty}
           />
         )}
       </Loaded>
+    </Card>
+  );
+}
+
+function Checkpoints({ stack }: { stack: string }) {
+  const { data = [] } = useCheckpoints(stack);
+  if (data.length === 0) return null;
+  return (
+    <Card title="Checkpoints" flush>
+      <ul class="items" aria-label="Checkpoints">
+        {data.map((snapshot) => (
+          <SnapshotItem key={snapshot.ID} stack={stack} snapshot={snapshot} />
+        ))}
+      </ul>
     </Card>
   );
 }
@@ -179,9 +159,9 @@ export function StackBackups({ stack }: { stack: string }) {
   if (denied) return <Notice tone="neutral">{denied}</Notice>;
   return (
     <>
-      <LastRestore stack={stack} />
-      <MissingBackups stack={stack} />
-      <Snapshots stack={stack} />
+      <DataCard stack={stack} />
+      <BackupTable stack={stack} />
+      <Checkpoints stack={stack} />
     </>
   );
 }

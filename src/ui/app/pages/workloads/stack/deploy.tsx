@@ -17,30 +17,23 @@ import {
   toast,
 } from "../../../components";
 import { errorMessage } from "../../../lib/format";
-import { href } from "../../../lib/url";
+import { href, withQuery } from "../../../lib/url";
 import { useResource } from "../../../state/resource";
 import { navigate, param, setParams } from "../../../state/router";
 import { session, whyNot } from "../../../state/session";
-import { stacks } from "../../../state/store";
+import { arrival, stacks } from "../../../state/store";
 import { planChanges } from "../diff/changes";
 import { Plan } from "../diff/plan";
-import { networkName } from "../diff/view";
-import type { DryRun } from "../types";
+import { networkName, TextDiff } from "../diff/view";
+import type { DryRun, FileNote, FilePlan, StoredFile } from "../../../api/types";
 import { author } from "./actions";
 import { editsOf, setEdits, type Draft, type Edits } from "./drafts";
 import { Editor, selectLine } from "./editor";
 import "./deploy.css";
 
-/** What the cluster has for editing a stack. */
-interface Stored {
-  Dialect: string;
-  File?: string;
-  Variables?: string[];
-  Changed?: boolean;
-}
-
 /** The user's edits, on top of what suits the stack. */
-function draftOf(stored: Stored | undefined, edits: Edits = {}): Draft {
+function draftOf(stored: StoredFile | undefined, all: Edits = {}): Draft {
+  const edits = { ...all, Base: undefined };
   const Dialect = edits.Dialect ?? stored?.Dialect ?? "compose";
   const ResolveImage = Dialect === "compose" ? "changed" : "always";
   return {
@@ -54,26 +47,11 @@ function draftOf(stored: Stored | undefined, edits: Edits = {}): Draft {
   };
 }
 
-interface Note {
-  File?: string;
-  Line?: number;
-  Path?: string;
-  Message: string;
-}
-
-interface Planned {
-  Errors: Note[];
-  Warnings: Note[];
-  Plan?: DryRun;
-  /** Ties the deploy to this plan. */
-  Ticket?: object;
-}
-
 /** A request for a plan. It has no result while it is under way. */
 interface Attempt {
   name: string;
   draft: Draft;
-  result?: Planned;
+  result?: FilePlan;
 }
 
 const FILE_BYTES_MAX = 1 << 20;
@@ -120,39 +98,54 @@ function Deploy() {
   const area = useRef<HTMLTextAreaElement>(null);
   const panel = useRef<HTMLElement>(null);
   const isAllowed = /^[a-zA-Z0-9][\w.-]*$/.test(name) && !whyNot({ stack: name });
-  const { data: stored, error: unread } = useResource<Stored>(isAllowed ? path`/stacks/${name}/file` : undefined);
+  const { data: stored, error: unread } = useResource<StoredFile>(
+    isAllowed ? withQuery(path`/stacks/${name}/file`, { revision: param("revision") }) : undefined,
+    { version: stacks.get(name)?.Version },
+  );
   const edits = editsOf(name);
   const edit = (change: Edits) => setEdits(name, { ...editsOf(name), ...change });
+  // The stored file that the user began with. Another tab may have replaced it since.
+  const editFile = (change: Edits) => edit({ Base: edits?.File === undefined ? stored?.File : edits.Base, ...change });
   const draft = draftOf(stored, edits);
   // A name that is being typed may pass through that of another stack, whose edits must outlast that.
   const displaced = useRef<Edits>(undefined);
   const rename = (to: string) => {
     // The text on screen stays, also if it is the stored file of the last name.
-    const carried = draft.File ? { ...edits, File: draft.File, Dialect: draft.Dialect } : edits;
+    const carried = draft.File
+      ? {
+          ...edits,
+          File: draft.File,
+          Dialect: draft.Dialect,
+          Base: edits?.File === undefined ? draft.File : edits.Base,
+        }
+      : edits;
     setEdits(name, displaced.current);
     displaced.current = editsOf(to);
     setEdits(to, carried ?? displaced.current);
-    setParams({ stack: to });
+    setParams({ stack: to, revision: "" });
   };
   const [attempt, setAttempt] = useState<Attempt>();
   const plan = async () => {
     const started = { name, draft };
     setAttempt(started);
-    const failed = (Message: string): Planned => ({ Errors: [{ Message }], Warnings: [] });
+    const failed = (Message: string): FilePlan => ({ Errors: [{ Message }], Warnings: [] });
     const refusal = whyNot({ stack: name });
     const result = refusal
       ? failed(refusal)
       : await api
-          .post<Planned>(path`/stacks/${name}/plan`, { body: draft, isPlan: true })
+          .post<FilePlan>(path`/stacks/${name}/plan`, { body: draft, isPlan: true })
           .catch((error: unknown) => failed(errorMessage(error)));
     setAttempt((latest) => (latest === started ? { ...started, result } : latest));
     panel.current?.scrollIntoView({ block: "nearest" });
   };
   const isCurrent = attempt?.name === name && JSON.stringify(attempt.draft) === JSON.stringify(draft);
   const result = isCurrent ? attempt.result : undefined;
+  const replaced = result?.Replaces;
+  const base = edits?.File === undefined ? stored?.File : edits.Base;
+  const overwrites = replaced !== undefined && (replaced !== base || !draft.Keep);
   return (
     <div class="deploy">
-      <Card title="Compose file" actions={<OpenFile onText={(File) => edit({ File })} />}>
+      <Card title="Compose file" actions={<OpenFile onText={(File) => edit({ File, Base: undefined })} />}>
         <form
           class="column"
           onSubmit={(event) => {
@@ -165,7 +158,7 @@ function Deploy() {
             draft={draft}
             area={area}
             needsVariables={Boolean(stored?.Variables?.length)}
-            onChange={edit}
+            onChange={editFile}
             onRename={rename}
           />
           {unread && !stored && <Notice tone="bad">{errorMessage(unread)}</Notice>}
@@ -186,7 +179,16 @@ function Deploy() {
       <section ref={panel} class="card" aria-label="Plan">
         <header>
           <h2>Plan</h2>
-          {result?.Plan && <Apply name={name} draft={draft} plan={result.Plan} ticket={result.Ticket} replan={plan} />}
+          {result?.Plan && (
+            <Apply
+              name={name}
+              draft={draft}
+              plan={result.Plan}
+              ticket={result.Ticket}
+              overwrites={overwrites}
+              replan={plan}
+            />
+          )}
         </header>
         <div class="card-body column">
           {!isCurrent && (
@@ -201,6 +203,7 @@ function Deploy() {
           {isCurrent && !result && <Loading rows={6} />}
           {result && <Notes notes={result.Errors} tone="bad" area={area} />}
           {result && <Notes notes={result.Warnings} tone="warn" area={area} />}
+          {replaced !== undefined && <FileChange before={replaced} draft={draft} overwrites={overwrites} />}
           {result?.Plan && <Plan plan={result.Plan} />}
         </div>
       </section>
@@ -208,7 +211,21 @@ function Deploy() {
   );
 }
 
-function StoredNotes({ name, stored, draft }: { name: string; stored: Stored; draft: Draft }) {
+/** What the deploy does to the stored file. The lines stay folded, because they may hold passwords. */
+function FileChange({ before, draft, overwrites }: { before: string; draft: Draft; overwrites: boolean }) {
+  if (!draft.Keep) return <Notice tone="warn">The stored file is deleted, with those of earlier revisions.</Notice>;
+  return (
+    <>
+      {overwrites && <Notice tone="warn">This replaces a stored file that your edit did not begin with.</Notice>}
+      <details>
+        <summary>Changes to the stored file</summary>
+        <TextDiff before={before} after={draft.File} />
+      </details>
+    </>
+  );
+}
+
+function StoredNotes({ name, stored, draft }: { name: string; stored: StoredFile; draft: Draft }) {
   const { File, Changed, Variables = [] } = stored;
   const discard = (
     <Button small onClick={() => setEdits(name, undefined)}>
@@ -353,7 +370,7 @@ function Notes({
   tone,
   area,
 }: {
-  notes: Note[];
+  notes: FileNote[];
   tone: "bad" | "warn";
   area: RefObject<HTMLTextAreaElement | null>;
 }) {
@@ -382,10 +399,21 @@ interface ApplyProps {
   draft: Draft;
   plan: DryRun;
   ticket: object | undefined;
+  /** It would replace or delete a stored file that the user has not edited. */
+  overwrites: boolean;
   replan: () => Promise<void>;
 }
 
-function Apply({ name, draft, plan, ticket, replan }: ApplyProps) {
+function Apply(props: ApplyProps) {
+  return (
+    <ActionButton label="Deploy" icon={Rocket} variant="primary" small need={{ stack: props.name }}>
+      <ApplyDialog {...props} />
+    </ActionButton>
+  );
+}
+
+function ApplyDialog({ name, draft, plan, ticket, overwrites, replan }: ApplyProps) {
+  const [mayOverwrite, setMayOverwrite] = useState(false);
   const changes = planChanges(plan, networkName);
   const amount = (action: string) => changes.filter((change) => change.action === action).length;
   const removed = changes.filter(({ action }) => action === "remove").map((change) => change.name);
@@ -401,27 +429,33 @@ function Apply({ name, draft, plan, ticket, replan }: ApplyProps) {
       throw error;
     }
     setEdits(name, undefined);
+    await arrival(() => stacks.get(name) !== undefined);
     navigate(href(["stacks", name]));
   };
   return (
-    <ActionButton label="Deploy" icon={Rocket} variant="primary" small need={{ stack: name }}>
-      <ActionDialog
-        title={`Deploy ${name}`}
-        command={command("deploy", name, draft)}
-        confirm="Deploy"
-        destructive={removed.length > 0}
-        run={apply}
-        done={`Deployed ${name}`}
-      >
-        <p>
-          This applies the plan: {amount("create")} to create, {amount("update")} to update, {removed.length} to remove.
-        </p>
-        {removed.length > 0 && (
-          <Notice tone="warn" title="It removes:">
-            {removed.join(", ")}
-          </Notice>
-        )}
-      </ActionDialog>
-    </ActionButton>
+    <ActionDialog
+      title={`Deploy ${name}`}
+      command={command("deploy", name, draft)}
+      confirm="Deploy"
+      destructive={removed.length > 0 || overwrites}
+      disabled={overwrites && !mayOverwrite}
+      run={apply}
+      done={`Deploying ${name}`}
+    >
+      <p>
+        This applies the plan: {amount("create")} to create, {amount("update")} to update, {removed.length} to remove.
+      </p>
+      {removed.length > 0 && (
+        <Notice tone="warn" title="It removes:">
+          {removed.join(", ")}
+        </Notice>
+      )}
+      {overwrites && (
+        <label class="check">
+          <input type="checkbox" checked={mayOverwrite} onChange={() => setMayOverwrite(!mayOverwrite)} />
+          {draft.Keep ? "Replace" : "Delete"} the stored file of {name}
+        </label>
+      )}
+    </ActionDialog>
   );
 }

@@ -12,7 +12,8 @@ export interface Draft {
   Keep: boolean;
 }
 
-export type Edits = Partial<Draft>;
+/** `Base` is the stored file that the edit of `File` began with. */
+export type Edits = Partial<Draft> & { Base?: string };
 
 const byStack = signal<ReadonlyMap<string, Edits>>(new Map());
 

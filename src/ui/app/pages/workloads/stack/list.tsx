@@ -1,6 +1,7 @@
-// All stacks, with the state of their services.
+// All stacks, with the server's verdict on each.
 import { Layers, Rocket } from "lucide-preact";
-import type { Service, Stack } from "../../../api/types";
+import type { ComponentChildren } from "preact";
+import type { Stack } from "../../../api/types";
 import {
   Ago,
   Card,
@@ -10,32 +11,18 @@ import {
   Page,
   SearchFilter,
   StackLink,
-  StateBadge,
+  StatusBadge,
   Table,
   type Column,
 } from "../../../components";
 import { count } from "../../../lib/format";
-import { groupBy, matches, sortBy } from "../../../lib/list";
-import { isJob, serviceStatus, severity, type Status } from "../../../lib/status";
+import { matches } from "../../../lib/list";
+import { severity } from "../../../lib/tone";
 import { href } from "../../../lib/url";
 import { param } from "../../../state/router";
 import { whyNot } from "../../../state/session";
-import { services, stacks } from "../../../state/store";
-
-export interface Health extends Status {
-  up: number;
-  desired: number;
-}
-
-/** A stack has the state of its worst service, except that it is down only if nothing runs. */
-export function stackHealth(own: readonly Service[]): Health {
-  const lasting = own.filter((service) => !isJob(service) && service.State !== "completed");
-  const up = lasting.reduce((sum, service) => sum + service.Up, 0);
-  const desired = lasting.reduce((sum, service) => sum + service.Desired, 0);
-  const states = own.map(serviceStatus).filter(({ state }) => state !== "running" || lasting.length === 0);
-  const [worst = { state: "empty", tone: "neutral" } as const] = sortBy(states, ({ tone }) => severity(tone));
-  return { up, desired, ...(worst.tone === "bad" && up > 0 ? { state: "degraded", tone: "warn" } : worst) };
-}
+import { stacks, volumes } from "../../../state/store";
+import { Detailed, inline } from "../common";
 
 export function DeployLink({ stack }: { stack?: string }) {
   if (whyNot("stack write")) return null;
@@ -47,28 +34,30 @@ export function DeployLink({ stack }: { stack?: string }) {
   );
 }
 
-type Row = Stack & Health & { services: number };
-
-const COLUMNS: Column<Row>[] = [
-  { title: "Name", sort: (row) => row.Name, cell: (row) => <StackLink name={row.Name} /> },
+const COLUMNS: Column<Stack>[] = [
+  { title: "Name", wrap: true, sort: (row) => row.Name, cell: (row) => <StackLink name={row.Name} /> },
   {
     title: "Status",
-    width: "140px",
-    sort: (row) => severity(row.tone),
-    cell: (row) => <StateBadge state={row.state} tone={row.tone} />,
+    width: "40%",
+    sort: severity,
+    cell: ({ Status }) => (
+      <Detailed detail={Status.Reason}>
+        <StatusBadge status={Status} />
+      </Detailed>
+    ),
   },
   {
     title: "Tasks",
-    width: "20%",
-    sort: (row) => row.desired,
-    cell: ({ up, desired }) => (
+    width: "130px",
+    hide: "phone",
+    sort: (row) => row.Desired,
+    cell: ({ Up, Desired, Status }) => (
       <span class="gauge">
-        <span>{`${count(up)}/${count(desired)}`}</span>
-        <Meter value={up} max={desired} label="Tasks up" tone={up < desired ? "warn" : "ok"} />
+        <span>{`${count(Up)}/${count(Desired)}`}</span>
+        <Meter value={Up} max={Desired} label="Tasks up" tone={Status.Tone} />
       </span>
     ),
   },
-  { title: "Services", width: "100px", hide: "phone", sort: (row) => row.services, cell: (row) => count(row.services) },
   { title: "Revision", width: "100px", hide: "phone", cell: (row) => row.Revision ?? <None /> },
   {
     title: "Deployed",
@@ -77,15 +66,24 @@ const COLUMNS: Column<Row>[] = [
     sort: (row) => row.UpdatedAt ?? 0,
     cell: (row) => <Ago time={row.UpdatedAt} />,
   },
-  { title: "By", width: "18%", hide: "narrow", cell: (row) => row.Author ?? <None /> },
+  { title: "By", width: "16%", hide: "narrow", cell: (row) => row.Author ?? <None /> },
 ];
 
+interface TableProps {
+  rows: readonly Stack[];
+  sort: string;
+  empty?: ComponentChildren;
+}
+
+export function StackTable(props: TableProps) {
+  return (
+    <Table {...props} label="Stacks" columns={COLUMNS} rowKey={(row) => row.ID} sortParam="stacks" rowHeight={56} />
+  );
+}
+
 export function StacksPage() {
-  const byStack = groupBy(services.all, (service) => service.Stack);
-  const all = stacks.all.map((stack) => {
-    const own = byStack.get(stack.Name) ?? [];
-    return { ...stack, ...stackHealth(own), services: own.length };
-  });
+  const owners = new Set(volumes.all.flatMap(({ Stack }) => Stack ?? []));
+  const removed = [...owners].filter((name) => !stacks.get(name)).sort();
   const empty = (
     <Empty icon={Layers} title="No stacks yet" command={["swarm", "stack", "deploy", "-c", "stack.yml", "shop"]}>
       A stack is the services, networks, secrets and configs of a compose file.
@@ -97,15 +95,17 @@ export function StacksPage() {
         <SearchFilter label="Filter stacks" />
       </div>
       <Card flush>
-        <Table
-          label="Stacks"
-          columns={COLUMNS}
-          rows={all.filter((row) => matches(param("q"), row.Name, row.state))}
-          rowKey={(row) => row.ID}
+        <StackTable
+          rows={stacks.all.filter((row) => matches(param("q"), row.Name, row.Status.Label))}
           sort="name"
-          empty={all.length === 0 ? empty : undefined}
+          empty={stacks.all.length === 0 ? empty : undefined}
         />
       </Card>
+      {removed.length > 0 && (
+        <Card title="Removed stacks that have left data">
+          {inline(removed.map((name) => <StackLink name={name} />))}
+        </Card>
+      )}
     </Page>
   );
 }

@@ -1,58 +1,98 @@
-// One stack: its services, tasks, logs and revisions.
-import { History as HistoryIcon } from "lucide-preact";
+// One application: whether it works, what was released, where its data is, and what it can go back to.
+import { Globe, Plug } from "lucide-preact";
 import { path } from "../../../api/client";
 import type { Service, Stack } from "../../../api/types";
-import { Ago, Card, Empty, Facts, Loaded, Meter, None, Page, Stat, StateBadge } from "../../../components";
-import { bytes, count, percent, plural } from "../../../lib/format";
+import { Card, Empty, Facts, Item, Notice, Page, StatusBadge } from "../../../components";
+import { count, plural } from "../../../lib/format";
 import { sortBy } from "../../../lib/list";
 import { href } from "../../../lib/url";
-import { useResource, useUsage } from "../../../state/resource";
-import { httpRoutes, services, stacks, tasksOfService } from "../../../state/store";
+import { useUsage } from "../../../state/resource";
+import { whyNot } from "../../../state/session";
+import {
+  configs,
+  hasQuorum,
+  httpRoutes,
+  networks,
+  problems,
+  secrets,
+  services,
+  stacks,
+  tasksOfService,
+} from "../../../state/store";
+import { LossCard } from "../../loss";
+import { ProblemCards } from "../../problems";
 import { ServiceTable } from "../../services";
 import { inline, NotFound, Sections } from "../common";
-import { stackChanges } from "../diff/changes";
-import { History } from "../diff/history";
-import { networkName } from "../diff/view";
 import { RouteLink } from "../http-routes";
 import { StackLogs } from "../logs/sources";
-import { rolloutOf } from "../service/rollout";
+import { HistoryCharts } from "../report";
+import { LastLines } from "../service/last-lines";
 import { RolloutCard } from "../service/rollout-card";
 import { TaskTables } from "../task/table";
-import type { StackRevision } from "../types";
-import { partsOf, RemoveStack, RollBackStack } from "./actions";
-import { StackBackups } from "./backups";
-import { DeployLink, stackHealth } from "./list";
+import { RemoveStack, RollBackStack, StopOrStartStack } from "./actions";
+import { GoBackCard, StackBackups } from "./backups";
+import { DataCard, volumesOf } from "./data";
+import { DeployLink } from "./list";
+import { ReleasesCard, Revisions } from "./releases";
+import { RestoreProgress } from "./restore";
+import "./page.css";
 
 const ROLLOUTS_MAX = 3;
 const FILTER_IDS_MAX = 50;
+const CRUMBS = [["Stacks", href(["stacks"])]] as const;
 
 export function StackPage({ name, tab }: { name: string; tab?: string }) {
   const stack = stacks.get(name);
-  if (!stack) return <NotFound kind="stack" name={name} />;
-  const own = services.all.filter((service) => service.Stack === name);
-  const { state, tone } = stackHealth(own);
+  if (!stack) return <RemovedStack name={name} />;
+  const own = sortBy(
+    services.all.filter((service) => service.Stack === name),
+    (service) => service.Name,
+  );
   const sections = {
     Overview: () => <StackOverview stack={stack} own={own} />,
+    Charts: () => <HistoryCharts path={path`/stacks/${name}/report`} />,
     Tasks: () => <StackTasks own={own} />,
     Logs: () => <StackLogs name={name} />,
     Revisions: () => <Revisions stack={stack} />,
     Backups: () => <StackBackups stack={name} />,
   };
+  const actions = (
+    <>
+      <RollBackStack stack={stack} />
+      {stack.CanStart && <StopOrStartStack stack={stack} verb="start" />}
+      {stack.CanStop && <StopOrStartStack stack={stack} verb="stop" />}
+      <RemoveStack stack={stack} />
+      <DeployLink stack={name} />
+    </>
+  );
+  const subtitle = `${plural(own.length, "service")} · ${count(stack.Up)} of ${plural(stack.Desired, "task")} up`;
   return (
     <Page
       title={name}
-      crumbs={[["Stacks", href(["stacks"])]]}
-      badges={<StateBadge state={state} tone={tone} />}
-      subtitle={plural(own.length, "service")}
-      actions={
-        <>
-          <RollBackStack stack={stack} />
-          <RemoveStack stack={stack} />
-          <DeployLink stack={name} />
-        </>
-      }
+      crumbs={CRUMBS}
+      badges={<StatusBadge status={stack.Status} />}
+      subtitle={hasQuorum.value ? subtitle : `Last known: ${subtitle}`}
+      actions={actions}
     >
+      <RestoreProgress stack={name} />
       <Sections base={["stacks", name]} current={tab} sections={sections} />
+    </Page>
+  );
+}
+
+/** Its volumes, its backups and its history outlive it. */
+function RemovedStack({ name }: { name: string }) {
+  if (whyNot("cluster read")) return <NotFound kind="stack" name={name} />;
+  return (
+    <Page title={name} crumbs={CRUMBS} actions={<DeployLink stack={name} />}>
+      <Notice tone="neutral" title="No stack of this name is deployed.">
+        {volumesOf(name).length > 0 && "A deploy under this name gets the volumes below."}
+      </Notice>
+      <RestoreProgress stack={name} />
+      <div class="stack-columns">
+        {volumesOf(name).length > 0 && <DataCard stack={name} />}
+        <GoBackCard name={name} />
+      </div>
     </Page>
   );
 }
@@ -66,93 +106,106 @@ function StackTasks({ own }: { own: Service[] }) {
 }
 
 function StackOverview({ stack, own }: { stack: Stack; own: Service[] }) {
-  const { Name, Revision } = stack;
-  const { up, desired } = stackHealth(own);
-  const ids = new Set(own.map(({ ID }) => ID));
-  const load = useUsage();
-  const usage = load?.Services.filter(({ ID }) => ids.has(ID));
-  const total = (key: "CPU" | "Memory", format: (value: number) => string) =>
-    usage ? format(usage.reduce((sum, { Usage }) => sum + Usage[key], 0)) : <None />;
-  const rollouts = sortBy(own, (service) => service.Name).flatMap((service) => {
-    const rollout = rolloutOf(service, tasksOfService(service.ID));
-    return rollout ? [<RolloutCard key={service.ID} service={service} rollout={rollout} named />] : [];
-  });
-  const { Networks, Secrets, Configs } = partsOf(Name);
-  const links = (rows: { Name: string }[], to: (name: string) => string) =>
-    inline(sortBy(rows, (row) => row.Name).map((row) => <a href={to(row.Name)}>{row.Name}</a>));
-  const routes = httpRoutes.all.filter((route) => route.Stack === Name);
+  const { Name, Status } = stack;
+  const usage = useUsage();
+  const reported = problems.value.filter(({ Stacks }) => Stacks.includes(Name));
+  const suspect = own.find((service) => service.SuspectID && service.Status.Tone === "bad");
+  const rollouts = own.flatMap((service) =>
+    service.Rollout ? [<RolloutCard key={service.ID} service={service} rollout={service.Rollout} named />] : [],
+  );
+  // Without a quorum these could only say so.
+  const canAsk = hasQuorum.value && !whyNot("cluster read");
   return (
     <>
-      <div class="stats">
-        <Stat label="Tasks up" value={`${count(up)} / ${count(desired)}`} href={href(["stacks", Name, "tasks"])}>
-          <Meter value={up} max={desired} label="Tasks" tone={up < desired ? "warn" : "ok"} />
-        </Stat>
-        <Stat label="CPU" value={total("CPU", percent)} note="of one core" />
-        <Stat label="Memory" value={total("Memory", bytes)} note="in all tasks" />
-        <Stat
-          label="Revision"
-          value={Revision ?? <None />}
-          note={Revision ? <Ago time={stack.UpdatedAt} /> : "no history"}
-          href={href(["stacks", Name, "revisions"])}
-        />
-      </div>
+      {Status.Reason && reported.length === 0 && <Notice tone={Status.Tone}>{Status.Reason}</Notice>}
+      <ProblemCards rows={reported} />
+      {suspect && <LastLines service={suspect} />}
       {rollouts.slice(0, ROLLOUTS_MAX)}
+      <div class="stack-columns">
+        <div class="column">
+          <Addresses stack={stack} />
+          {hasQuorum.value && <ReleasesCard stack={stack} />}
+          <DataCard stack={Name} />
+        </div>
+        <div class="column">
+          {canAsk && (
+            <LossCard
+              title="If a host is lost"
+              query={{ stack: Name }}
+              tasks={own.flatMap(({ ID }) => tasksOfService(ID))}
+            />
+          )}
+          {canAsk && <GoBackCard name={Name} />}
+        </div>
+      </div>
       <Card flush title="Services">
-        <ServiceTable rows={own} usage={load} empty={<Empty title="No services" />} />
+        <ServiceTable rows={own} usage={usage} empty={<Empty title="No services" />} />
       </Card>
-      <Card title="Details">
-        <Facts
-          items={[
-            ["Routes", inline(routes.map((route) => <RouteLink route={route} />))],
-            ["Networks", links(Networks, (name) => href(["networks", name])) ?? <None />],
-            ["Secrets", links(Secrets, (q) => href(["secrets"], { q }))],
-            ["Configs", links(Configs, (name) => href(["configs", name]))],
-            ["Deployed by", stack.Author],
-          ]}
-        />
-      </Card>
+      <Details stack={Name} />
     </>
   );
 }
 
-const OUTCOMES = {
-  "in-progress": " It is being released.",
-  good: "",
-  failed: " It has failed.",
-  superseded: " Another change came before it was verified.",
-};
-
-function revisionNote({ Author, Found, Restores, IsAutomatic, Outcome, Failure }: StackRevision): string {
-  if (Found) return "Changes that were made outside a deploy, as the next deploy found them.";
-  const author = IsAutomatic ? "the cluster" : Author;
-  const deed = `${Restores ? `Rolled back to revision ${Restores}` : "Deployed"}${author ? ` by ${author}` : ""}.`;
-  return deed + OUTCOMES[Outcome ?? "good"] + (Failure ? ` ${Failure.Service}: ${Failure.Text}` : "");
+function Addresses({ stack }: { stack: Stack }) {
+  const routes = sortBy(
+    httpRoutes.all.filter((route) => route.Stack === stack.Name),
+    (route) => route.URL,
+  );
+  return (
+    <Card flush title="Addresses">
+      <ul class="items" aria-label="Addresses">
+        {routes.map((route) => (
+          <Item
+            key={route.ID}
+            icon={Globe}
+            tone={route.Status.Tone}
+            name={<RouteLink route={route} />}
+            aside={<StatusBadge status={route.Status} />}
+          >
+            {route.Status.Reason || route.Service}
+          </Item>
+        ))}
+        {stack.Addresses.map(({ Service, Text, IsLink }) => {
+          const status = services.find(Service)?.Status;
+          const name = IsLink ? (
+            <a href={Text} target="_blank" rel="noreferrer">
+              {Text}
+            </a>
+          ) : (
+            Text
+          );
+          return (
+            <Item
+              key={Text}
+              icon={Plug}
+              tone={status?.Tone ?? "neutral"}
+              name={name}
+              aside={status && <StatusBadge status={status} />}
+            >
+              {Service}
+            </Item>
+          );
+        })}
+      </ul>
+      {routes.length + stack.Addresses.length === 0 && <p class="card-note">It has no route and publishes no port.</p>}
+    </Card>
+  );
 }
 
-function Revisions({ stack }: { stack: Stack }) {
-  const { Name, Revision, Version } = stack;
-  const history = useResource<{ Revisions: StackRevision[] }>(Revision ? path`/stacks/${Name}` : undefined, {
-    version: Version,
-  });
-  if (!Revision) {
-    return (
-      <Card>
-        <Empty icon={HistoryIcon} title="No history" command={["swarm", "stack", "deploy", "-c", "stack.yml", Name]}>
-          Docker's CLI records no revisions. The history starts with the next deploy by swarm or from this page.
-        </Empty>
-      </Card>
-    );
-  }
+function Details({ stack }: { stack: string }) {
+  const links = (rows: readonly { Name: string; Stack?: string }[], to: (name: string) => string) => {
+    const names = rows.filter((row) => row.Stack === stack).map((row) => row.Name);
+    return inline(names.sort().map((name) => <a href={to(name)}>{name}</a>));
+  };
+  const items = [
+    ["Networks", links(networks.all, (name) => href(["networks", name]))],
+    ["Secrets", links(secrets.all, (q) => href(["secrets"], { q }))],
+    ["Configs", links(configs.all, (name) => href(["configs", name]))],
+  ] as const;
+  if (items.every(([, value]) => !value)) return null;
   return (
-    <Loaded resource={history}>
-      {({ Revisions }) => (
-        <History
-          revisions={Revisions}
-          compare={(before, after) => stackChanges(before, after, networkName)}
-          note={revisionNote}
-          rollBack={(revision) => <RollBackStack stack={stack} to={revision.Revision} />}
-        />
-      )}
-    </Loaded>
+    <Card title="Details">
+      <Facts items={items} />
+    </Card>
   );
 }

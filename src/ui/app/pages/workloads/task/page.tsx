@@ -15,7 +15,7 @@ import {
   UsageCharts,
 } from "../../../components";
 import { imageName, shortId } from "../../../lib/format";
-import { hasEnded, hasFailed, taskReason } from "../../../lib/status";
+import { hasEnded, hasFailed } from "../../../lib/phase";
 import { href } from "../../../lib/url";
 import { useResource } from "../../../state/resource";
 import { nodeName, services, taskName, tasks } from "../../../state/store";
@@ -36,7 +36,7 @@ function TaskView({ task, tab }: { task: Task; tab?: string }) {
   const details = useResource<TaskDetails>(path`/tasks/${task.ID}`, { version: task.State });
   const service = services.get(task.ServiceID);
   const name = service?.Name ?? task.ServiceID;
-  const reason = taskReason(task);
+  const reason = task.Reason;
   const container = details.data?.Status.ContainerStatus?.ContainerID;
   const sections = {
     Overview: () => (

@@ -16,7 +16,8 @@ import {
 } from "../../../components";
 import { bytes, count, percent } from "../../../lib/format";
 import { matches } from "../../../lib/list";
-import { hasEnded, severity, taskReason, taskStatus } from "../../../lib/status";
+import { hasEnded } from "../../../lib/phase";
+import { severity } from "../../../lib/tone";
 import { href } from "../../../lib/url";
 import { isPhone } from "../../../state/display";
 import { param } from "../../../state/router";
@@ -30,7 +31,7 @@ const TASK: Column<Task> = {
   wrap: true,
   cell: (task) =>
     isPhone.value ? (
-      <Detailed detail={[nodeName(task.NodeID), taskReason(task)].filter(Boolean).join(": ")}>
+      <Detailed detail={[nodeName(task.NodeID), task.Reason].filter(Boolean).join(": ")}>
         <TaskLink task={task} /> <TaskBadge task={task} />
       </Detailed>
     ) : (
@@ -41,12 +42,13 @@ const STATE: Column<Task> = {
   title: "State",
   width: "116px",
   hide: "phone",
-  sort: (task) => severity(taskStatus(task).tone),
+  sort: severity,
   cell: (task) => <TaskBadge task={task} />,
 };
 const NODE: Column<Task> = {
   title: "Node",
-  width: "12%",
+  width: "16%",
+  wrap: true,
   hide: "phone",
   sort: (task) => nodeName(task.NodeID),
   cell: (task) => (task.NodeID ? <NodeLink id={task.NodeID} /> : <None />),
@@ -56,7 +58,7 @@ const REASON: Column<Task> = {
   width: "24%",
   hide: "phone",
   wrap: true,
-  cell: (task) => taskReason(task) || (task.Outdated ? <span class="muted">runs an earlier spec</span> : <None />),
+  cell: (task) => task.Reason || (task.Outdated ? <span class="muted">runs an earlier spec</span> : <None />),
 };
 const SINCE: Column<Task> = {
   title: "Since",
@@ -110,7 +112,7 @@ function usageColumns(usage: ClusterUsage | undefined): Column<Task>[] {
 export function TaskTables({ tasks, usage, idle }: { tasks: readonly Task[]; usage?: ClusterUsage; idle: string }) {
   const query = param("q");
   const found = tasks.filter((task) =>
-    matches(query, taskName(task), task.ID, nodeName(task.NodeID), taskStatus(task).state, taskReason(task)),
+    matches(query, taskName(task), task.ID, nodeName(task.NodeID), task.Status.Label, task.Reason),
   );
   const [current, ended] = [found.filter((task) => !hasEnded(task)), found.filter(hasEnded)];
   const common = { rowKey: (task: Task) => task.ID, rowHeight: isPhone.value ? 58 : undefined };
