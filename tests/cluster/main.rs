@@ -36,6 +36,7 @@ mod failover {
 mod firewall;
 mod full_host;
 mod harness;
+mod history;
 mod hung_mount;
 mod image_policy;
 mod images;

@@ -1,6 +1,8 @@
-// The three managers that tests/cluster/exclusive/dashboard.rs started. This runs in the network namespace of host 1.
+// The three managers that tests/cluster/harness/browser.rs describes.
 import assert from "node:assert/strict";
 import { execFile, spawn } from "node:child_process";
+import { writeFile } from "node:fs/promises";
+import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { setTimeout as pause } from "node:timers/promises";
 import { promisify } from "node:util";
@@ -13,18 +15,23 @@ export interface Host {
   index: number;
   name: string;
   address: string;
+  /** Its daemon, as `-H` names it. */
+  socket: string;
 }
 
 interface Setup {
   binary: string;
   name: string;
-  socket: string;
-  /** A directory with the client certificate of the full-access token "admin". */
-  certificates: string;
+  /** Where the hosts reach this process. */
+  address: string;
+  /** For the test's files. */
+  directory: string;
   hosts: Host[];
+  /** What only this script needs. */
+  own: unknown;
 }
 
-const setup = JSON.parse(process.argv[2] ?? "") as Setup;
+export const setup = JSON.parse(process.argv[2] ?? "") as Setup;
 
 export function host(key: number | string): Host {
   const found = setup.hosts.find(({ index, name }) => index === key || name === key);
@@ -36,7 +43,9 @@ export const hosts = setup.hosts;
 
 /** Runs the command line against host 1. */
 export async function swarm(...args: string[]): Promise<string> {
-  const { stdout } = await promisify(execFile)(setup.binary, ["-H", setup.socket, ...args]);
+  const env = { ...process.env, DOCKER_CONFIG: setup.directory };
+  const options = { env, cwd: setup.directory };
+  const { stdout } = await promisify(execFile)(setup.binary, ["-H", host(1).socket, ...args], options);
   return stdout.trim();
 }
 
@@ -52,11 +61,23 @@ export async function until(what: string, holds: () => Promise<boolean>) {
   }
 }
 
-/** Starts `swarm ui` with a TLS context for `manager`. */
-export function startUi(manager: Host) {
-  const args = ["-H", `tcp://${manager.address}:2376`, "--tlsverify", "ui", "--no-open"];
-  const env = { DOCKER_CERT_PATH: setup.certificates };
-  const child = spawn(setup.binary, args, { env, stdio: ["ignore", "pipe", "inherit"] });
+/** Starts `swarm ui` with a TLS context for `manager`, and a new token "admin". */
+export async function startUiOverTls(manager: Host) {
+  const certificates = join(setup.directory, "admin");
+  await swarm("token", "create", "--cert", certificates, "admin");
+  return startUi(["-H", `tcp://${manager.address}:2376`, "--tlsverify"], { DOCKER_CERT_PATH: certificates });
+}
+
+/** Starts `swarm ui` with an SSH context for `manager`. Its `ssh` is a script that connects to the host's socket. */
+export async function startUiOverSsh(manager: Host) {
+  const cases = hosts.map(({ address, socket }) => `${address}) exec ${setup.binary} -H ${socket} system dial-stdio;;`);
+  const script = `#!/bin/sh\nwhile [ "$1" != -- ]; do shift; done\ncase $2 in\n${cases.join("\n")}\nesac\nexit 255\n`;
+  await writeFile(join(setup.directory, "ssh"), script, { mode: 0o755 });
+  return startUi(["-H", `ssh://root@${manager.address}`], { PATH: setup.directory });
+}
+
+export function startUi(context: string[], env: Record<string, string> = {}) {
+  const child = spawn(setup.binary, [...context, "ui", "--no-open"], { env, stdio: ["ignore", "pipe", "inherit"] });
   const lines: AsyncIterator<string> = createInterface(child.stdout)[Symbol.asyncIterator]();
   return {
     async nextLink() {

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { dev, host, hosts, type Host } from "./cluster.ts";
 import type { Tab } from "./tab.ts";
 
-const UNAVAILABLE = /^Failed to load resource: (net::ERR_|.* status of 503)/;
+export const UNAVAILABLE = /^Failed to load resource: (net::ERR_|.* status of 503)/;
 
 /** The manager that the tab's data comes from. */
 export async function managerOf(tab: Tab): Promise<Host> {
@@ -52,7 +52,7 @@ async function muteAndUnmute(tab: Tab, node: string) {
 
 export async function partition(tab: Tab) {
   tab.expected = UNAVAILABLE;
-  // The browser is on host 1.
+  // The command line uses host 1.
   const { index, name } = host((await managerOf(tab)).index === 3 ? 2 : 3);
   await dev("partition", index);
   await tab.page

@@ -2,24 +2,13 @@
 import { launch } from "../bench/browser.ts";
 import { logInReadOnly, logOut, openLink, revoke, revokeBehindLink } from "./access.ts";
 import { backUpAndRestore } from "./backups.ts";
-import { host, hosts, startUi } from "./cluster.ts";
+import { host, hosts, startUiOverTls } from "./cluster.ts";
 import { killManager, managerOf, partition } from "./faults.ts";
-import { Tab } from "./tab.ts";
+import { step, Tab } from "./tab.ts";
 import { changeVariable, deploy, drain, logs, promote, scale, shell, visitEverySection } from "./workloads.ts";
 
-async function step(name: string, tab: Tab, run: (tab: Tab) => Promise<void>) {
-  const started = Date.now();
-  try {
-    await run(tab);
-  } catch (error) {
-    console.error(`FAILED: ${name}\n${await tab.describe()}`);
-    throw error;
-  }
-  console.log(`ok: ${name} (${Date.now() - started} ms)`);
-}
-
 const browser = await launch(hosts.map(({ address }) => address));
-const ui = startUi(host(2));
+const ui = await startUiOverTls(host(2));
 try {
   const admin = await Tab.open(browser, "light");
   await step("the link of swarm ui works once", admin, async () => openLink(admin, await ui.nextLink()));

@@ -23,6 +23,8 @@ export class Tab {
     });
     page.on("console", (message) => {
       if (message.type() !== "error" || this.expected?.test(message.text())) return;
+      // That is how the API says that a stack has no backup.
+      if (message.text().includes("404") && message.location().url.endsWith("/snapshots")) return;
       this.errors.push(`${message.text()} (${message.location().url})`);
     });
   }
@@ -59,6 +61,14 @@ export class Tab {
     await this.get("link", section, this.get("navigation", "Main")).click();
     await this.heading(section);
     for (const link of links) await this.get("link", link, this.page.getByRole("main")).first().click();
+  }
+
+  /** Opens the first hit of the search, which must be the page `title`. */
+  async search(query: string, title: string) {
+    await this.page.keyboard.press("Control+k");
+    await this.get("combobox", "Search").fill(query);
+    await this.page.keyboard.press("Enter");
+    await this.heading(title);
   }
 
   async heading(name: string) {
@@ -98,4 +108,16 @@ export class Tab {
   async describe(): Promise<string> {
     return [this.page.url(), ...this.errors, await this.page.locator("body").ariaSnapshot()].join("\n");
   }
+}
+
+/** Runs one step of a test, and prints the page if it fails. */
+export async function step(name: string, tab: Tab, run: (tab: Tab) => Promise<void>) {
+  const started = Date.now();
+  try {
+    await run(tab);
+  } catch (error) {
+    console.error(`FAILED: ${name}\n${await tab.describe()}`);
+    throw error;
+  }
+  console.log(`ok: ${name} (${Date.now() - started} ms)`);
 }

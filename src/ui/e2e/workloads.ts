@@ -187,5 +187,6 @@ export async function visitEverySection(tab: Tab) {
     await tab.check();
   }
   await tab.go("Audit");
+  await tab.rows("Audit records", "node.update").filter({ hasText: "drain" }).waitFor();
   await tab.rows("Audit records", "exec").filter({ hasText: "admin" }).first().waitFor();
 }

@@ -1,37 +1,34 @@
-//! The dashboard in Chromium. The steps are in `src/ui/e2e`; this starts the cluster that they use.
-
-use std::path::Path;
-use std::process::{Command, Stdio};
+//! The dashboard in Chromium. The steps are in `src/ui/e2e`; this starts the clusters that they use.
 
 use serde_json::json;
 
-use crate::harness::{Cluster, SWARM, http, tool};
+use crate::harness::registry::{LOGIN, Registry};
+use crate::harness::{Cluster, browser};
+
+/// Three managers with TLS listeners, the images `app:1` and `app:2`, and the backup target `offsite`.
+fn cluster(scenario: &str) -> Cluster {
+    let cluster = Cluster::up_with(scenario, 3, &["-H", "tcp://0.0.0.0:2376", "--insecure-registry", "10.0.0.0/8"]);
+    cluster.load_app(1);
+    cluster.load_app(2);
+    crate::stack_restore::create_target(&cluster);
+    cluster
+}
 
 #[test]
 fn the_dashboard_operates_a_cluster_and_survives_its_faults() {
     prereq::require!("node", "chromium", "restic");
-    let ui = Path::new(env!("CARGO_MANIFEST_DIR")).join("../ui");
-    if !ui.join("dist/index.html").exists() || !ui.join("node_modules").exists() {
-        return prereq::missing("the dashboard is not built (run make ui)");
+    if browser::is_built() {
+        cluster("dashboard").browse("main.ts", &json!({}));
     }
-    let cluster = Cluster::up_with("dashboard", 3, &["-H", "tcp://0.0.0.0:2376"]);
-    let page = http::api(&cluster.host(1).socket, "GET", "/ui/", None).expect("the daemon responds");
-    assert_eq!(page.status, 200, "{}", page.text());
-    cluster.load_app(1);
-    cluster.load_app(2);
-    crate::stack_restore::create_target(&cluster);
-    let certificates = cluster.dir.path().join("admin").display().to_string();
-    cluster.swarm(1, &["token", "create", "--cert", &certificates, "admin"]);
+}
 
-    let hosts = cluster.hosts.iter().map(|host| {
-        json!({ "index": host.index, "name": format!("{}-{}", cluster.name, host.index), "address": host.address })
-    });
-    let setup = json!({
-        "binary": SWARM, "name": cluster.name, "socket": cluster.docker_host(1), "certificates": certificates,
-        "hosts": hosts.collect::<Vec<_>>(),
-    });
-    let mut node = Command::new(tool("node"));
-    node.current_dir(ui).args(["e2e/main.ts", &setup.to_string()]).stdin(Stdio::null());
-    let status = cluster.within(1, || node.status().expect("node starts"));
-    assert!(status.success(), "the browser test failed; its output is above");
+#[test]
+fn a_stack_s_page_agrees_with_the_status_through_releases_restores_and_outages() {
+    prereq::require!("node", "chromium", "restic", "docker-registry");
+    if browser::is_built() {
+        let cluster = cluster("application");
+        let registry = Registry::start(&cluster);
+        cluster
+            .browse("application/main.ts", &json!({ "registry": registry.name, "user": LOGIN.0, "password": LOGIN.1 }));
+    }
 }

@@ -5,6 +5,7 @@
 
 pub mod background;
 pub mod bare;
+pub mod browser;
 pub mod builder;
 pub mod capture;
 pub mod daemon;
@@ -17,6 +18,7 @@ mod poll;
 pub mod power;
 pub mod probe;
 pub mod receiver;
+pub mod registry;
 pub mod s3;
 pub mod server;
 pub mod terminal;

@@ -17,10 +17,14 @@ pub struct Report(String);
 impl Cluster {
     /// Gives the switch an address, so that a client outside the cluster can run there. Returns its namespace.
     pub fn client_namespace(&self) -> String {
-        let address = std::net::Ipv4Addr::from(u32::from(self.host(1).address) & !0xff | 252);
+        let address = self.client_address();
         let add = || Command::new("ip").args(["address", "replace", &format!("{address}/24"), "dev", "br0"]).output();
         assert_success("ip address replace", &within(&self.switch(), add).expect("ip runs"));
         self.switch()
+    }
+
+    pub fn client_address(&self) -> std::net::Ipv4Addr {
+        (u32::from(self.host(1).address) & !0xff | 252).into()
     }
 }
 

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 
 use super::journal::{Check, lock};
+use super::page;
 use super::project::Project;
 use super::site::{Caller, Output, Site, TARGET};
 use crate::harness::Probe as _;
@@ -159,6 +160,7 @@ pub fn outage_is_reported(site: &Site, projects: &mut [Project], host: u8) {
         {
             site.journal.fail(&project.name, Check::Truth, format!("the status is silent, although {text}"));
         }
+        page::verdict_is_true(site, project);
     });
 }
 
@@ -290,6 +292,8 @@ pub fn check(site: &Site, projects: &mut [Project]) {
             deploy_changes_nothing(site, project, &project.developer);
             serves_after(site, project, "deploy");
             backups_go_on(site, project);
+            page::verdict_is_true(site, project);
+            page::history_is_kept(site, project);
         }
         if let Some(breach) = lock(&project.client).breach.take() {
             site.journal.fail(&project.name, Check::Guards, breach);

@@ -8,9 +8,9 @@ use std::time::Duration;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 
 use super::journal::lock;
-use super::site::LOGIN;
 use crate::harness::background::Background;
 use crate::harness::http::{get, get_with};
+use crate::harness::registry::LOGIN;
 use crate::harness::within;
 
 const PAUSE: Duration = Duration::from_millis(500);

@@ -5,7 +5,8 @@
 use super::checker::{Protection, succeeds, waits};
 use super::events::deploy_as_administrator;
 use super::project::Project;
-use super::site::{Caller, HOSTS, HTPASSWD, Site, write};
+use super::site::{Caller, HOSTS, Site, write};
+use crate::harness::registry::HTPASSWD;
 
 /// As [`Project::deploy_line`], but with the files that are found by their names.
 pub const PLAIN_DEPLOY: &str = "deploy --timeout 60s --with-registry-auth";

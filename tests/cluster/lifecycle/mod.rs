@@ -9,6 +9,7 @@ mod forecast;
 mod journal;
 mod known;
 mod mistakes;
+mod page;
 mod project;
 mod run;
 mod site;

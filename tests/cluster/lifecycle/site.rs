@@ -1,10 +1,11 @@
 //! Three managers with disks of their own, a private registry, a backup target, and the command line that reaches them.
 
-use std::collections::BTreeSet;
-use std::net::{Ipv4Addr, TcpStream};
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::Ipv4Addr;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::Mutex;
 
 use serde_json::{Value, json};
 
@@ -12,20 +13,17 @@ use super::journal::Journal;
 use super::traits::{AS_POSTGRESQL, PROGRAM};
 use crate::harness::images::script;
 use crate::harness::power::Disks;
-use crate::harness::server::Server;
-use crate::harness::{Cluster, Probe as _, SOON, assert_success, tool, wait_for, wait_until, within};
+use crate::harness::registry::{LOGIN, Registry};
+use crate::harness::{Cluster, Probe as _, SOON, assert_success, wait_for};
 
 pub const HOSTS: [u8; 3] = [1, 2, 3];
 pub const TARGET: &str = "offsite";
-/// For routes and for the registry.
-pub const LOGIN: (&str, &str) = ("ann", "s3cret-word");
-pub const HTPASSWD: &str = "ann:$2b$04$S3h99kGfrMTSRPWtgECm3uHlxcOV6CF6Ve2nM7viLhHUKpw3e9J1W\n";
 const DISK_BYTES: u64 = 4 << 30;
 /// Runs a command in a directory that only it can see. Questions are answered with yes.
 const HIDDEN: &str = r#"mount --no-mtab --bind "$0" /mnt && cd "/mnt/$BELOW" && echo y | timeout 240 "$@" 2>&1"#;
 
 pub struct Site {
-    _registry: Server,
+    registry: Registry,
     pub cluster: Cluster,
     pub disks: Disks,
     pub journal: Journal,
@@ -33,6 +31,8 @@ pub struct Site {
     pub binary: PathBuf,
     /// The hosts that are up, connected and in the cluster.
     pub live: BTreeSet<u8>,
+    /// For each project, a time and how many values its history had until then.
+    pub recorded: Mutex<BTreeMap<String, (u64, usize)>>,
     dir: tempfile::TempDir,
 }
 
@@ -62,8 +62,17 @@ impl Site {
         let disks = Disks::create("life", 3, DISK_BYTES);
         let options = ["--no-join", "--swarm", &installed, "--", "--insecure-registry", "10.0.0.0/8"];
         let cluster = Cluster::make(Cluster::name_of("life"), 3, &options);
-        let (_registry, journal) = (start_registry(&cluster), Journal::new(&cluster.name));
-        let site = Self { _registry, cluster, disks, journal, binary: binary.into(), live: HOSTS.into(), dir };
+        let (registry, journal) = (Registry::start(&cluster), Journal::new(&cluster.name));
+        let site = Self {
+            registry,
+            cluster,
+            disks,
+            journal,
+            binary: binary.into(),
+            live: HOSTS.into(),
+            recorded: Mutex::default(),
+            dir,
+        };
         std::fs::create_dir(site.path(TARGET)).expect("the directory is writable");
         script("demo-images.sh", &["restic", &site.path("restic.tar")]);
         script("demo-images.sh", &["base", &site.path("base")]);
@@ -101,7 +110,7 @@ impl Site {
     }
 
     pub fn registry(&self) -> String {
-        format!("{}:5000", address(&self.cluster, 252))
+        self.registry.name.clone()
     }
 
     pub fn manager(&self) -> u8 {
@@ -206,6 +215,10 @@ impl Site {
 
     pub fn destroy(&mut self, host: u8) {
         self.live.remove(&host);
+        // No backup has the history.
+        if self.live.is_empty() {
+            self.recorded = Mutex::default();
+        }
         self.disks.cut_power(&self.cluster, &[host]);
         self.disks.replace(host, DISK_BYTES);
     }
@@ -230,24 +243,4 @@ pub fn write(path: &Path, text: &str, mode: u32) {
 
 fn address(cluster: &Cluster, last: u32) -> Ipv4Addr {
     Ipv4Addr::from(u32::from(cluster.host(1).address) & !0xff | last)
-}
-
-/// It runs on the switch, so it outlives the hosts. The switch's address is also that of a client on no allow list.
-fn start_registry(cluster: &Cluster) -> Server {
-    let address = address(cluster, 252);
-    let mut ip = Command::new(tool("ip"));
-    ip.args(["address", "add", &format!("{address}/24"), "dev", "br0"]);
-    assert_success("ip", &within(&cluster.switch(), || ip.output()).expect("ip runs"));
-    let config = json!({
-        "version": "0.1",
-        "log": { "level": "error" },
-        "storage": { "filesystem": { "rootdirectory": cluster.dir.path().join("registry") } },
-        "http": { "addr": format!("{address}:5000") },
-        "auth": { "htpasswd": { "realm": "test", "path": "htpasswd" } },
-    });
-    write(&cluster.dir.path().join("registry.yml"), &format!("{config:#}"), 0o644);
-    write(&cluster.dir.path().join("htpasswd"), HTPASSWD, 0o644);
-    let server = Server::start(cluster, &cluster.switch(), "docker-registry serve registry.yml");
-    wait_until("the registry listens", SOON, || TcpStream::connect((address, 5000)).is_ok());
-    server
 }

@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use super::site::{HTPASSWD, Site, TARGET};
+use super::site::{Site, TARGET};
+use crate::harness::registry::HTPASSWD;
 
 pub struct Trait {
     pub name: &'static str,
