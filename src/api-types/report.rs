@@ -59,7 +59,7 @@ pub struct ServiceHistory {
     /// The mean, in cores.
     #[serde(rename = "CPU")]
     pub cpu: Vec<Option<f32>>,
-    /// The bytes in the minute that had most.
+    /// The bytes in the highest sample.
     pub memory: Vec<Option<u64>>,
     pub restarts: Vec<u32>,
 }

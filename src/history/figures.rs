@@ -70,7 +70,7 @@ pub struct Load {
     pub minutes: u32,
     /// The sum of those minutes' means, in millionths of a core.
     pub cpu: u64,
-    /// The highest of them.
+    /// The highest sample.
     pub memory_kib: u64,
 }
 

@@ -3,7 +3,7 @@
 //! `?dryRun=1` at `POST /services/create`, `POST /services/{id}/update` (rollbacks included), `POST /services/{id}/promote`
 //! and `DELETE /services/{id}`; and for several changes at once `POST /rehearsal`.
 
-mod removal;
+mod data;
 
 use crate::backend::SubmitError;
 use crate::json::{
@@ -22,7 +22,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use swarm_core::access::{self, Scope};
-use swarm_core::model::{ConfigSpec, Node, SecretSpec};
+use swarm_core::model::{ConfigSpec, Node, NodeRole, SecretSpec};
 use swarm_core::rehearsal::{Action, Deed, Outlook, Place, Rehearsal, Rehearsed, loss};
 use swarm_core::store::{self, Event, Precondition, Txn, View};
 use swarm_core::warning::Warning;
@@ -200,9 +200,9 @@ impl Change {
         in_turn(&self.scope.clone(), move |may_go_on| {
             // What other stacks use decides whether a task fits, so a token's change is played on the whole state.
             let objects = self.rehearsal.objects();
-            let summary = removal::summary(&self.before, &objects);
             let played = self.whole.unwrap_or(self.rehearsal).run_while(may_go_on);
-            Report { summary, ..write(&Rehearsed { objects, ..played.within(&self.scope) }) }
+            let played = Rehearsed { objects, ..played.within(&self.scope) };
+            Report { summary: data::summary(&self.before, &played), ..write(&played) }
         })
         .await
     }
@@ -233,16 +233,18 @@ pub async fn loss(call: Call) -> Outcome {
     };
     nodes.sort_by_cached_key(|node| node.display_name());
     let stack = call.query.text("stack").to_owned();
-    if !stack.is_empty() {
-        nodes.retain(|node| loss::concerns_node(&view, &stack, node.id));
-    }
+    let concerns =
+        |view: &View, node: &Node, stack: &str| stack.is_empty() || loss::concerns_node(view, stack, node.id);
+    nodes.retain(|node| node.spec.role == NodeRole::Manager || concerns(&view, node, &stack));
     let forecast = move |view: &View, node: &Node, may_go_on: &dyn Fn() -> bool| {
         let mut forecast = loss::forecast(view, node, now, may_go_on);
         forecast.effects.retain(|effect| stack.is_empty() || loss::concerns_stack(view, &stack, effect));
-        forecast
+        // A manager that runs nothing of the stack matters to it if the quorum depends on that manager.
+        let ends_quorum = forecast.effects.iter().any(|effect| effect.outcome == loss::Outcome::NoQuorum);
+        (ends_quorum || concerns(view, node, &stack)).then(|| json!(forecast))
     };
     ok(in_turn(&call.scope, move |may_go_on| {
-        nodes.iter().map(|node| json!(forecast(&view, node, may_go_on))).collect::<Value>()
+        nodes.iter().filter_map(|node| forecast(&view, node, may_go_on)).collect::<Value>()
     })
     .await?)
 }

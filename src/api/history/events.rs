@@ -6,7 +6,7 @@ use api_types::report::MarkKind;
 use std::collections::BTreeMap;
 use swarm_core::WallTime;
 use swarm_core::health::status::Subjects;
-use swarm_core::model::{Outcome, StackRevision, TaskOrigin};
+use swarm_core::model::{Outcome, StackRevision, Task, TaskOrigin};
 use swarm_core::store::View;
 
 /// Of a mark's text.
@@ -18,7 +18,9 @@ pub fn in_store(view: &View) -> BTreeMap<String, Events> {
     let mut mark = |place: Option<Place>, time: WallTime, kind: MarkKind, describe: &dyn Fn(&str) -> String| {
         let Some(Place { stack, name }) = place else { return };
         let mut text = describe(&name);
-        text.truncate(text.floor_char_boundary(TEXT_BYTES_MAX));
+        if text.len() > TEXT_BYTES_MAX {
+            text.replace_range(text.floor_char_boundary(TEXT_BYTES_MAX).., "...");
+        }
         all.entry(stack).or_default().marks.insert((time.0, kind, name), text);
     };
     for stack in view.stacks() {
@@ -50,13 +52,24 @@ pub fn in_store(view: &View) -> BTreeMap<String, Events> {
         }
     }
 
-    for task in view.tasks().filter(|task| task.origin == TaskOrigin::Restart) {
+    for task in view.tasks().filter(|task| follows_an_exit(view, task)) {
         let Some(place) = view.service(task.service).and_then(|service| Place::of_service(view, service)) else {
             continue;
         };
         all.entry(place.stack).or_default().restarts.insert((task.meta.created.wall.0, place.name, task.id.0 as u16));
     }
     all
+}
+
+/// A task that replaces one on a drained or lost node only carries on the count of the task before it.
+fn follows_an_exit(view: &View, task: &Task) -> bool {
+    let has_same_count = |other: &Task| {
+        (other.slot, other.spec_version, other.restarts.total) == (task.slot, task.spec_version, task.restarts.total)
+            && other.meta.created.index < task.meta.created.index
+    };
+    // The tasks of a global service have no slot, and never change nodes.
+    let is_carried = || task.slot > 0 && view.tasks_of_service(task.service).any(|other| has_same_count(other));
+    task.origin == TaskOrigin::Restart && task.restarts.total > 0 && !is_carried()
 }
 
 fn describe_release(revision: &StackRevision) -> String {

@@ -28,30 +28,37 @@ const WALK_TIMEOUT: Duration = Duration::from_secs(3600);
 #[derive(Default)]
 struct Samples {
     count: u32,
-    /// The sums of cores and of bytes of memory.
+    /// The sum of each service's cores, and the most bytes of memory that one sample had.
     services: BTreeMap<ServiceId, (f32, f32)>,
 }
 
 impl Samples {
-    fn add(&mut self, report: &Report) {
+    fn add(&mut self, containers: impl Iterator<Item = (ServiceId, f32, f32)>) {
         self.count += 1;
-        for container in &report.containers {
-            let Some(service) = container.service else { continue };
-            let (cores, bytes) = self.services.entry(service).or_default();
-            *cores += container.usage.cores();
-            *bytes += container.usage.memory_bytes();
+        let mut memory = BTreeMap::<ServiceId, f32>::new();
+        for (service, cores, bytes) in containers {
+            let sum = memory.entry(service).or_default();
+            *sum += bytes;
+            let (all_cores, peak) = self.services.entry(service).or_default();
+            *all_cores += cores;
+            *peak = peak.max(*sum);
         }
     }
 
-    fn means(&self) -> BTreeMap<ServiceId, Load> {
-        let count = self.count as f32;
-        let mean = |(cores, bytes): (f32, f32)| Load {
+    /// People choose memory limits by this, so a mean would mislead.
+    fn loads(&self) -> BTreeMap<ServiceId, Load> {
+        let load = |(cores, peak): (f32, f32)| Load {
             minutes: 1,
-            cpu: (cores / count * 1e6) as u64,
-            memory_kib: (bytes / count / 1024.0) as u64,
+            cpu: (cores / self.count as f32 * 1e6) as u64,
+            memory_kib: (peak / 1024.0) as u64,
         };
-        self.services.iter().map(|(service, sums)| (*service, mean(*sums))).collect()
+        self.services.iter().map(|(service, sums)| (*service, load(*sums))).collect()
     }
+}
+
+/// The service, the cores and the bytes of memory of each task's container.
+fn of_tasks(report: &Report) -> impl Iterator<Item = (ServiceId, f32, f32)> {
+    report.containers.iter().filter_map(|it| Some((it.service?, it.usage.cores(), it.usage.memory_bytes())))
 }
 
 pub async fn run(history: Arc<History>, ports: Ports, usage: watch::Receiver<Arc<Report>>) {
@@ -72,7 +79,7 @@ async fn record(
         loop {
             tokio::select! {
                 () = &mut due => break,
-                Ok(()) = usage.changed() => samples.entry(minute_of(ports.cluster.now())).or_default().add(&usage.borrow()),
+                Ok(()) = usage.changed() => samples.entry(minute_of(ports.cluster.now())).or_default().add(of_tasks(&usage.borrow())),
             }
         }
         let now = minute_of(ports.cluster.now());
@@ -87,7 +94,7 @@ async fn record(
         }
         for (minute, samples) in samples.extract_if(.., |minute, _| *minute < end || *minute > now) {
             let record = records.entry(minute).or_default();
-            record.services = samples.means();
+            record.services = samples.loads();
             record.volumes = sizes.borrow().clone();
         }
         if records.is_empty() || ports.cluster.status().node.is_none() {
@@ -122,4 +129,18 @@ async fn volume_sizes(ports: &Ports) -> Result<BTreeMap<String, u64>, Failure> {
     let inventory = ports.local.volume_data()?.inventory(None, true).await?;
     let plain = inventory.copies.into_iter().filter(|(_, copy)| copy.plain);
     Ok(plain.map(|(name, copy)| (name, copy.size_bytes.div_ceil(1024))).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_minute_has_the_mean_cpu_and_the_highest_memory_of_all_tasks_together() {
+        let web = ServiceId(1);
+        let mut samples = Samples::default();
+        samples.add([(web, 0.5, 4096.0), (web, 0.5, 2048.0)].into_iter());
+        samples.add([(web, 0.0, 1024.0)].into_iter());
+        assert_eq!(samples.loads()[&web], Load { minutes: 1, cpu: 500_000, memory_kib: 6 });
+    }
 }

@@ -21,6 +21,8 @@ use swarm_core::store::View;
 use swarm_core::warning::WarningCode;
 
 const KEPT_MINUTES: i64 = 30 * 24 * 60;
+/// A time in the first year of Unix is a duration without its unit.
+const SMALL_TIMESTAMP_MINUTES: i64 = 365 * 24 * 60;
 const DEFAULT_MINUTES: i64 = 60;
 const POINTS_DEFAULT: i64 = 360;
 const POINTS_MAX: i64 = 3000;
@@ -80,6 +82,9 @@ fn period(call: &Call) -> Result<Range<i64>, ApiError> {
     let oldest = minute_of(now) - KEPT_MINUTES;
     if end <= oldest {
         return Err(ApiError::bad("until: the history reaches back 30 days"));
+    }
+    if (0..SMALL_TIMESTAMP_MINUTES).contains(&start) && call.query.text("since") != "0" {
+        return Err(ApiError::bad("since: a number without a unit is a Unix timestamp; write a duration such as 2h"));
     }
     if start >= end {
         return Err(ApiError::bad("since: must be in the past, and before until"));

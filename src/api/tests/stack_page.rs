@@ -77,6 +77,46 @@ async fn the_dry_run_of_a_removal_names_the_data_that_would_be_deleted() {
 }
 
 #[tokio::test]
+async fn a_stop_names_the_anonymous_volumes_that_it_deletes_and_spares_a_database() {
+    let world = World::manager();
+    deploy(&world, "blog", "services: {web: {image: w, volumes: [/cache]}}").await;
+    let plan = world.post("/stacks/blog/stop?dryRun=1", Value::Null).await.json();
+    assert_eq!(
+        (&plan["Summary"][0]["IsLoss"], &plan["Summary"][0]["Items"]),
+        (&json!(true), &json!(["/cache of blog_web"]))
+    );
+
+    let file = "services: {web: {image: w, depends_on: [db]}, db: {image: 'postgres:17', volumes: [/var/lib/postgresql/data]}}";
+    deploy(&world, "shop", file).await;
+    for path in ["/stacks/shop/stop", "/services/shop_db/stop"] {
+        let refusal = world.post(path, Value::Null).await.text();
+        assert!(refusal.contains("shop_db has its database in an anonymous volume"), "{refusal}");
+    }
+    assert!(world.cluster.view().services().all(|service| service.stopped.is_none()));
+}
+
+#[tokio::test]
+async fn the_replacement_of_a_task_on_a_drained_node_is_no_restart() {
+    let world = World::manager();
+    deploy(&world, "shop", WEB).await;
+    let restarts = async || {
+        let report = world.get("/stacks/shop/report").await.json();
+        report["Services"][0]["Restarts"].as_array().into_iter().flatten().filter_map(Value::as_u64).sum::<u64>()
+    };
+    let task = world.cluster.view().tasks().next().unwrap().clone();
+    let status = TaskStatus { state: TaskState::Failed, ..task.status.clone() };
+    world.cluster.apply(vec![Change::TaskStatus { task: task.id, status }]);
+    world.cluster.settle();
+    assert_eq!(restarts().await, 1);
+
+    let mut node = world.get("/nodes/self").await.json();
+    node["Spec"]["Availability"] = "drain".into();
+    world.post(&format!("/nodes/self/update?version={}", node["Version"]["Index"]), node["Spec"].take()).await;
+    world.cluster.settle();
+    assert_eq!((world.cluster.view().tasks().count(), restarts().await), (3, 1));
+}
+
+#[tokio::test]
 async fn a_stack_is_not_healthy_with_its_task_on_a_lost_host() {
     let world = World::manager();
     deploy(&world, "shop", WEB).await;
@@ -106,7 +146,7 @@ async fn a_report_marks_a_release_at_once_and_is_held_to_the_token_s_scope() {
     );
     assert_eq!(report["Marks"].as_array().unwrap().len(), 1);
 
-    for query in ["since=1h&until=2h", "until=800h", "step=90", "step=0", "since=720h&step=60", "points=0"] {
+    for query in ["since=1h&until=2h", "until=800h", "since=2", "step=90", "step=0", "since=720h&step=60", "points=0"] {
         let status = world.get(&format!("/stacks/shop/report?{query}")).await.status;
         assert_eq!(status, StatusCode::BAD_REQUEST, "{query}");
     }

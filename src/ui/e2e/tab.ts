@@ -23,8 +23,8 @@ export class Tab {
     });
     page.on("console", (message) => {
       if (message.type() !== "error" || this.expected?.test(message.text())) return;
-      // That is how the API says that a stack has no backup.
-      if (message.text().includes("404") && message.location().url.endsWith("/snapshots")) return;
+      // That is how the API says that a stack has no backup, or no history.
+      if (message.text().includes("404") && /\/(snapshots$|report\?)/.test(message.location().url)) return;
       this.errors.push(`${message.text()} (${message.location().url})`);
     });
   }

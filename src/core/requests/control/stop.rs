@@ -22,6 +22,15 @@ pub fn stop_service(view: &View, service: &Service, stopped: bool, now: WallTime
              promote {name}\" or \"swarm service rollback {name}\""
         )));
     }
+    let tasks = view.tasks_of_service(service.id).filter(|task| stopped && task.is_wanted() && task.up_since.is_some());
+    let mut anonymous = tasks.flat_map(|task| crate::hazard::anonymous_volumes(task));
+    if let Some((target, _)) = anonymous.find(|(_, engine)| engine.is_some()) {
+        return Err(Refusal::NotNow(format!(
+            "service {} has its database in an anonymous volume, which a stop would delete; dump the database, and load the \
+             dump once a named volume is mounted at {target}",
+            service.spec.name
+        )));
+    }
     let unchanged = Precondition::Version(ObjectRef::Service(service.id), service.meta.version);
     let new = Service { stopped: stopped.then_some(now), ..service.clone() };
     Ok(txn(now, vec![unchanged], vec![Change::Replace(Object::Service(new.into()))]))

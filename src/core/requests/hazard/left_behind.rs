@@ -134,7 +134,7 @@ fn is_anonymous(mount: &Mount) -> bool {
 }
 
 /// Where the task has anonymous volumes, each with the database that keeps its data there.
-pub(super) fn anonymous_volumes(task: &Task) -> impl Iterator<Item = (&String, Option<Engine>)> {
+pub fn anonymous_volumes(task: &Task) -> impl Iterator<Item = (&String, Option<Engine>)> {
     let container = &task.spec.container;
     let mounted = container.mounts.iter().filter(|mount| is_anonymous(mount)).map(|mount| &mount.target);
     let of_image = task.status.image_volumes.iter().filter(|path| mount_at(container, path).is_none());

@@ -16,6 +16,7 @@ mod standing;
 pub use data::{Data, data_of, unknown_volumes};
 pub use databases::{DatabaseVersions, Inspection, inspections};
 pub use harm::{Harm, PathDoubt};
+pub use left_behind::anonymous_volumes;
 pub(crate) use left_behind::{of_update as left_behind, volumes_with_data};
 pub(crate) use source::last_source;
 pub use source::other_project;

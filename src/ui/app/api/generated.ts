@@ -593,7 +593,7 @@ Name: string,
  */
 CPU: Array<number | null>,
 /**
- * The bytes in the minute that had most.
+ * The bytes in the highest sample.
  */
 Memory: Array<number | null>, Restarts: Array<number>, };
 

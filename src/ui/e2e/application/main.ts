@@ -8,7 +8,14 @@ import { expectHistory, sendRequests } from "./charts.ts";
 import { move, promote, restore, undelete, undo } from "./data.ts";
 import { expectVerdict } from "./desk.ts";
 import { loseHost, loseQuorum, receiveAlerts } from "./outages.ts";
-import { deployNew, failRelease, releaseFromPrivateRegistry, rollBack, stopAndStart } from "./releases.ts";
+import {
+  deployNew,
+  failRelease,
+  pasteAnotherProject,
+  releaseFromPrivateRegistry,
+  rollBack,
+  stopAndStart,
+} from "./releases.ts";
 
 const browser = await launch(hosts.map(({ address }) => address));
 const doomed = host(3);
@@ -21,6 +28,7 @@ try {
   const sent = await sendRequests();
   await step("a release fails", tab, failRelease);
   await step("roll back", tab, rollBack);
+  await step("another project under the same name", tab, pasteAnotherProject);
   await step("stop and start", tab, stopAndStart);
   await step("undo", tab, undo);
   await step("back up and restore", tab, restore);

@@ -57,6 +57,25 @@ export async function rollBack(tab: Tab) {
   assert.equal(await storedFile(tab), fileOf({}));
 }
 
+export async function pasteAnotherProject(tab: Tab) {
+  await tab.go("Stacks");
+  await tab
+    .get("link", /^Deploy/)
+    .first()
+    .click();
+  await tab.get("combobox", "Stack name").fill("desk");
+  await tab.get("button", "Plan").click({ trial: true });
+  await tab.get("textbox", "Stack file").fill("services: {other: {image: 'app:1'}}");
+  await tab.get("button", "Plan").click();
+  await tab.get("button", "Deploy", tab.get("region", "Plan")).click();
+  const dialog = tab.page.getByRole("dialog");
+  await tab.get("checkbox", "Replace the stored file of desk", dialog).waitFor();
+  assert(await tab.get("button", "Deploy", dialog).isDisabled());
+  await tab.get("button", "Cancel", dialog).click();
+  await tab.get("button", "Discard the edits").click();
+  await tab.go("Stacks", "desk");
+}
+
 export async function stopAndStart(tab: Tab) {
   await actOnPlan(tab, "Stop", /desk_web/);
   await expectVerdict(tab, "stopped");

@@ -171,7 +171,7 @@ export function StopOrStart({ service: { ID, Name, Stack, Stopped } }: Props) {
         request={(dryRun) => api.post(path`/services/${ID}/${verb}`, { query: { dryRun } })}
         done={`${Stopped ? "Starting" : "Stopping"} ${Name}`}
       >
-        <p>A stopped service keeps its settings, its number of replicas and its volumes.</p>
+        <p>A stopped service keeps its settings, its number of replicas and its named volumes.</p>
       </DryRunDialog>
     </ActionButton>
   );

@@ -79,7 +79,8 @@ export function StopOrStartStack({ stack: { Name }, verb }: { stack: Stack; verb
         done={`${isStop ? "Stopping" : "Starting"} ${Name}`}
       >
         <p>
-          Stopped services keep their settings and their volumes. A migration that has completed does not run again.
+          Stopped services keep their settings and their named volumes. A migration that has completed does not run
+          again.
         </p>
       </DryRunDialog>
     </ActionButton>

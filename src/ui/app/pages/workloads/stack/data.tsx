@@ -82,7 +82,7 @@ export function DataCard({ stack }: { stack: string }) {
   );
   return (
     <Card flush title="Data" actions={actions}>
-      {own.length === 0 && <p class="card-note">No volume binds it to a host.</p>}
+      {own.length === 0 && <p class="card-note">It has no named volume that binds it to a host.</p>}
       <ul class="items" aria-label="Data">
         {own.map((volume) => (
           <VolumeItem key={volume.Name} volume={volume} />

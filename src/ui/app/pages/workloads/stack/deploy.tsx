@@ -104,8 +104,11 @@ function Deploy() {
   );
   const edits = editsOf(name);
   const edit = (change: Edits) => setEdits(name, { ...editsOf(name), ...change });
+  // Someone who types a name may not know that the stack exists, so only its own Deploy button begins an edit of its file.
+  const openedWith = useRef(name);
   // The stored file that the user began with. Another tab may have replaced it since.
-  const editFile = (change: Edits) => edit({ Base: edits?.File === undefined ? stored?.File : edits.Base, ...change });
+  const base = edits?.File !== undefined ? edits.Base : openedWith.current === name ? stored?.File : undefined;
+  const editFile = (change: Edits) => edit({ Base: base, ...change });
   const draft = draftOf(stored, edits);
   // A name that is being typed may pass through that of another stack, whose edits must outlast that.
   const displaced = useRef<Edits>(undefined);
@@ -141,7 +144,6 @@ function Deploy() {
   const isCurrent = attempt?.name === name && JSON.stringify(attempt.draft) === JSON.stringify(draft);
   const result = isCurrent ? attempt.result : undefined;
   const replaced = result?.Replaces;
-  const base = edits?.File === undefined ? stored?.File : edits.Base;
   const overwrites = replaced !== undefined && (replaced !== base || !draft.Keep);
   return (
     <div class="deploy">

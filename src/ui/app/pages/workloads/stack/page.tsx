@@ -93,6 +93,7 @@ function RemovedStack({ name }: { name: string }) {
         {volumesOf(name).length > 0 && <DataCard stack={name} />}
         <GoBackCard name={name} />
       </div>
+      <HistoryCharts path={path`/stacks/${name}/report`} />
     </Page>
   );
 }
