@@ -17,7 +17,7 @@ PREFIX ?= /usr/local
 ARCH := $(shell uname -m)
 # The clients that `make dist` also builds.
 CLIENTS := linux-x86_64 linux-aarch64 macos-aarch64 macos-x86_64 windows-x86_64
-# A prebuilt binary for `install`, `dist`, `test-docker`, `test-compose`, `test-proxy-comparison`, `test-windows`, `bench`, `bench-proxy`, `bench-metrics`, `bench-backup`, `bench-restore`, `bench-standby`, `bench-logs`, `bench-undo`, `bench-scale`, `test-vm-systemd`, `test-vm-cluster` and `test-vm-arm64` to use instead of building one.
+# A prebuilt binary for `install`, `dist`, `test-docker`, `test-compose`, `test-proxy-comparison`, `test-windows`, `bench`, `bench-proxy`, `bench-metrics`, `bench-history`, `bench-backup`, `bench-restore`, `bench-standby`, `bench-logs`, `bench-undo`, `bench-scale`, `test-vm-systemd`, `test-vm-cluster` and `test-vm-arm64` to use instead of building one.
 BINARY :=
 # $(call with_binary,ARCH,PROFILE): sets the shell variable `binary`.
 with_binary = binary=$(or $(BINARY),$$(scripts/cross-build.sh $(1) $(2)));
@@ -459,6 +459,12 @@ bench-proxy: $(if $(BINARY),,build) ## compare the HTTP proxy with nginx, HAProx
 bench-metrics: $(if $(BINARY),,build) ## measure a scrape, the usage history and an idle node; EARLIER=PATH compares with another binary
 	scripts/setup.sh bench-metrics
 	$(AS_ROOT) python3 -B tests/bench/metrics.py $(or $(BINARY),$(SWARM)) $(EARLIER)
+
+.PHONY: bench-history
+bench-history: $(if $(BINARY),,build) ## measure 30 days of history with 100 services; EARLIER=PATH is a binary without one, built alike
+	scripts/setup.sh ui bench-proxy bench-dashboard
+	$(CARGO) build --locked --profile optimized -p history --example month
+	$(AS_ROOT) scripts/isolate.sh python3 -B tests/bench/history.py $(or $(BINARY),$(SWARM)) target/optimized/examples/month $(EARLIER)
 
 .PHONY: bench-growth
 bench-growth: $(if $(BINARY),,build) ## measure each read route with 20 and with 200 containers, images, volumes and files

@@ -105,10 +105,7 @@ impl Archive {
         is_wanted: impl Fn(&str) -> bool,
         read: impl FnOnce(Hour) -> io::Result<T>,
     ) -> io::Result<Option<T>> {
-        if !self.entries.contains_key(&number) {
-            return Ok(None);
-        }
-        let Some(file) = fsutil::if_present(std::fs::read(self.path(number)))? else {
+        let Some(file) = self.stored(number)? else {
             self.entries.remove(&number);
             return Ok(None);
         };
@@ -116,6 +113,14 @@ impl Archive {
             Err(error) if error.kind() == io::ErrorKind::InvalidData => self.discard(number, &error).map(|()| None),
             result => result.map(Some),
         }
+    }
+
+    /// The file of an hour, unchecked.
+    pub(crate) fn stored(&self, number: i64) -> io::Result<Option<Vec<u8>>> {
+        if !self.entries.contains_key(&number) {
+            return Ok(None);
+        }
+        fsutil::if_present(std::fs::read(self.path(number)))
     }
 
     /// Counts those of the nodes' minutes that are not counted yet.
@@ -208,7 +213,7 @@ impl Archive {
         }
     }
 
-    fn discard(&mut self, number: i64, error: &io::Error) -> io::Result<()> {
+    pub(crate) fn discard(&mut self, number: i64, error: &io::Error) -> io::Result<()> {
         tracing::warn!(%error, path = %self.path(number).display(), "deleting a damaged hour of the history");
         self.remove(number)
     }

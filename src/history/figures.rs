@@ -3,6 +3,7 @@
 use api_types::report::MarkKind;
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The slowest paths that are kept for each step.
@@ -22,8 +23,13 @@ pub struct Traffic {
 impl Traffic {
     pub fn add(&mut self, other: &Self) {
         self.errors = self.errors.saturating_add(other.errors);
-        let mut at = 0;
-        for &(micros, count) in &other.latency {
+        // The periods of a busy route have the same buckets.
+        let same = self.latency.iter().zip(&other.latency).take_while(|(own, other)| own.0 == other.0).count();
+        for ((_, sum), (_, count)) in self.latency.iter_mut().zip(&other.latency[..same]) {
+            *sum = sum.saturating_add(*count);
+        }
+        let mut at = same;
+        for &(micros, count) in &other.latency[same..] {
             at += self.latency[at..].iter().take_while(|(known, _)| *known < micros).count();
             match self.latency.get_mut(at) {
                 Some((known, sum)) if *known == micros => *sum = sum.saturating_add(count),
@@ -146,7 +152,7 @@ impl Figures {
     }
 }
 
-fn add_all<K: Ord, T: Default>(
+fn add_all<K: Ord, T>(
     sums: &mut BTreeMap<K, Series<T>>,
     others: BTreeMap<K, Series<T>>,
     step_of: impl Fn(u32) -> Option<u32>,
@@ -156,7 +162,12 @@ fn add_all<K: Ord, T: Default>(
         let mut values = series.into_iter().filter_map(|(step, value)| Some((step_of(step)?, value))).peekable();
         if values.peek().is_some() {
             let sum = sums.entry(key).or_default();
-            values.for_each(|(step, value)| add(sum.entry(step).or_default(), value));
+            for (step, value) in values {
+                match sum.entry(step) {
+                    Entry::Vacant(entry) => drop(entry.insert(value)),
+                    Entry::Occupied(entry) => add(entry.into_mut(), value),
+                }
+            }
         }
     }
 }

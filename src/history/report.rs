@@ -8,11 +8,14 @@ use api_types::report::{Mark, Report, RouteHistory, ServiceHistory, SlowPath, Tr
 use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
+use std::panic::resume_unwind;
+use std::thread::ScopedJoinHandle;
 
 /// The steps that a report chooses from, in minutes.
 const STEPS: [i64; 12] = [1, 2, 5, 10, 15, 30, 60, 120, 180, 360, 720, 1440];
 /// The slowest paths of the whole period.
 const PATHS_MAX: usize = 10;
+const THREADS_MAX: usize = 4;
 
 /// How long the steps of a report are. Either way, they are whole hours where the archive has no minutes.
 #[derive(Clone, Copy, Debug)]
@@ -71,21 +74,50 @@ struct Sums {
     events: Events,
     /// For each step, the minutes in which any node has reported.
     minutes: Series<u32>,
+    damaged: Vec<(i64, io::Error)>,
 }
 
 impl Archive {
     pub fn report(&mut self, query: &Query) -> io::Result<Report> {
         let grid = self.grid(query);
+        let hours = Vec::from_iter(grid.hours());
+        let threads = std::thread::available_parallelism().map_or(1, usize::from).min(THREADS_MAX);
+        let archive = &*self;
+        // Decoding takes nearly all of the time, and each thread can do that for a period of its own.
+        let parts = std::thread::scope(|scope| {
+            let periods = hours.chunks(hours.len().div_ceil(threads).max(1));
+            let readers = Vec::from_iter(periods.map(|period| scope.spawn(move || archive.sum(period, query, grid))));
+            let join = |reader: ScopedJoinHandle<'_, _>| reader.join().unwrap_or_else(|panic| resume_unwind(panic));
+            readers.into_iter().map(join).collect::<io::Result<Vec<Sums>>>()
+        })?;
+        let mut sums = parts.into_iter().reduce(Sums::then).unwrap_or_default();
+        for (number, error) in std::mem::take(&mut sums.damaged) {
+            self.discard(number, &error)?;
+        }
+        sums.events.add(query.recent.clone());
+        if let Some(service) = &query.service {
+            sums.keep_only(service);
+        }
+        Ok(sums.into_report(grid))
+    }
+
+    fn sum(&self, hours: &[i64], query: &Query, grid: Grid) -> io::Result<Sums> {
+        let read = |file: &[u8]| {
+            let hour = Hour::decode_only(file, |stack| stack == query.stack)?;
+            let summary = hour.summary(&query.stack)?;
+            let is_whole = grid.step % MINUTES_PER_HOUR == 0;
+            let figures = if is_whole { summary.totals } else { hour.minutes(&query.stack)? };
+            Ok::<_, io::Error>((figures, summary.events, hour.reported_minutes()))
+        };
         let mut sums = Sums::default();
-        for number in grid.hours() {
-            let read = |hour: Hour| {
-                let summary = hour.summary(&query.stack)?;
-                let is_whole = grid.step % MINUTES_PER_HOUR == 0;
-                let figures = if is_whole { summary.totals } else { hour.minutes(&query.stack)? };
-                Ok((figures, summary.events, hour.reported_minutes()))
-            };
-            let Some((figures, events, reported)) = self.read(number, |stack| stack == query.stack, read)? else {
-                continue;
+        for &number in hours {
+            let Some(file) = self.stored(number)? else { continue };
+            let (figures, events, reported) = match read(&file) {
+                Err(error) if error.kind() == io::ErrorKind::InvalidData => {
+                    sums.damaged.push((number, error));
+                    continue;
+                }
+                result => result?,
             };
             let step_of = |minute: u32| grid.step_of(number * MINUTES_PER_HOUR + i64::from(minute));
             sums.figures.add_after(figures, step_of);
@@ -94,11 +126,7 @@ impl Archive {
                 *sums.minutes.entry(step).or_default() += 1;
             }
         }
-        sums.events.add(query.recent.clone());
-        if let Some(service) = &query.service {
-            sums.keep_only(service);
-        }
-        Ok(sums.into_report(grid))
+        Ok(sums)
     }
 
     fn grid(&self, query: &Query) -> Grid {
@@ -119,6 +147,14 @@ impl Archive {
 }
 
 impl Sums {
+    fn then(mut self, later: Self) -> Self {
+        self.figures.add_after(later.figures, Some);
+        self.events.add(later.events);
+        later.minutes.into_iter().for_each(|(step, count)| *self.minutes.entry(step).or_default() += count);
+        self.damaged.extend(later.damaged);
+        self
+    }
+
     fn keep_only(&mut self, service: &str) {
         self.figures.routes.retain(|key, _| key.service == service);
         self.figures.services.retain(|name, _| name == service);
@@ -128,7 +164,7 @@ impl Sums {
     }
 
     fn into_report(self, grid: Grid) -> Report {
-        let Self { figures, events, minutes } = self;
+        let Self { figures, events, minutes, .. } = self;
         let step_at = |time: i64| grid.step_of(time.div_euclid(60_000));
 
         let mut total = Series::<Traffic>::new();

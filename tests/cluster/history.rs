@@ -95,7 +95,7 @@ volumes: {data: {}}
         });
         cluster.dev(&["heal"]);
         cluster.dev(&["start", "3"]);
-        cluster.load_app(2);
+        cluster.swarm(3, &["image", "load", "-i", &cluster.dir.path().join("app-2.tar").display().to_string()]);
         cluster.join(3, 1, "manager");
         cluster.wait_all_vote(1);
         for host in [1, 2] {

@@ -88,6 +88,34 @@ fn a_project_goes_back_to_its_backup_in_place_and_as_a_copy_although_its_leader_
 }
 
 #[test]
+fn the_remedy_for_a_backup_that_lacks_a_newer_volume_restores_all_others_to_that_time() {
+    prereq::require!("restic", "git");
+    let cluster = Cluster::up("stack-grown", 1);
+    let laptop = Laptop::new(&cluster);
+    upload_images(&laptop);
+    create_target(&cluster);
+    let release = |mounts: &str, rows: &str| {
+        let common = "image: 'app:1', stop_grace_period: 0s, deploy: {update_config: {monitor: 1ms}}";
+        let services = format!("db: {{{common}, volumes: ['db:/data']}}, web: {{{common}, volumes: [{mounts}]}}");
+        laptop
+            .write("compose.yaml", &format!("services: {{{services}}}\nvolumes: {{db: {{}}, files: {{}}, new: {{}}}}"));
+        laptop.sh(&format!(
+            "swarm deploy; for it in db web; do swarm service exec shop_$it sh -c 'echo {rows} > /data/rows'; done; \
+             swarm stack backup shop; swarm stack snapshots -q shop | tail -n 1 > {rows}"
+        ));
+    };
+    release("'files:/data'", "old");
+    release("'files:/data', 'new:/new'", "later");
+
+    let refusal = laptop.fails("swarm stack restore --at $(cat old) shop", 1);
+    let remedy = refusal.split('"').find(|part| part.starts_with("swarm volume restore")).expect(&refusal);
+    laptop.sh(remedy);
+    cluster.wait_running(1, "shop_web", 1, SOON);
+    cluster.wait_running(1, "shop_db", 1, SOON);
+    assert_eq!(laptop.sh("for it in db web; do swarm service exec shop_$it cat /data/rows; done"), "old\nold");
+}
+
+#[test]
 fn a_new_passphrase_opens_all_backups_and_a_drill_from_them_cannot_connect_to_the_outside() {
     prereq::require!("restic");
     let cluster = Cluster::apart("rekey", 2);

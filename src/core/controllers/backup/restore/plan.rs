@@ -297,6 +297,8 @@ impl<'a> Survey<'a> {
             missing.extend(
                 snapshots.extract_if(.., |_, one| one.is_dump()).map(|(name, _)| (name.clone(), dump_remedy(&name))),
             );
+            let at = self.order.at.map(|at| format!("--at {} ", at.rfc3339())).unwrap_or_default();
+            let restorable = Vec::from_iter(snapshots.keys().map(String::as_str)).join(" ");
             for set in &wanted.frozen {
                 let Some(other) = set.iter().find(|name| !snapshots.contains_key(*name) && !self.is_unwritten(name))
                 else {
@@ -306,7 +308,9 @@ impl<'a> Survey<'a> {
                 for (name, _) in snapshots.extract_if(.., |name, _| set.contains(name)) {
                     let remedy = match is_intact {
                         true => format!("which is not lost; \"swarm stack restore {stack}\" restores both"),
-                        false => format!("which has no such backup; \"swarm volume restore {name}\" restores it alone"),
+                        false => format!(
+                            "which has no such backup; \"swarm volume restore {at}{restorable}\" restores the rest without it"
+                        ),
                     };
                     missing.insert(name.clone(), format!("volume {name} belongs together with {other}, {remedy}"));
                 }

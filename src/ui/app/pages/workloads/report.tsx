@@ -22,6 +22,8 @@ import { param, setParams } from "../../state/router";
 import { Warnings } from "./diff/plan";
 
 const POLL_MS = 30_000;
+/** A chart is some hundred pixels wide. */
+const POINTS = 240;
 /** By the API's `since`. */
 const PERIODS: [string, string][] = [
   ["1h", "Last hour"],
@@ -43,7 +45,9 @@ export function HistoryCharts({ path, children }: Props) {
   const periods: [string, string][] = children ? [["live", "Live"], ...PERIODS] : PERIODS;
   const [period = ""] = periods.find(([since]) => since === param("since")) ?? periods[0] ?? [];
   const isLive = period === "live";
-  const report = useResource<StackReport>(isLive ? undefined : withQuery(path, { since: period }), { poll: POLL_MS });
+  const report = useResource<StackReport>(isLive ? undefined : withQuery(path, { since: period, points: POINTS }), {
+    poll: POLL_MS,
+  });
   const routes = [...new Set(report.data?.Routes.map(routeName))];
   const services = report.data?.Services.map(({ Name }) => Name) ?? [];
   return (
