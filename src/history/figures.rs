@@ -120,7 +120,7 @@ pub struct Figures {
 impl Figures {
     /// Adds what another node has recorded of the same minutes.
     pub fn add_beside(&mut self, other: Self) {
-        self.add(other, |step| Some(step), Load::add_beside, |sum, size| *sum = sum.saturating_add(size));
+        self.add(other, Some, Load::add_beside, |sum, size| *sum = sum.saturating_add(size));
     }
 
     /// Adds another period. `step_of` gives the step that each of its steps belongs to, or `None` to leave it out.

@@ -59,7 +59,7 @@ fn write(record: &Record) -> AuditRecord {
         detail,
         result: outcome_name(record.outcome),
         status: record.status,
-        count: record.count.into(),
+        count: record.count,
     }
 }
 

@@ -353,6 +353,7 @@ fn rename_and_back(site: &Site, project: &mut Project, _: u64) {
     let back = format!("stack rename {other} {}", project.name);
     if succeeds_between_jobs(site, &caller, &there).is_some() {
         succeeds_between_jobs(site, &caller, &back);
+        project.is_backup_forgotten = true;
         serves_after(site, project, &back);
     }
 }

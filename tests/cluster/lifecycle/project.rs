@@ -21,7 +21,7 @@ pub struct Project {
     pub client: Arc<Mutex<Client>>,
     /// The rows that were acknowledged before its last backup.
     pub saved: Rows,
-    /// It has been removed since, so the cluster has no record of that backup.
+    /// It has been removed or renamed since, so the cluster has no record of that backup.
     pub is_backup_forgotten: bool,
     /// The snapshots of its first backed-up volume that were made by hand.
     pub snapshots: Vec<String>,

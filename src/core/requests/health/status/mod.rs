@@ -71,8 +71,7 @@ impl Judge {
 
     /// `is_suspected`: gossip does not reach the node, although it may not be marked down yet.
     pub fn node(&self, node: &Node, is_suspected: bool) -> Status {
-        let has_conditions =
-            node.description.as_ref().is_some_and(|it| conditions::of(it).into_iter().next().is_some());
+        let has_conditions = node.description.as_ref().is_some_and(|it| conditions::of(it).next().is_some());
         let own = match node.status.state {
             NodeState::Down => Tone::Bad.labelled("down"),
             NodeState::Unknown => Tone::Warn.labelled("unknown"),
