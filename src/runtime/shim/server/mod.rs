@@ -528,6 +528,9 @@ impl Shim {
         exit.oom_killed = self.cgroup.oom_kills() > 0;
         exit.started_at_ms = self.started_at_ms;
         exit.error = self.error.take();
+        // Once the record exists, the daemon may remove the run directory or start the container again. A runtime that
+        // ran after that would create its directory anew, or delete the new container.
+        self.external.iter().for_each(External::delete);
         self.record(&exit);
         for client in &mut self.clients {
             match client.role {
@@ -558,7 +561,6 @@ impl Shim {
             self.turn(left);
         }
         self.clients.clear();
-        self.external.iter().for_each(External::delete);
         let _ = self.cgroup.remove();
         if let Ok(file) = File::open(self.arguments.state_dir.join(EXIT_FILE)) {
             let _ = file.sync_all();
