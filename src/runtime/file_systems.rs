@@ -4,8 +4,31 @@ use crate::shim::propagation::unescaped;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// Types that keep no data across a reboot.
-const VOLATILE: [&str; 9] = ["autofs", "cgroup", "cgroup2", "devtmpfs", "nsfs", "proc", "ramfs", "sysfs", "tmpfs"];
+/// Types that keep no user's data across a reboot.
+const VOLATILE: [&str; 22] = [
+    "autofs",
+    "binfmt_misc",
+    "bpf",
+    "cgroup",
+    "cgroup2",
+    "configfs",
+    "debugfs",
+    "devpts",
+    "devtmpfs",
+    "efivarfs",
+    "fusectl",
+    "hugetlbfs",
+    "mqueue",
+    "nsfs",
+    "proc",
+    "pstore",
+    "ramfs",
+    "securityfs",
+    "selinuxfs",
+    "sysfs",
+    "tmpfs",
+    "tracefs",
+];
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FileSystem {
@@ -50,12 +73,13 @@ mod tests {
     fn a_disk_that_failed_holds_data_and_one_that_was_mounted_read_only_does_not() {
         let table = MountTable::parse(
             "1 0 8:1 / / ro - ext4 /dev/sda ro\n2 1 8:2 / /my\\040db rw shared:2 - ext4 /dev/sdb ro\n\
-             3 1 0:6 / /run rw - tmpfs tmpfs rw\n",
+             3 1 0:6 / /run rw - tmpfs tmpfs rw\n4 1 0:7 / /dev/hugepages rw - hugetlbfs none rw\n",
         );
-        let found = ["/my db2", "/my db/x", "/run/x"].map(|path| table.find(Path::new(path)).unwrap());
+        let found =
+            ["/my db2", "/my db/x", "/run/x", "/dev/hugepages"].map(|path| table.find(Path::new(path)).unwrap());
         assert_eq!(
             found.map(|it| (it.device.as_str(), it.holds_data)),
-            [("8:1", false), ("8:2", true), ("0:6", false)]
+            [("8:1", false), ("8:2", true), ("0:6", false), ("0:7", false)]
         );
     }
 }
