@@ -1,8 +1,8 @@
 //! `include` at the top of a file: other compose files become part of the stack (Compose specification, "Include").
 //!
 //! Each item is read by itself, from its own directory and with variables of its own below the caller's, and then put
-//! in. What two included files have, or one and the file that includes it, is an error unless it is the same in both.
-//! Later files of the command line change what is included as they change all else.
+//! in. The including file and later files of the command line change what is included, as an override file does. What two
+//! included files have is an error unless it is the same in both, because neither is meant to win.
 
 use super::budget::VALUE_BYTES;
 use super::interpolate::{Environment, join};
@@ -55,7 +55,7 @@ impl Reader<'_> {
         for list in lists {
             self.include_list(list, around, trail, &mut all);
         }
-        self.put_in(all, into, first.file + 1..end);
+        self.put_in(all, into, first.file..end);
     }
 
     fn include_list(&mut self, list: Node, around: &Arc<Surroundings>, trail: &Trail, into: &mut Node) {
@@ -192,8 +192,8 @@ impl Reader<'_> {
                     }
                     Some(there) => {
                         let message = format!(
-                            "is also defined at {}, and included files are not merged; rename one of them, or list \
-                             an override file in the include: path: [base, override]",
+                            "is also defined at {}, and included files are not merged with each other; rename one of \
+                             them, or list an override file in the include: path: [base, override]",
                             self.report.place(there.pos)
                         );
                         self.report.error(entry.pos, &join(section, &entry.key), message);

@@ -90,7 +90,7 @@ fn included_files_include_and_extend_from_their_own_directory() {
 }
 
 #[test]
-fn what_two_files_have_is_an_error_that_names_both_places_unless_it_is_the_same() {
+fn what_two_included_files_have_is_an_error_that_names_both_places_unless_it_is_the_same() {
     let memory = project(&[
         ("/project/db.yml", "services:\n  db: {image: d}\nnetworks: {n: {internal: true}}\n"),
         ("/project/other.yml", "include: [db.yml]\nservices:\n  mq: {image: m}\n"),
@@ -100,22 +100,22 @@ fn what_two_files_have_is_an_error_that_names_both_places_unless_it_is_the_same(
     assert_eq!(text(&["include: [db.yml, other.yml, db.yml]\n"], &memory), text(&[plain], &memory));
     let words = |section: &str, at: &str| {
         format!(
-            "{section}: is also defined at {at}, and included files are not merged; rename one of them, or list an \
-             override file in the include: path: [base, override]"
+            "{section}: is also defined at {at}, and included files are not merged with each other; rename one of them, or \
+             list an override file in the include: path: [base, override]"
         )
     };
-    let said = refused(&["include: [db.yml]\nservices:\n  db: {tty: true}\nnetworks: {n: {}}\n"], &memory);
-    assert_eq!(
-        said,
-        [
-            format!("db.yml:2:3: {}", words("services.db", "stack.yml:3:3")),
-            format!("db.yml:3:12: {}", words("networks.n", "stack.yml:4:12")),
-        ]
-    );
     let said = refused(&["include: [db.yml, third.yml]\n"], &memory);
     assert_eq!(said, [format!("third.yml:2:3: {}", words("services.db", "db.yml:2:3"))]);
-    let said = refused(&["include: [db.yml]\nservices:\n  db: !reset null\n"], &memory);
-    assert_eq!(said, [format!("db.yml:2:3: {}", words("services.db", "stack.yml:3:3"))]);
+}
+
+#[test]
+fn a_file_changes_what_it_includes() {
+    let included = "services:\n  db: {image: d, user: a, ports: ['1:1']}\nnetworks: {n: {internal: true}}\n";
+    let memory = project(&[("/project/db.yml", included)]);
+    let including =
+        "include: [db.yml]\nservices:\n  db: {user: b, ports: !reset []}\nnetworks: {n: {attachable: true}}\n";
+    let plain = "services: {db: {image: d, user: b}}\nnetworks: {n: {internal: true, attachable: true}}\n";
+    assert_eq!(text(&[including], &memory), text(&[plain], &memory));
 }
 
 #[test]
