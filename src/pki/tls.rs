@@ -10,9 +10,10 @@ use rustls::client::{Resumption, verify_server_cert_signed_by_trust_anchor, veri
 use rustls::crypto::ring::kx_group;
 use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer, ServerName, UnixTime};
+use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::server::{NoServerSessionStorage, ParsedCertificate, WebPkiClientVerifier};
 use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, ServerConfig, SignatureScheme};
-use swarm_model::trust::{CaDigest, check_validity};
+use swarm_model::trust::{CaDigest, Validity, check_validity, judging_time};
 use swarm_model::{ClusterId, WallTime};
 
 use super::{NodeIdentity, PeerError, PeerIdentity, TrustError};
@@ -49,7 +50,7 @@ pub fn server_config(identity: &NodeIdentity, alpns: &[&[u8]]) -> Result<ServerC
     let mut config = ServerConfig::builder_with_provider(provider())
         .with_protocol_versions(&[&rustls::version::TLS13])
         .map_err(tls)?
-        .with_client_cert_verifier(verifier)
+        .with_client_cert_verifier(Arc::new(ClientVerifier { verifier, own: identity.peer().validity }))
         .with_single_cert(chain(identity), key(identity).into())
         .map_err(tls)?;
     config.alpn_protocols = alpns.iter().map(|alpn| alpn.to_vec()).collect();
@@ -62,7 +63,7 @@ pub fn server_config(identity: &NodeIdentity, alpns: &[&[u8]]) -> Result<ServerC
 pub fn client_config(identity: &NodeIdentity, alpn: &[u8]) -> Result<(ClientConfig, FailureSlot), TrustError> {
     let roots = roots_of(identity.authorities())?;
     let trust = Trust::Cluster { roots, own: identity.peer().cluster };
-    let (verifier, failure) = Verifier::new(trust);
+    let (verifier, failure) = Verifier::new(trust, Some(identity.peer().validity));
     let config = client_builder(verifier)?
         .with_client_auth_cert(chain(identity), key(identity).into())
         .map_err(|source| TrustError::Tls { source })?;
@@ -71,7 +72,7 @@ pub fn client_config(identity: &NodeIdentity, alpn: &[u8]) -> Result<(ClientConf
 
 /// Settings for a node without a certificate: trusts exactly the CA with this digest.
 pub fn joining_client_config(digest: CaDigest, alpn: &[u8]) -> Result<(ClientConfig, FailureSlot), TrustError> {
-    let (verifier, failure) = Verifier::new(Trust::Pinned { digest });
+    let (verifier, failure) = Verifier::new(Trust::Pinned { digest }, None);
     let config = client_builder(verifier)?.with_no_client_auth();
     Ok((finish_client(config, alpn), failure))
 }
@@ -120,15 +121,17 @@ enum Trust {
 #[derive(Debug)]
 struct Verifier {
     trust: Trust,
+    /// Of this node's certificate, if it has one.
+    own: Option<Validity>,
     failure: FailureSlot,
     algorithms: WebPkiSupportedAlgorithms,
 }
 
 impl Verifier {
-    fn new(trust: Trust) -> (Arc<Self>, FailureSlot) {
+    fn new(trust: Trust, own: Option<Validity>) -> (Arc<Self>, FailureSlot) {
         let failure = FailureSlot::default();
         let algorithms = provider().signature_verification_algorithms;
-        let verifier = Self { trust, failure: Arc::clone(&failure), algorithms };
+        let verifier = Self { trust, own, failure: Arc::clone(&failure), algorithms };
         (Arc::new(verifier), failure)
     }
 
@@ -198,7 +201,7 @@ pub fn issued_for(
     let peer = PeerIdentity::from_der("the expired certificate", certificate_der).ok()?;
     let last_valid = std::time::Duration::from_millis(u64::try_from(peer.validity.not_after.0).ok()?);
     let roots = roots_of(authorities.iter().map(Vec::as_slice)).ok()?;
-    let (verifier, _) = Verifier::new(Trust::Cluster { roots, own: peer.cluster });
+    let (verifier, _) = Verifier::new(Trust::Cluster { roots, own: peer.cluster }, None);
     let name = ServerName::try_from(SERVER_NAME).ok()?;
     verifier.verify(&certificate_der.into(), &[], &name, UnixTime::since_unix_epoch(last_valid)).ok()?;
     request.has_key_of(certificate_der).then_some(peer)
@@ -215,6 +218,61 @@ fn wall_time_of(now: UnixTime) -> WallTime {
     WallTime(i64::try_from(now.as_secs()).unwrap_or(i64::MAX).saturating_mul(1000))
 }
 
+/// See [`judging_time`]. A certificate that cannot be read is rejected at any time.
+fn time_for(own: Validity, shown: &CertificateDer<'_>, now: UnixTime) -> UnixTime {
+    let Ok(peer) = PeerIdentity::from_der("its certificate", shown) else { return now };
+    let time = judging_time(own, peer.validity, wall_time_of(now));
+    UnixTime::since_unix_epoch(std::time::Duration::from_millis(time.0.unsigned_abs()))
+}
+
+/// The library's check of a client, at the time that [`time_for`] gives.
+#[derive(Debug)]
+struct ClientVerifier {
+    verifier: Arc<dyn ClientCertVerifier>,
+    own: Validity,
+}
+
+impl ClientCertVerifier for ClientVerifier {
+    fn client_auth_mandatory(&self) -> bool {
+        self.verifier.client_auth_mandatory()
+    }
+
+    fn root_hint_subjects(&self) -> &[rustls::DistinguishedName] {
+        self.verifier.root_hint_subjects()
+    }
+
+    fn verify_client_cert(
+        &self,
+        end_entity: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        now: UnixTime,
+    ) -> Result<ClientCertVerified, rustls::Error> {
+        self.verifier.verify_client_cert(end_entity, intermediates, time_for(self.own, end_entity, now))
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        self.verifier.verify_tls12_signature(message, certificate, signature)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        self.verifier.verify_tls13_signature(message, certificate, signature)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.verifier.supported_verify_schemes()
+    }
+}
+
 impl ServerCertVerifier for Verifier {
     fn verify_server_cert(
         &self,
@@ -224,6 +282,7 @@ impl ServerCertVerifier for Verifier {
         _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
+        let now = self.own.map_or(now, |own| time_for(own, end_entity, now));
         match self.verify(end_entity, intermediates, server_name, now) {
             Ok(()) => Ok(ServerCertVerified::assertion()),
             Err(failure) => {

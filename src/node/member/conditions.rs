@@ -2,6 +2,8 @@
 
 use crate::agent::engine::{Engine, Fabric};
 use crate::agent::{Introduction, SessionControl};
+use crate::clock::Clock;
+use crate::transport::Endpoint;
 use controller::Tasks;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -22,6 +24,8 @@ pub(super) struct Monitor {
     pub engine: Arc<dyn Engine>,
     pub fabric: Arc<dyn Fabric>,
     pub session: SessionControl,
+    pub endpoint: Endpoint,
+    pub clock: Clock,
     pub tasks: Tasks,
     pub introduction: watch::Sender<Introduction>,
 }
@@ -57,7 +61,9 @@ async fn follow_plugins(Monitor { engine, introduction, .. }: &Monitor) {
     }
 }
 
-async fn follow_conditions(Monitor { data_dir, engine, fabric, session, tasks, introduction }: Monitor) {
+async fn follow_conditions(
+    Monitor { data_dir, engine, fabric, session, endpoint, clock, tasks, introduction }: Monitor,
+) {
     let mut tracker = Conditions::default();
     let mut previous_faults = (None, None, Vec::new());
     loop {
@@ -70,6 +76,7 @@ async fn follow_conditions(Monitor { data_dir, engine, fabric, session, tasks, i
             bytes,
             inodes,
             clock_offset_ms: session.clock_offset_ms(),
+            is_before_certificate: endpoint.identity().is_some_and(|own| clock.wall() < own.validity.not_before),
             network_fault,
             proxy_fault,
             log_fault: engine.log_fault(),

@@ -315,6 +315,8 @@ impl Member {
             engine: options.engine.clone(),
             fabric: options.fabric.clone(),
             session: session.clone(),
+            endpoint: endpoint.clone(),
+            clock: options.clock.clone(),
             tasks: options.controllers.tasks.clone(),
             introduction: introduce.clone(),
         };

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use quinn::{Connection, Incoming};
 use swarm_core::model::NodeRole;
-use swarm_core::trust::{KnownManagers, check_validity};
+use swarm_core::trust::KnownManagers;
 use swarm_core::{ClusterId, NodeId};
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
@@ -299,7 +299,7 @@ impl Acceptor {
                 }
             };
             let Ok(halves) = halves else { return };
-            if peer.identity.is_some_and(|it| check_validity(it.validity, wall_now()).is_err()) {
+            if peer.identity.is_some_and(|it| wall_now() > it.validity.not_after) {
                 connection.close(Refusal::CertificateExpired.code(), b"");
                 return;
             }

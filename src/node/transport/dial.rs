@@ -8,7 +8,7 @@ use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use quinn::{Connection, ConnectionError};
 use rustls::pki_types::CertificateDer;
 use swarm_core::model::NodeRole;
-use swarm_core::trust::check_validity;
+use swarm_core::trust::{check_validity, judging_time};
 use swarm_core::{NodeId, WallTime};
 use tokio::time::{Instant, timeout_at};
 
@@ -63,7 +63,8 @@ pub(super) async fn dial(
     let start = Instant::now();
     let deadline = deadline.min(start + CONNECT_TIMEOUT);
     if let DialTrust::Cluster(identity) = trust {
-        check_validity(identity.peer().validity, wall_now()).map_err(TransportError::OwnCertificate)?;
+        let own = identity.peer().validity;
+        check_validity(own, judging_time(own, own, wall_now())).map_err(TransportError::OwnCertificate)?;
     }
     let (config, failure) = client_config(trust, conversation)?;
     let connecting = endpoint.connect_with(config, address, SERVER_NAME).map_err(|error| match error {

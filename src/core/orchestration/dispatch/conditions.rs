@@ -86,6 +86,8 @@ pub struct Reading {
     pub inodes: Capacity,
     /// This host's clock minus the leader's.
     pub clock_offset_ms: i64,
+    /// The clock is before the node's own certificate, which shows even a leader that it is wrong.
+    pub is_before_certificate: bool,
     /// Why the node's packet filter rules are not in force.
     pub network_fault: Option<String>,
     /// Why the node does not serve HTTP routes.
@@ -122,7 +124,10 @@ impl Conditions {
             found.insert(DISK_PRESSURE.to_owned(), message);
         }
         let limit = if self.reported.contains_key(CLOCK_SKEW) { SKEW_MS_MAX / 2 } else { SKEW_MS_MAX };
-        if reading.clock_offset_ms.unsigned_abs() > limit {
+        if reading.is_before_certificate {
+            let message = "the clock is before the time at which this node's certificate was issued (check NTP there)";
+            found.insert(CLOCK_SKEW.to_owned(), message.to_owned());
+        } else if reading.clock_offset_ms.unsigned_abs() > limit {
             let side = if reading.clock_offset_ms > 0 { "ahead of" } else { "behind" };
             found.insert(CLOCK_SKEW.to_owned(), format!("the clock is {side} the leader's (check NTP on both hosts)"));
         }
@@ -162,6 +167,7 @@ mod tests {
     fn each_problem_has_its_condition() {
         for (reading, wanted) in [
             (Reading::default(), &[][..]),
+            (Reading { is_before_certificate: true, ..Reading::default() }, &[CLOCK_SKEW]),
             (disk(60, 1000), &[]),
             (disk(40, 1000), &[DISK_PRESSURE]),
             (disk(11, 10), &[]),

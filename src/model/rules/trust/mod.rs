@@ -29,5 +29,5 @@ pub use single_use::{Admission, SINGLE_USE_LIFETIME_DEFAULT, admit_join, create_
 pub use standing::KnownManagers;
 pub use token::{CaDigest, JoinToken, TOKEN_PREFIX, TokenError, TokenSecret};
 pub use validity::{
-    BACKDATE, ClockSkew, Validity, ValidityError, check_skew, check_validity, renewal_due, renewal_time,
+    BACKDATE, ClockSkew, Validity, ValidityError, check_skew, check_validity, judging_time, renewal_due, renewal_time,
 };

@@ -67,6 +67,15 @@ pub fn check_validity(validity: Validity, now: WallTime) -> Result<(), ValidityE
     Ok(())
 }
 
+/// The time at which a node whose own certificate is `own` judges another node's.
+///
+/// A clock that is before the node's own certificate is wrong, as on a board without a battery after a power cut. The node
+/// may need its services to reach a time server, so it goes by the latest time that the two certificates prove to be past.
+#[must_use]
+pub fn judging_time(own: Validity, peer: Validity, now: WallTime) -> WallTime {
+    if now >= own.not_before { now } else { (own.not_before + BACKDATE).max(peer.not_before) }
+}
+
 /// Two clocks that are too far apart for one cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
@@ -118,6 +127,16 @@ mod tests {
         let error = check_validity(validity, WallTime(NOW.0 - 3_605_000)).expect_err("too early");
         assert_eq!(error, ValidityError::NotYetValid { ahead: Duration::from_secs(5) });
         assert!(error.to_string().starts_with("clock skew: the certificate becomes valid 5 s"));
+    }
+
+    #[test]
+    fn a_clock_before_the_own_certificate_admits_later_certificates_and_no_expired_one() {
+        let own = Validity::issued(NOW, LIFETIME);
+        let later = Validity::issued(NOW + LIFETIME / 4, LIFETIME);
+        let expired = Validity { not_before: WallTime(0), not_after: WallTime(NOW.0 - 1) };
+        let admits = |peer, now| check_validity(peer, judging_time(own, peer, now)).is_ok();
+        assert_eq!([own, later, expired].map(|peer| admits(peer, WallTime(1))), [true, true, false]);
+        assert_eq!([own, later, expired].map(|peer| admits(peer, NOW)), [true, false, false]);
     }
 
     #[test]

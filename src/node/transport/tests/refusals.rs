@@ -77,6 +77,16 @@ async fn an_expired_certificate_and_a_skewed_clock_are_told_apart() {
 }
 
 #[tokio::test]
+async fn nodes_whose_clocks_are_before_their_certificates_still_connect() {
+    let cluster = TestCluster::new(1);
+    let valid_from = |seconds| Validity { not_before: at(seconds), not_after: at(90_000) };
+    let (server, address) = bind(cluster.node_valid(10, NodeRole::Manager, valid_from(7200)));
+    let _serving = serve_echo(&server, &CONTROL);
+    let (client, _) = bind(cluster.node_valid(11, NodeRole::Worker, valid_from(36_000)));
+    client.call(address, Expect::Manager, &CONTROL, "hi", WITHIN).await.expect("each accepts the other");
+}
+
+#[tokio::test]
 async fn ones_own_expired_certificate_is_named_before_anything_is_sent() {
     let cluster = TestCluster::new(1);
     let past = Validity { not_before: at(-7200), not_after: at(-3600) };
