@@ -131,6 +131,9 @@ pub struct Wishes {
     pub network: watch::Receiver<Option<FabricState>>,
 }
 
+/// How often a node without a session logs why. An election is over sooner.
+const FAILURE_LOG_INTERVAL: Duration = Duration::from_secs(30);
+
 /// Runs until the reports are closed.
 pub async fn run(
     endpoint: Endpoint,
@@ -144,6 +147,7 @@ pub async fn run(
     let mut book = managers.watch();
     // At-most-one tasks stop if their lease is not renewed, so a node that may have one reconnects without jitter.
     let mut had_lease = None;
+    let mut failing_since: Option<Instant> = None;
     loop {
         let jitter;
         if !wanted(&mut wishes, &mut outgoing.reports).await {
@@ -160,6 +164,7 @@ pub async fn run(
                 let since = Instant::now();
                 tracing::info!(node = %leader, "connected to the leader");
                 managers.set_removed(false);
+                failing_since = None;
                 if inbox.send(FromSession::Opened).await.is_err() {
                     return;
                 }
@@ -188,7 +193,12 @@ pub async fn run(
                 }
             }
             Err(Failed { reason, removed }) => {
-                tracing::debug!(reason, "no session with a manager");
+                failing_since.get_or_insert_with(Instant::now);
+                if failing_since.take_if(|since| since.elapsed() >= FAILURE_LOG_INTERVAL).is_some() {
+                    tracing::warn!(reason, "no session with a manager");
+                } else {
+                    tracing::debug!(reason, "no session with a manager");
+                }
                 managers.set_last_failure(reason);
                 managers.set_removed(removed || managers.is_removed());
                 if removed && inbox.send(FromSession::Removed).await.is_err() {
