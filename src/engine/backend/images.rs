@@ -230,6 +230,8 @@ async fn pull_one(
 
 /// For a registry to say what a name stands for: clients ask before each deployment and go on without an answer.
 const RESOLVE_TIME_MAX: Duration = Duration::from_secs(5);
+/// For a lookup that waits for its turn at a registry that limits its rate.
+const QUEUED_TIME_MAX: Duration = Duration::from_secs(60);
 
 /// What the registry says a name stands for.
 pub async fn distribution(
@@ -239,9 +241,14 @@ pub async fn distribution(
 ) -> Result<DistributionInfo, Failure> {
     let reference = Reference::parse(reference).map_err(failure)?;
     let auth = credentials(auth);
-    let resolving = tokio::time::timeout(RESOLVE_TIME_MAX, images.resolve(&reference, auth.as_ref())).await;
+    let mut limit = RESOLVE_TIME_MAX;
+    let mut resolving = tokio::time::timeout(limit, images.resolve(&reference, auth.as_ref())).await;
+    if matches!(resolving, Ok(Err(ImageError::RateLimited { .. }))) {
+        limit = QUEUED_TIME_MAX;
+        resolving = tokio::time::timeout(limit, images.resolve_in_turn(&reference, auth.as_ref())).await;
+    }
     let late = |_| {
-        let (registry, limit) = (reference.registry(), RESOLVE_TIME_MAX.as_secs());
+        let (registry, limit) = (reference.registry(), limit.as_secs());
         Failure::Unavailable(format!(
             "registry {registry} did not respond for {} within {limit} s",
             reference.familiar()

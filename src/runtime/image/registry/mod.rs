@@ -59,6 +59,7 @@ pub(crate) struct Registries {
     settings: Mutex<RegistrySettings>,
     checks: Mutex<refresh::Checks>,
     summaries: Mutex<resolve::Summaries>,
+    queues: Mutex<resolve::Queues>,
     /// Credentials are given to one client each: a client sends them to its registry only.
     clients: Mutex<HashMap<ClientKey, Arc<RegistryClient>>>,
     downloads: Semaphore,
@@ -82,6 +83,7 @@ impl Registries {
             options,
             checks: Mutex::default(),
             summaries: Mutex::default(),
+            queues: Mutex::default(),
             clients: Mutex::default(),
             downloads: Semaphore::new(DOWNLOADS_MAX),
             unpacks: Semaphore::new(UNPACKS_MAX),

@@ -15,6 +15,7 @@ use crate::image::reference::Reference;
 use crate::image::store::ImageStore;
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Instant;
 
 /// Tags asked for at a time, and of one repository in all: more are pulled by name.
 const TAGS_PAGE: usize = 100;
@@ -27,6 +28,9 @@ const SUMMARY_BYTES_MAX: u64 = 64 << 10;
 
 /// The manifests that lookups have read, by repository and digest. A registry counts a GET as a pull, but not a HEAD.
 pub(super) type Summaries = HashMap<(String, Digest), Arc<Summary>>;
+
+/// For each registry that limits its rate, the queue of repeated lookups, with the time at which one last failed again.
+pub(super) type Queues = HashMap<String, Arc<tokio::sync::Mutex<Option<Instant>>>>;
 
 pub(super) struct Summary {
     resolved: Resolved,
@@ -63,6 +67,27 @@ impl ImageStore {
     pub async fn resolve(&self, reference: &Reference, auth: Option<&RegistryAuth>) -> Result<Resolved> {
         let pull = self.lookup(reference);
         pull.at_first_endpoint(auth, |client| pull.resolve(client)).await
+    }
+
+    /// Repeats a lookup that was rate limited, one at a time for each registry. That gets past a limit for each second. If
+    /// one fails even alone, the limit is for hours, and those that wait behind it fail without a request.
+    pub async fn resolve_in_turn(&self, reference: &Reference, auth: Option<&RegistryAuth>) -> Result<Resolved> {
+        let arrived = Instant::now();
+        let registry = reference.registry().to_owned();
+        let queue = {
+            let mut queues = lock(&self.inner.registries.queues);
+            queues.retain(|_, queue| Arc::strong_count(queue) > 1);
+            queues.entry(registry.clone()).or_default().clone()
+        };
+        let mut last_refusal = queue.lock().await;
+        if *last_refusal > Some(arrived) {
+            return Err(ImageError::RateLimited { registry });
+        }
+        let result = self.resolve(reference, auth).await;
+        if matches!(result, Err(ImageError::RateLimited { .. })) {
+            *last_refusal = Some(Instant::now());
+        }
+        result
     }
 
     /// The digest that `tag` has moved to since it was `pinned`. `None` if it has not, or only for other architectures.

@@ -54,3 +54,14 @@ async fn a_tag_has_moved_only_for_the_architectures_whose_image_changed() {
         assert!(moved(&new, "x86_64").await.is_err(), "{status}");
     }
 }
+
+#[tokio::test]
+async fn lookups_in_turn_share_one_refusal_and_succeed_when_the_limit_has_passed() {
+    let ((server, tag, statuses), (_dir, store)) = (registry().await, quick_store(StoreOptions::default()));
+    let in_turn = || futures_util::future::join_all((0..5).map(|_| store.resolve_in_turn(&tag, None)));
+    *statuses.lock().unwrap() = [429; 2];
+    assert!(in_turn().await.iter().all(|result| matches!(result, Err(ImageError::RateLimited { .. }))));
+    assert_eq!(server.count("/manifests/1"), 3, "only the first lookup makes its attempts");
+    *statuses.lock().unwrap() = [200; 2];
+    assert!(in_turn().await.iter().all(Result::is_ok));
+}
