@@ -297,7 +297,24 @@ pub async fn distribution(call: Call, name: &str) -> Outcome {
 pub async fn resolve(call: &Call, name: &str) -> Result<crate::backend::DistributionInfo, ApiError> {
     match super::cluster_images::distribution(call, name).await {
         Some(info) => Ok(info),
-        None => Ok(call.ports.local.distribution(name, auth(call)).await?),
+        None => in_registry(call, name).await,
+    }
+}
+
+/// A tag's index changes whenever any architecture is rebuilt. With `pinned=DIGEST`, that digest is the result for as long
+/// as the tag has the same image for each node, so that the services which run it are not restarted.
+async fn in_registry(call: &Call, name: &str) -> Result<crate::backend::DistributionInfo, ApiError> {
+    let local = &call.ports.local;
+    let newest = local.distribution(name, auth(call)).await?;
+    let pinned = call.query.text("pinned");
+    if pinned.is_empty() || pinned == newest.digest {
+        return Ok(newest);
+    }
+    let view = call.unscoped.cluster.known().unwrap_or_default();
+    let architectures = Vec::from_iter(swarm_core::image::outdated::architectures(&view));
+    match local.moved_tag(name, pinned, &architectures, call.registry_auth().as_ref()).await? {
+        Some(_) => Ok(newest),
+        None => Ok(local.distribution(&format!("{name}@{pinned}"), auth(call)).await?),
     }
 }
 

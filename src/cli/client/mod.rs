@@ -188,7 +188,7 @@ impl Client {
         self.json(Method::DELETE, path, query, &[], None).await
     }
 
-    async fn json(
+    pub(crate) async fn json(
         &self,
         method: Method,
         path: &str,

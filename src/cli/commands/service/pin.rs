@@ -8,18 +8,19 @@ use crate::error::{CliError, Result};
 use crate::json::{list, text};
 use crate::output::warnings;
 use api_types::json::Pinned;
+use hyper::Method;
 use serde_json::Value;
 use swarm_model::warning::WarningCode;
 
 /// Asks for an image; none when there is no answer, which is told.
 pub async fn ask(client: &Client, image: &str) -> Option<Pinned> {
-    ask_again(client, image, false, "").await.ok().flatten()
+    ask_again(client, image, None, "").await.ok().flatten()
 }
 
-/// As [`ask`]. If a service [runs this tag by digest](is_pinned) already, no answer is an error: the tag may have moved,
-/// and the nodes would go on with the old image. `option` is the one with which the user can skip the look-up.
-pub async fn ask_again(client: &Client, image: &str, was_pinned: bool, option: &str) -> Result<Option<Pinned>> {
-    Ok(resolve(client, image, was_pinned, option).await?.inspect_err(|error| warn(image, error)).ok())
+/// As [`ask`]. If a service [runs this tag by a digest](running_digest) already, no answer is an error: the tag may have
+/// moved, and the nodes would go on with the old image. `option` is the one with which the user can skip the look-up.
+pub async fn ask_again(client: &Client, image: &str, running: Option<&str>, option: &str) -> Result<Option<Pinned>> {
+    Ok(resolve(client, image, running, option).await?.inspect_err(|error| warn(image, error)).ok())
 }
 
 /// `images` could not be pinned.
@@ -29,13 +30,9 @@ pub fn warn(images: &str, error: &CliError) {
 }
 
 /// As [`ask_again`], but leaves the warning to the caller.
-pub async fn resolve(client: &Client, image: &str, was_pinned: bool, option: &str) -> Result<Result<Pinned>> {
-    let headers = registry_auth::auth_header(image).await;
-    let found = client.get_with_headers(&format!("/distribution/{}/json", image_segment(image)), &headers).await;
-    match found
-        .and_then(|found| pinned(image, &found).ok_or_else(|| CliError::usage("the response contains no digest")))
-    {
-        Err(error) if was_pinned => Err(CliError::hinted(
+pub async fn resolve(client: &Client, image: &str, running: Option<&str>, option: &str) -> Result<Result<Pinned>> {
+    match look_up(client, image, running).await {
+        Err(error) if running.is_some() => Err(CliError::hinted(
             format!("cannot find out whether {image} has changed, so nothing was deployed: {error}"),
             format!("try again or log in; to go on without asking the registry, add {option}"),
         )),
@@ -43,15 +40,23 @@ pub async fn resolve(client: &Client, image: &str, was_pinned: bool, option: &st
     }
 }
 
-/// Whether the service runs a digest that was found for the tag `image`.
-pub fn is_pinned(service: &Value, image: &str) -> bool {
-    is_digest_of(text(service, "/Spec/TaskTemplate/ContainerSpec/Image"), image)
+/// The digest `running` stays unless the tag has another image for some node.
+pub async fn look_up(client: &Client, image: &str, running: Option<&str>) -> Result<Pinned> {
+    let headers = registry_auth::auth_header(image).await;
+    let path = format!("/distribution/{}/json", image_segment(image));
+    let found = client.json(Method::GET, &path, &[("pinned", running)], &headers, None).await?;
+    pinned(image, &found).ok_or_else(|| CliError::usage("the response contains no digest"))
 }
 
-/// Whether the reference `running` is the tag `image` with a digest.
-pub fn is_digest_of(running: &str, image: &str) -> bool {
+/// The digest that the service runs, if that was found for the tag `image`.
+pub fn running_digest<'a>(service: &'a Value, image: &str) -> Option<&'a str> {
+    digest_of(text(service, "/Spec/TaskTemplate/ContainerSpec/Image"), image)
+}
+
+/// The digest of the reference `running`, if that is the tag `image` with a digest.
+pub fn digest_of<'a>(running: &'a str, image: &str) -> Option<&'a str> {
     let tagged = Pinned::new(image, "", &[]).image;
-    !image.contains('@') && running.starts_with(&tagged)
+    running.strip_prefix(&tagged).filter(|_| !image.contains('@'))
 }
 
 fn pinned(image: &str, found: &Value) -> Option<Pinned> {
@@ -83,8 +88,8 @@ mod tests {
         assert_eq!(pinned("redis:7", &json!({})), None);
         let service = json!({ "Spec": spec });
         assert_eq!(
-            ["redis:7", "redis", "redis:7@sha256:ab"].map(|image| is_pinned(&service, image)),
-            [true, false, false]
+            ["redis:7", "redis", "redis:7@sha256:ab"].map(|image| running_digest(&service, image)),
+            [Some("sha256:ab"), None, None]
         );
     }
 }

@@ -91,8 +91,8 @@ pub async fn run(client: &Client, args: UpdateArgs) -> Result<()> {
     };
     let pinned = match &args.image {
         Some(image) if !args.options.no_resolve_image => {
-            let was_pinned = pin::is_pinned(&find(client, &args.service).await?, image);
-            pin::ask_again(client, image, was_pinned, "--no-resolve-image").await?
+            let service = find(client, &args.service).await?;
+            pin::ask_again(client, image, pin::running_digest(&service, image), "--no-resolve-image").await?
         }
         Some(_) | None => None,
     };

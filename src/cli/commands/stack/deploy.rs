@@ -320,7 +320,7 @@ impl DeployArgs {
             let is_user = |spec: &&mut Value| text(spec, image) == reference;
             let users: Vec<&mut Value> = list_mut(&mut body, "/Services").iter_mut().filter(is_user).collect();
             if !users.is_empty()
-                && let Ok(pinned) = pin::resolve(client, reference, false, "").await?
+                && let Ok(pinned) = pin::look_up(client, reference, None).await
             {
                 users.into_iter().for_each(|spec| pinned.put_in_stack(spec));
             }

@@ -73,8 +73,8 @@ impl ImageArgs {
         let images: BTreeSet<String> = images.filter(|image| !built.contains_key(image)).collect();
         let option = if self.follows_policy { "pull_policy: never" } else { "--resolve-image changed" };
         let ask = |image: String| async move {
-            let was_pinned = running.iter().any(|service| pin::is_pinned(service, &image));
-            pin::resolve(client, &image, was_pinned, option).await.map(|pinned| (image, pinned))
+            let digest = running.iter().find_map(|service| pin::running_digest(service, &image));
+            pin::resolve(client, &image, digest, option).await.map(|pinned| (image, pinned))
         };
         let found = futures_util::future::try_join_all(images.into_iter().map(ask)).await?;
         let by_tag = found.iter().filter(|(image, _)| !self.follows_policy || !image.contains('@'));

@@ -27,10 +27,15 @@ pub enum Verdict {
     Unknown(String),
 }
 
+/// Those of all nodes, also of those that are down.
+pub fn architectures(view: &View) -> BTreeSet<String> {
+    let described = view.nodes().filter_map(|node| node.description.as_ref());
+    described.map(|it| constraint::architecture(&it.platform.architecture)).collect()
+}
+
 /// Sorted by tag.
 pub fn lookups(view: &View) -> Vec<Lookup> {
-    let described = view.nodes().filter_map(|node| node.description.as_ref());
-    let architectures = described.map(|it| constraint::architecture(&it.platform.architecture)).collect();
+    let architectures = architectures(view);
     let services = view.services().filter(|it| !it.removing && !it.spec.labels.contains_key(LABEL_ONE_OFF));
     let mut all = Vec::new();
     for service in services {

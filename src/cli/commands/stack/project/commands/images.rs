@@ -84,14 +84,16 @@ pub async fn pull(context: &Context, location: &Location, args: PullArgs) -> Res
             eprintln!("{}: skipped, because {tag} does not follow a registry", spec.name);
             continue;
         }
-        let (reference, replaces) = match pin::resolve(client, tag, false, "").await? {
-            Ok(pinned) => (pinned.image, running(&deployed.all, &spec.name).map(str::to_owned)),
-            Err(error) if args.ignore_pull_failures => {
-                warn(WarningCode::Incomplete, format!("cannot look up {tag}: {error}"));
-                continue;
-            }
-            Err(error) => return Err(CliError::usage(format!("cannot look up {tag}: {error}"))),
-        };
+        let running = running(&deployed.all, &spec.name);
+        let (reference, replaces) =
+            match pin::look_up(client, tag, running.and_then(|it| pin::digest_of(it, tag))).await {
+                Ok(pinned) => (pinned.image, running.map(str::to_owned)),
+                Err(error) if args.ignore_pull_failures => {
+                    warn(WarningCode::Incomplete, format!("cannot look up {tag}: {error}"));
+                    continue;
+                }
+                Err(error) => return Err(CliError::usage(format!("cannot look up {tag}: {error}"))),
+            };
         if !args.quiet {
             let state = if replaces.as_ref() == Some(&reference) { "runs" } else { "the next \"up\" deploys" };
             eprintln!("{}: {state} {reference}", spec.name);
@@ -152,7 +154,8 @@ impl Remembered {
             let (tag, reference) = match (all.valid(name, &services.all), running(&services.all, name)) {
                 (Some(pulled), _) => (pulled.tag.clone(), pulled.reference.clone()),
                 (None, Some(image))
-                    if pin::is_digest_of(image, tag) && cluster::lookup(&services.client, tag).await?.is_none() =>
+                    if pin::digest_of(image, tag).is_some()
+                        && cluster::lookup(&services.client, tag).await?.is_none() =>
                 {
                     (tag.to_owned(), image.to_owned())
                 }

@@ -222,7 +222,7 @@ impl Move<'_> {
             let key = format!("{name} {}", container.image_id);
             // An upload that no service uses is removed after a while.
             let reference = match self.journal.images.get(&key) {
-                Some(known) if crate::commands::service::pin::resolve(client, known, false, "").await?.is_ok() => {
+                Some(known) if crate::commands::service::pin::look_up(client, known, None).await.is_ok() => {
                     known.clone()
                 }
                 Some(_) | None => self.docker.take_image(&name, container, client, stack, options).await?,
