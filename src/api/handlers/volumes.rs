@@ -12,12 +12,12 @@ use crate::json::{Fields, rfc3339_ns, strings};
 use crate::server::compat::Answer;
 use crate::server::error::ApiError;
 use crate::server::filters::Filters;
-use crate::server::request::{Call, Outcome, created, empty, no_content, ok};
-use axum::http::StatusCode;
+use crate::server::request::{Call, Outcome, created, no_content, ok};
 use swarm_core::control::trash::notice;
-use swarm_core::model::{LABEL_PROJECT_PATH, is_plugin_driver};
+use swarm_core::model::{LABEL_PROJECT_PATH, NodeState, is_plugin_driver};
 use swarm_core::store::{ObjectRef, View};
 use swarm_core::trash::Disposal;
+use swarm_core::warning::WarningCode;
 
 const FILTERS: [&str; 4] = ["dangling", "driver", "label", "name"];
 const PRUNE_FILTERS: [&str; 3] = ["all", "label", "label!"];
@@ -139,9 +139,28 @@ pub async fn remove(call: Call, name: &str) -> Outcome {
     }
     match call.ports.local.remove_volume(name, disposal(&call, false)).await {
         Ok(trashed) => no_content(trashed.as_ref().map(notice)),
-        Err(Failure::NotFound(_)) if force => empty(StatusCode::NO_CONTENT),
+        Err(Failure::NotFound(message)) => match (whereabouts(&call, name).await, force) {
+            (elsewhere, true) => no_content(elsewhere.map(|text| WarningCode::LeftUnchanged.with(text))),
+            (elsewhere, false) => Err(ApiError::not_found(elsewhere.unwrap_or(message))),
+        },
         Err(failure) => Err(failure.into()),
     }
+}
+
+/// Says where a volume is that this node lacks. A restored or imported one has no record until a task uses it, so the nodes
+/// are asked. `None` on a worker, which cannot ask.
+async fn whereabouts(call: &Call, name: &str) -> Option<String> {
+    let view = call.view().await.ok().filter(|_| call.scope.stacks().is_none())?;
+    let ready = view.nodes().filter(|node| node.status.state == NodeState::Ready).map(|node| node.id);
+    let has_it = |node| async move {
+        let inventory = cluster::inventory(call, node, Some(name), false).await.ok()?;
+        inventory.copies.contains_key(name).then_some(node)
+    };
+    let holders = crate::peer::fan_out::each(ready.collect::<Vec<_>>(), has_it).await;
+    let node = view.node_name(holders.into_iter().flatten().next()?);
+    Some(format!(
+        "no such volume on this node: {name}; it is on {node}, where \"swarm volume rm --node {node} {name}\" deletes its data"
+    ))
 }
 
 /// With `now=1`, a removal skips the trash.
