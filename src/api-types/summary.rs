@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use swarm_model::model::{
     BackupPolicy, LABEL_PROJECT_PATH, Mount, MountSource, PortConfig, PublishMode, Service, ServiceMode, ServiceSpec,
-    clean_path, kept_volume_path, stack_of,
+    clean_path, is_docker_socket, is_node_socket, kept_volume_path, stack_of,
 };
 use swarm_model::spec::{host_paths, is_opted_out, is_singleton, owned_sources, shared_sources};
 use swarm_model::units::format_duration;
@@ -244,6 +244,7 @@ pub fn sections(
     let new_volumes = mounts.filter(|_| !is_filled).filter_map(|mount| new_volume(stack, mount, deployed));
     let mut sections = vec![
         Section::of("Public", specs().filter_map(|spec| public(spec, deployed)).chain(on_host).chain(orphans)),
+        Section::of("Full access", specs().filter_map(api_access)),
         Section::of("Starts empty", new_volumes.collect::<BTreeSet<_>>()),
     ];
     if let Some(from) = deployed.data_from {
@@ -254,6 +255,16 @@ pub fn sections(
         sections.push(Section::of("Standby", standbys(stack, deployed)));
     }
     sections.into_iter().flatten().collect()
+}
+
+/// A read-only mount of a socket does not limit the requests through it.
+fn api_access(spec: &ServiceSpec) -> Option<String> {
+    spec.task.container.mounts.iter().find_map(|mount| match &mount.source {
+        MountSource::Bind { path, .. } if is_docker_socket(path) || is_node_socket(path) => {
+            Some(format!("{} ({path} controls its host, and on a manager the cluster)", key(spec)))
+        }
+        MountSource::Bind { .. } | MountSource::Volume { .. } | MountSource::Tmpfs { .. } => None,
+    })
 }
 
 /// The warning about a service that a deploy leaves as it is.

@@ -281,6 +281,16 @@ fn the_summary_names_what_is_public_new_and_left_out() {
 }
 
 #[test]
+fn the_summary_names_a_service_with_the_api_socket_even_if_it_is_mounted_read_only() {
+    let yaml =
+        "services: {proxy: {image: x, volumes: ['/var/run/docker.sock:/var/run/docker.sock:ro']}, web: {image: x}}";
+    let (stack, plan) = Project::with(&[]).plan(yaml, &Deployed::default()).unwrap();
+    let page = super::super::summary::page(Vec::new(), &stack, &plan, &Deployed::default(), &[], false);
+    let line = "Full access:  proxy (/var/run/docker.sock controls its host, and on a manager the cluster)\n";
+    assert!(page.contains(line), "{page}");
+}
+
+#[test]
 fn the_summary_names_only_the_data_that_the_default_target_leaves_out() {
     let yaml = "services: {web: {image: x, deploy: {replicas: 2}, volumes: ['rows:/a', 'cache:/b', '/srv:/c']}}\n\
         volumes: {rows: {}, cache: {x-backup: false}}";
