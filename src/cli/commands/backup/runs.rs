@@ -80,8 +80,8 @@ pub struct StackArgs {
     /// Do not ask before replacing the stack's data
     #[arg(short, long)]
     yes: bool,
-    #[arg(value_name = "STACK")]
-    stack: String,
+    #[command(flatten)]
+    stack: crate::commands::stack::project::current::StackName,
 }
 
 impl Options {
@@ -136,7 +136,7 @@ pub(super) async fn post(client: &Client, path: &str, request: &RestoreRequest) 
 }
 
 pub async fn stack(client: &Client, args: StackArgs) -> Result<()> {
-    let (stack, copy) = (args.stack, args.copy.unwrap_or_default());
+    let (stack, copy) = (args.stack.get()?, args.copy.unwrap_or_default());
     let mut request = RestoreRequest {
         stack,
         copy,

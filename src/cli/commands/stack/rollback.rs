@@ -1,6 +1,7 @@
 //! `swarm stack rollback`: the whole stack as it was.
 
 use super::deploy::{lines, progress_query};
+use super::project::current::StackName;
 use super::{author, path};
 use crate::client::{Client, decode};
 use crate::commands::dry_run::{DRY_RUN, DryRunOptions};
@@ -28,13 +29,14 @@ pub struct RollbackArgs {
     timeout: TimeoutOption,
     #[command(flatten)]
     dry_run: DryRunOptions,
-    #[arg(value_name = "STACK")]
-    stack: String,
+    #[command(flatten)]
+    stack: StackName,
 }
 
 pub async fn run(client: &Client, args: RollbackArgs) -> Result<()> {
+    let stack = args.stack.get()?;
     let to = args.to.map(|revision| revision.to_string());
-    let path = path(&args.stack, "/rollback");
+    let path = path(&stack, "/rollback");
     let body = json!({ "Author": author() });
     if args.dry_run.dry_run {
         let told = client.post(&path, &[("to", to.as_deref()), DRY_RUN], Some(&body)).await?;
@@ -48,12 +50,12 @@ pub async fn run(client: &Client, args: RollbackArgs) -> Result<()> {
     let done = lines(&response, true);
     let restored = response.restores.unwrap_or(response.revision);
     if done.is_empty() {
-        write_out(&format!("{} already matches revision {restored}\n", args.stack));
+        write_out(&format!("{stack} already matches revision {restored}\n"));
         return Ok(());
     }
     write_out(&done);
-    write_out(&format!("Rolling back {} to revision {restored}, as revision {}\n", args.stack, response.revision));
+    write_out(&format!("Rolling back {stack} to revision {restored}, as revision {}\n", response.revision));
     let Some(query) = progress_query(&response).filter(|_| !args.detach) else { return Ok(()) };
     let waiting = Waiting { quiet: args.quiet, timeout: args.timeout, ..Waiting::default() };
-    converge::wait_stack(client, &args.stack, query, waiting).await
+    converge::wait_stack(client, &stack, query, waiting).await
 }
