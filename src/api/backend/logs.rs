@@ -3,6 +3,8 @@
 use super::Failure;
 use bytes::Bytes;
 use futures_util::stream::BoxStream;
+use swarm_core::model::stack_of;
+use swarm_core::store::View;
 use swarm_core::{NodeId, ServiceId, TaskId};
 
 /// Which tasks' logs.
@@ -10,9 +12,26 @@ use swarm_core::{NodeId, ServiceId, TaskId};
 pub enum LogSelector {
     /// Every task of the service, also those made while it is followed.
     Service(ServiceId),
-    /// The same for each of these services.
-    Services(Vec<ServiceId>),
+    /// The same for the services of a stack that have these names, also if they are removed and created again.
+    Stack {
+        name: String,
+        services: Vec<String>,
+    },
     Task(TaskId),
+}
+
+impl LogSelector {
+    /// The services that it means at present.
+    pub fn services(&self, view: &View) -> Vec<ServiceId> {
+        match self {
+            Self::Service(id) => vec![*id],
+            Self::Stack { name, services } => {
+                let named = services.iter().filter_map(|service| view.service_by_name(service));
+                named.filter(|service| stack_of(&service.spec.labels) == Some(name)).map(|service| service.id).collect()
+            }
+            Self::Task(_) => Vec::new(),
+        }
+    }
 }
 
 /// Which part of a log. Times are nanoseconds since 1970.
@@ -29,6 +48,8 @@ pub struct LogOptions {
     pub grep: String,
     /// For services: also the logs that removed tasks have left.
     pub kept: bool,
+    /// For services: leaves out each task that has ended and has a successor with a log.
+    pub only_current: bool,
 }
 
 /// Where a container wrote.

@@ -8,8 +8,8 @@ use crate::server::logs;
 use crate::server::request::{Call, Outcome};
 use swarm_core::model::{LABEL_NAMESPACE, LogDriver};
 
-/// Covers the services that the caller can see now, or those of them in `services`. Records are framed even if a service
-/// has a terminal.
+/// Covers the services that the caller can see now, or those of them in `services`. A followed log ends when they are all
+/// removed. Records are framed even if a service has a terminal.
 pub async fn logs(call: Call, name: &str) -> Outcome {
     let options = logs::options(&call.query)?;
     let view = call.view().await?;
@@ -24,7 +24,8 @@ pub async fn logs(call: Call, name: &str) -> Outcome {
     let chosen = services.iter().filter(|it| only.is_empty() || only.split(',').any(|name| name == it.spec.name));
     let readable =
         chosen.filter(|service| !service.spec.task.log_driver.as_ref().is_some_and(LogDriver::keeps_nothing));
-    let selector = LogSelector::Services(readable.map(|service| service.id).collect());
+    let services = readable.map(|service| service.spec.name.clone()).collect();
+    let selector = LogSelector::Stack { name: name.to_owned(), services };
     let records = call.ports.cluster.logs(selector, options).await?;
     Ok(logs::respond(&call, records, false))
 }

@@ -59,6 +59,7 @@ pub fn options(query: &Query) -> Result<LogOptions, ApiError> {
         grep: query.text("grep").to_owned(),
         // Docker's client fails on a task that it cannot inspect, so these must be asked for.
         kept: query.flag("removedTasks"),
+        only_current: query.flag("currentTasks"),
     })
 }
 

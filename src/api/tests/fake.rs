@@ -378,9 +378,11 @@ impl crate::backend::Cluster for FakeCluster {
 
     fn logs(&self, selector: LogSelector, options: LogOptions) -> Answer<'_, LogRecords> {
         let records = self.state().logs.clone();
+        let services = selector.services(&self.known().unwrap_or_default());
         let wanted = records.into_iter().filter(move |record| match selector {
-            LogSelector::Service(id) => record.source.is_some_and(|source| source.service == id),
-            LogSelector::Services(ref ids) => record.source.is_some_and(|source| ids.contains(&source.service)),
+            LogSelector::Service(_) | LogSelector::Stack { .. } => {
+                record.source.is_some_and(|source| services.contains(&source.service))
+            }
             LogSelector::Task(id) => record.source.is_some_and(|source| source.task == id),
         });
         let mut wanted: Vec<_> = wanted.collect();

@@ -124,6 +124,8 @@ impl TaskLogOptions {
             ("services", self.services.as_deref()),
             ("grep", self.grep.as_deref()),
             ("removedTasks", (self.log.tail == "all").then_some("1")),
+            // Under Compose it counts for each container, of which a replica has one.
+            ("currentTasks", (self.log.tail != "all" && self.services.is_some()).then_some("1")),
         ];
         let details = !self.raw || self.log.details;
         let mut reader = Reader::new(self.log.stream(client, path, details, self.until.as_deref(), &more).await?, tty);

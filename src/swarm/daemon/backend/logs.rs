@@ -16,7 +16,7 @@ use reading::{NodeLog, PATIENCE};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 use swarm_core::logging::Pattern;
-use swarm_core::model::{NodeState, Task};
+use swarm_core::model::{NodeState, Task, TaskState};
 use swarm_core::store::View;
 use swarm_core::{NodeId, ServiceId, TaskId};
 
@@ -73,7 +73,7 @@ impl Gatherer {
             return stream::empty().boxed();
         }
         // All their lines are new, however few of the old ones are wanted.
-        (self.options.tail, self.options.kept) = (None, false);
+        self.options = LogOptions { tail: None, kept: false, only_current: false, ..self.options };
         let views = self.writer.feed.views.clone();
         let next = |(mut gatherer, mut views, mut found): (
             Self,
@@ -83,6 +83,11 @@ impl Gatherer {
             while found.is_empty() {
                 views.changed().await.ok()?;
                 let view = views.borrow_and_update().clone();
+                if matches!(gatherer.selector, LogSelector::Stack { .. })
+                    && gatherer.selector.services(&view).is_empty()
+                {
+                    return None;
+                }
                 found.extend(gatherer.nodes(&view));
             }
             let log = found.pop_front()?;
@@ -93,11 +98,15 @@ impl Gatherer {
 
     /// The nodes to ask about the tasks that are not read already.
     fn nodes(&mut self, view: &View) -> Vec<NodeLog> {
+        let services = self.selector.services(view);
+        if self.options.only_current {
+            self.read.extend(services.iter().flat_map(|service| superseded(view, *service)));
+        }
         let (read, is_of_one_task) = (&mut self.read, matches!(self.selector, LogSelector::Task(_)));
         let mut by_node: BTreeMap<NodeId, BTreeMap<TaskId, ServiceId>> = BTreeMap::new();
         let mut add = |task: &Task| {
             // Before a container exists there is no log to read.
-            let begun = task.status.state >= swarm_core::model::TaskState::Starting;
+            let begun = task.status.state >= TaskState::Starting;
             // The logs on a node that was removed or has left are gone for good, which is no failure of this request.
             let is_gone = |node: &NodeId| view.node(*node).is_none_or(|node| node.has_left());
             if let (Some(node), true) = (task.node.filter(|node| is_of_one_task || !is_gone(node)), begun)
@@ -107,17 +116,12 @@ impl Gatherer {
             }
         };
         match self.selector {
-            LogSelector::Service(service) => view.tasks_of_service(service).for_each(|task| add(task)),
-            LogSelector::Services(ref services) => {
+            LogSelector::Task(task) => view.task(task).into_iter().for_each(|task| add(task)),
+            LogSelector::Service(_) | LogSelector::Stack { .. } => {
                 services.iter().flat_map(|service| view.tasks_of_service(*service)).for_each(|task| add(task));
             }
-            LogSelector::Task(task) => view.task(task).into_iter().for_each(|task| add(task)),
         }
-        let kept_of = match &self.selector {
-            LogSelector::Service(service) if self.options.kept => vec![*service],
-            LogSelector::Services(services) if self.options.kept => services.clone(),
-            _ => Vec::new(),
-        };
+        let kept_of = if self.options.kept { services } else { Vec::new() };
         if !kept_of.is_empty() && view.nodes().nth(ASK_ALL_MAX).is_none() {
             let ready = view.nodes().filter(|node| node.status.state == NodeState::Ready);
             for node in ready {
@@ -150,6 +154,19 @@ impl Gatherer {
         };
         by_node.into_iter().map(one).collect()
     }
+}
+
+/// The service's tasks that have ended, except for the last of each slot that has had a container.
+fn superseded(view: &View, service: ServiceId) -> Vec<TaskId> {
+    let mut begun: Vec<_> =
+        view.tasks_of_service(service).filter(|task| task.status.state >= TaskState::Starting).collect();
+    begun.sort_by_key(|task| std::cmp::Reverse(task.meta.created.index));
+    let mut slots = BTreeSet::new();
+    // The tasks of a global service have no slot, and one place on each node.
+    begun.retain(|task| {
+        !slots.insert((task.slot, task.node.filter(|_| task.slot == 0))) && task.status.state.is_terminal()
+    });
+    begun.into_iter().map(|task| task.id).collect()
 }
 
 /// Where some tasks run, by the transport.
