@@ -285,13 +285,38 @@ async fn inspect(client: &Client, host: usize, id: &str) -> Result<Container> {
         id: id.to_owned(),
         restart_policy: found["HostConfig"]["RestartPolicy"].clone(),
         image: text(&found, "/Config/Image").to_owned(),
-        image_id: text(&found, "/Image").to_owned(),
+        image_id: image_of(client, &found).await?,
         hostname: Some(text(&found, "/Config/Hostname").to_owned()).filter(|it| it == crate::units::short_id(id)),
         mounts,
         has_host_ids: found["HostConfig"]["UsernsMode"] == "host",
         layer_bytes: int(&found, "/SizeRw"),
         env: Some(texts(&found, "/Config/Env")),
         ..Container::default()
+    })
+}
+
+/// The ID under which Docker has the image of an inspected container.
+///
+/// In the containerd store, an unchanged build gets a new ID for its new provenance. Docker then deletes the old record, and
+/// Compose keeps the container. The tag's image is the same one if it has the container's manifest.
+async fn image_of(client: &Client, container: &Value) -> Result<String> {
+    let id = text(container, "/Image");
+    let manifest = text(container, "/ImageManifestDescriptor/digest");
+    if manifest.is_empty() {
+        return Ok(id.to_owned());
+    }
+    match client.get(&format!("/images/{id}/json")).await {
+        Err(error) if error.is_not_found() => {}
+        found => return found.map(|_| id.to_owned()),
+    }
+    let images = client.list("/images/json", &[("manifests", Some("1"))]).await?;
+    let is_manifest = |entry: &Value| text(entry, "/ID") == manifest && flag(entry, "/Available");
+    let same = images.iter().find(|image| list(image, "/Manifests").iter().any(is_manifest));
+    same.map(|image| text(image, "/Id").to_owned()).ok_or_else(|| {
+        CliError::hinted(
+            format!("Docker no longer has the image of container {}", text(container, "/Name").trim_start_matches('/')),
+            "run \"docker compose up -d --force-recreate\" there, and move again",
+        )
     })
 }
 
