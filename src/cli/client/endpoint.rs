@@ -236,9 +236,13 @@ impl EndpointArgs {
     }
 
     /// Docker's daemon at `host`, with Docker's variables for TLS. It never gets the cluster's token.
-    pub(crate) fn docker(host: &str) -> Result<Endpoint> {
+    pub(crate) fn docker(host: &str, control: Option<&std::path::Path>) -> Result<Endpoint> {
         let endpoint = Self::at(host.to_owned()).direct()?;
-        Ok(if let Host::Ssh(target) = &endpoint.host { endpoint.at(Host::Ssh(target.of_docker())) } else { endpoint })
+        Ok(if let Host::Ssh(target) = &endpoint.host {
+            endpoint.at(Host::Ssh(target.of_docker(control)))
+        } else {
+            endpoint
+        })
     }
 
     fn direct(&self) -> Result<Endpoint> {

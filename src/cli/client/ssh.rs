@@ -2,6 +2,7 @@
 
 use crate::error::{CliError, Result};
 use crate::platform::{self, Tether};
+use std::path::Path;
 use std::pin::Pin;
 use std::process::Stdio;
 use std::task::{Context, Poll};
@@ -69,9 +70,18 @@ impl Target {
         Self { arguments: Some(arguments), ..self.clone() }
     }
 
-    /// Docker's daemon on that host.
-    pub(crate) fn of_docker(&self) -> Self {
-        self.with_arguments(self.command_of("docker"))
+    /// Docker's daemon on that host. Each connection to it is a session, so they share one login through the socket
+    /// `control`: a firewall may limit logins, and a password or a hardware key would be asked for each time.
+    pub(crate) fn of_docker(&self, control: Option<&Path>) -> Self {
+        let sharing = control.into_iter().flat_map(|socket| {
+            // The login must outlast the session that made it.
+            [
+                "-oControlMaster=auto".to_owned(),
+                format!("-oControlPath={}", socket.display()),
+                "-oControlPersist=30".to_owned(),
+            ]
+        });
+        self.with_arguments(sharing.chain(self.command_of("docker")).collect())
     }
 
     /// The arguments of ssh that name the host. Only the remote command may follow them.
@@ -124,6 +134,14 @@ impl std::fmt::Display for Target {
         let port = self.port.map(|port| format!(":{port}")).unwrap_or_default();
         write!(f, "ssh://{user}{host}{port}{}", self.socket.as_deref().unwrap_or_default())
     }
+}
+
+/// A private directory for the sockets of shared logins. `None` where OpenSSH cannot share one.
+pub(crate) fn control_directory() -> Result<Option<tempfile::TempDir>> {
+    // Not TMPDIR: the path of a socket is limited to about 100 bytes.
+    let parent = Path::new("/tmp");
+    let directory = platform::HAS_SSH_CONTROL_MASTER.then(|| platform::private_tempdir("swarm-ssh.", parent));
+    directory.transpose().map_err(|error| CliError::file("create a directory in", parent, &error))
 }
 
 /// The streams of one `ssh`, which ends with them.

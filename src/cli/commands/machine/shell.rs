@@ -7,10 +7,9 @@
 
 use crate::client::Client;
 use crate::client::endpoint::{DEFAULT_HOST, Endpoint, Host};
-use crate::client::ssh::Target;
+use crate::client::ssh::{Target, control_directory};
 use crate::error::{CliError, Result};
 use crate::output::escape;
-use crate::platform;
 use std::process::Stdio;
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
@@ -70,10 +69,7 @@ impl Output {
 impl Shell {
     /// Logs in. Unless `may_prompt` is set, ssh fails where it would ask for a password or about a host key.
     pub async fn open(target: &Target, may_prompt: bool) -> Result<Self> {
-        // Not TMPDIR: the path of a socket is limited to about 100 bytes.
-        let create = || tempfile::Builder::new().prefix("swarm-ssh.").tempdir_in("/tmp");
-        let directory = platform::HAS_SSH_CONTROL_MASTER.then(create).transpose();
-        let directory = directory.map_err(|error| CliError::file("create a directory in", "/tmp".as_ref(), &error))?;
+        let directory = control_directory()?;
         let mut words = control_options(directory.as_ref(), "yes");
         words.extend(["-oControlPersist=no", "-oConnectTimeout=15", "-oServerAliveInterval=15"].map(str::to_owned));
         words.extend((!may_prompt).then(|| "-oBatchMode=yes".to_owned()));

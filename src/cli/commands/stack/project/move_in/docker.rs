@@ -21,6 +21,8 @@ pub struct Docker {
     pub hosts: Vec<Client>,
     /// A manager of Docker Swarm among them.
     pub manager: Option<Client>,
+    /// Has the sockets of the shared SSH logins.
+    control: Option<tempfile::TempDir>,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -120,8 +122,10 @@ pub fn is_live(container: &Value) -> bool {
 
 impl Docker {
     pub async fn connect(project: &str, addresses: &[String]) -> Result<Self> {
-        let mut docker = Self { project: project.to_owned(), hosts: Vec::new(), manager: None };
-        for address in addresses {
+        let control = crate::client::ssh::control_directory()?;
+        let mut docker = Self { project: project.to_owned(), hosts: Vec::new(), manager: None, control };
+        for (index, address) in addresses.iter().enumerate() {
+            let socket = docker.control.as_ref().map(|directory| directory.path().join(index.to_string()));
             let unreachable = |error: CliError| {
                 let cause = match error {
                     CliError::Connect { cause, .. } => cause.to_string(),
@@ -133,7 +137,8 @@ impl Docker {
                     format!("check that \"docker -H {address} ps\" works"),
                 )
             };
-            let client = Client::connect(EndpointArgs::docker(address)?).await.map_err(unreachable)?;
+            let client =
+                Client::connect(EndpointArgs::docker(address, socket.as_deref())?).await.map_err(unreachable)?;
             if flag(&client.get("/info").await.map_err(unreachable)?, "/Swarm/ControlAvailable") {
                 docker.manager = Some(client.clone());
             }

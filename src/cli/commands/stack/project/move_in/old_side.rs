@@ -9,8 +9,7 @@ use crate::error::{CliError, Result};
 use crate::json::{int, list, list_mut, set, text};
 use crate::output::warnings::warn;
 use compose::Stack;
-use futures_util::TryStreamExt as _;
-use futures_util::future::try_join_all;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use hyper::Method;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -20,6 +19,8 @@ use swarm_model::warning::WarningCode;
 
 /// No node meets it, which stops a global service.
 const NOWHERE: &str = "node.id==moved-to-swarm";
+/// Requests at a time. sshd allows ten sessions on one login.
+const CONNECTIONS_MAX: usize = 8;
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// For Docker Swarm to stop or start a service, beyond its grace period.
 const TASK_TIMEOUT: Duration = Duration::from_secs(120);
@@ -45,9 +46,11 @@ impl Docker {
         for group in order {
             eprintln!("Stopping {} under Docker", group.join(", "));
             let containers = survey.containers.iter().filter(|it| !it.is_task && group.contains(&it.key));
-            try_join_all(containers.map(|container| self.stop_container(container))).await?;
-            try_join_all(survey.services.iter().filter(|it| group.contains(&it.key)).map(|it| self.scale(it, false)))
-                .await?;
+            let stops = stream::iter(containers).map(|container| self.stop_container(container));
+            stops.buffer_unordered(CONNECTIONS_MAX).try_collect::<()>().await?;
+            let services = survey.services.iter().filter(|it| group.contains(&it.key));
+            let stops = stream::iter(services).map(|service| self.scale(service, false));
+            stops.buffer_unordered(CONNECTIONS_MAX).try_collect::<()>().await?;
         }
         Ok(())
     }
@@ -61,6 +64,7 @@ impl Docker {
                 failures.extend(self.start_container(container).await.map_err(failed).err());
             }
         }
+        // Not waited for in batches, since a service may need one of a later batch to become healthy.
         let services = futures_util::future::join_all(survey.services.iter().map(|service| self.scale(service, true)));
         failures.extend(services.await.into_iter().filter_map(Result::err));
         crate::commands::common::tell(failures)
