@@ -188,6 +188,10 @@ impl Move<'_> {
                 Some(known) => known.bytes,
                 None => self.docker.measure(&wanted.source, &self.journal.before).await?,
             };
+            let apparent_bytes = match known {
+                Some(known) => known.apparent_bytes,
+                None => self.docker.apparent_size(&wanted.source, &self.journal.before).await,
+            };
             let owners = match known.and_then(|known| known.owners.clone()) {
                 Some(owners) => owners,
                 None => self.docker.owners(&wanted.source, &self.journal.before).await?,
@@ -202,6 +206,7 @@ impl Move<'_> {
                 source: wanted.source.clone(),
                 file: wanted.file.clone(),
                 bytes,
+                apparent_bytes,
                 owners: Some(owners),
                 node,
                 stage,

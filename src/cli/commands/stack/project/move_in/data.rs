@@ -110,7 +110,10 @@ impl Docker {
                     last = (bytes, Instant::now());
                 }
                 if !quiet {
-                    board.set(volume, &format!("Copying {volume}: {} of about {}", size(bytes), size(transfer.bytes)));
+                    board.set(
+                        volume,
+                        &format!("Copying {volume}: {} of about {}", size(bytes), size(transfer.sent_bytes())),
+                    );
                 }
                 tokio::time::sleep(period).await;
             }

@@ -63,6 +63,9 @@ pub struct Transfer {
     /// If the source is a single file, its name in the volume.
     pub file: String,
     pub bytes: u64,
+    /// With the holes of sparse files, if that is known.
+    #[serde(default)]
+    pub apparent_bytes: Option<u64>,
     /// `None` in the journal of release 0.4.0.
     pub owners: Option<Owners>,
     /// The ID of the node that gets it.
@@ -88,6 +91,11 @@ impl Stage {
 }
 
 impl Transfer {
+    /// About how much Docker sends.
+    pub fn sent_bytes(&self) -> u64 {
+        self.bytes.max(self.apparent_bytes.unwrap_or(0))
+    }
+
     pub fn is_done(&self) -> bool {
         matches!(self.stage, Stage::Done(_))
     }

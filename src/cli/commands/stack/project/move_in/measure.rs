@@ -34,6 +34,13 @@ impl Docker {
         self.read_archive(container, mount).await
     }
 
+    /// The length of a source's files, which is what Docker sends: holes travel as zeros. `None` if no container can tell.
+    pub async fn apparent_size(&self, source: &Source, survey: &Survey) -> Option<u64> {
+        let (container, mount) = survey.mounts_of(source).find(|(container, _)| container.is_running)?;
+        let output = self.exec(container, &["du", "-sbH", &mount.target]).await.ok()?;
+        String::from_utf8_lossy(&output).split_whitespace().next()?.parse().ok()
+    }
+
     /// Docker counts all volumes at once, and reports -1 for one that it cannot walk.
     async fn volume_size(&self, source: &Source) -> Result<Option<u64>> {
         if !source.is_volume {

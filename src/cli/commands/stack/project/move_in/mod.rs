@@ -210,7 +210,11 @@ impl Move<'_> {
         let nodes = node::names(self.rollout.client).await?;
         let lines = matched.copies.iter().map(|(volume, wanted)| {
             let transfer = &self.journal.transfers[volume];
-            let (size, node) = (data::size(transfer.bytes), nodes.get(&transfer.node).unwrap_or(&transfer.node));
+            let node = nodes.get(&transfer.node).unwrap_or(&transfer.node);
+            let mut size = data::size(transfer.bytes);
+            if transfer.sent_bytes() > transfer.bytes.saturating_mul(2) {
+                size += &format!(", sent as {} because of sparse files", data::size(transfer.sent_bytes()));
+            }
             section("Copies", [format!("{} ({size}) to volume {volume} on {node}", wanted.place)])
         });
         Ok(lines.collect())
