@@ -110,6 +110,11 @@ impl Client {
         Ok(client)
     }
 
+    /// The highest that the daemon supports; 0 if it does not say.
+    pub fn feature_level(&self) -> u32 {
+        self.feature_level
+    }
+
     /// Refuses a daemon that cannot report progress. Commands that would wait call it before they change anything.
     pub fn require_progress(&self) -> Result<()> {
         if self.feature_level >= 5 {

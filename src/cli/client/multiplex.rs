@@ -1,7 +1,7 @@
 //! Many connections to the daemon over one SSH session, each as an HTTP/2 stream.
 //!
-//! A session's first request is `GET` [`OFFER`]. `swarm system dial-stdio` responds to it with status 101 and the API
-//! version, and then speaks HTTP/2. Docker's command of that name is a plain pipe, so the daemon responds as to any ping, and
+//! A session's first request is `GET` [`OFFER`]. `swarm system dial-stdio` responds to it with status 101, the API
+//! version and the feature level, and then speaks HTTP/2. Docker's command of that name is a plain pipe, so the daemon responds as to any ping, and
 //! the session is one connection. Neither case costs a round trip.
 
 use super::endpoint::{Endpoint, Io};

@@ -30,7 +30,13 @@ async fn accept_offer(context: &Context, mut from_client: BufReader<File>, mut t
     // Skips the headers, up to the empty line.
     while from_client.read_until(b'\n', &mut Vec::new()).await.map_err(failed)? > 2 {}
     let client = context.client().await?;
-    let response = format!("HTTP/1.1 101 Switching Protocols\r\nApi-Version: {}\r\n\r\n", client.version());
+    // It stands for the response to a ping, so it has all that a client reads there.
+    let response = format!(
+        "HTTP/1.1 101 Switching Protocols\r\nApi-Version: {}\r\n{}: {}\r\n\r\n",
+        client.version(),
+        api_types::FEATURE_LEVEL_HEADER,
+        client.feature_level()
+    );
     to_client.write_all(response.as_bytes()).await.map_err(failed)?;
     match multiplex::serve(tokio::io::join(from_client, to_client), &context.endpoint).await {
         Err(error) if !error.is_io() => Err(CliError::usage(format!("invalid data from the client: {error}"))),
