@@ -1,2 +1,2 @@
-FROM debian:stable-slim
+FROM docker.io/library/debian:stable-slim
 RUN apt-get update && apt-get install -y --no-install-recommends etcd-server etcd-client && rm -rf /var/lib/apt/lists/*

@@ -2,7 +2,7 @@
 
 use super::arguments::{Arguments, csv_field};
 use super::siblings::Reference;
-use super::{platforms, process};
+use super::{platforms, process, short_names};
 use crate::error::{CliError, Result};
 use crate::output::warnings::warn;
 use crate::platform;
@@ -286,6 +286,11 @@ impl Builder {
         if flags.iter().any(|flag| flag.starts_with("--timestamp=")) {
             // Newer versions of Buildah reject the two together.
             command.env_remove(EPOCH_VARIABLE);
+        }
+        if let Some(scratch) = request.archive.parent().filter(|_| self.tool != Tool::Buildx) {
+            let written = short_names::write_configuration(scratch);
+            let written = written.map_err(|error| format!("cannot copy the configuration of registries: {error}"))?;
+            command.envs(written.map(|path| (short_names::VARIABLE, path)));
         }
         command.arg(format!("--platform={}", platforms::name(request.platform))).args(["--", request.context]);
         command.envs(request.arguments.env.iter().map(|(name, value)| (name, value.expose())));

@@ -8,6 +8,7 @@ pub(super) mod images;
 pub(super) mod platforms;
 pub(super) mod process;
 mod reproducible;
+mod short_names;
 pub(super) mod siblings;
 
 use super::stack::build as stack;
