@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::io::{BufRead as _, BufReader};
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 
@@ -221,6 +222,34 @@ fn buildah_builds_a_stack_and_failures_leave_it_untouched() {
     );
     wait_until("the volume is removed", SOON, || cluster.swarm(1, &["volume", "ls", "-q"]).is_empty());
     assert!(!builder.buildah(&["images", "--noheading"]).contains("localhost/"), "no name is set in the builder");
+}
+
+#[test]
+fn a_builder_hands_over_only_the_layers_that_the_cluster_lacks() {
+    prereq::require!("buildah", "busybox");
+    let builder = Builder::new();
+    let home = shown(builder.dir.path());
+    // It notes the files that a push or an export has left and that are large enough to be busybox.
+    let wrapper = format!(
+        "#!/bin/sh\n{} \"$@\" || exit\n[ $1 != push ] || find \"$TMPDIR\" -type f -size +100k > {home}/large\n",
+        tool("buildah").display()
+    );
+    let program = builder.dir.path().join("buildah");
+    std::fs::write(&program, wrapper).expect("the directory is writable");
+    std::fs::set_permissions(program, std::fs::Permissions::from_mode(0o755)).expect("the file is ours");
+    let path = format!("{home}:{}", std::env::var("PATH").expect("PATH is set"));
+    let cluster = Cluster::up("handover", 1);
+    let mut shop = Shop::new(&cluster, &builder);
+    shop.env.extend([("HOME", home.clone()), ("PATH", path)]);
+    let large_files = |page: &str| {
+        shop.write("index.html", page);
+        shop.run("build -c stack.yml --service web shop");
+        std::fs::read_to_string(format!("{home}/large")).expect("it has pushed").lines().count()
+    };
+    assert_eq!(["one", "two"].map(large_files), [1, 0]);
+    shop.run("image rm --cluster shop-web");
+    shop.run("image prune --cluster --force");
+    assert_eq!(large_files("three"), 1, "the cluster has lost the layer");
 }
 
 fn shown(path: &Path) -> String {

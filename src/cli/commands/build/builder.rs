@@ -1,6 +1,7 @@
-//! Finds a working builder on this machine, and has it write one platform's image to an archive.
+//! Finds a working builder on this machine, and has it hand over one platform's image.
 
 use super::arguments::{Arguments, csv_field};
+use super::receiver::Receiver;
 use super::siblings::Reference;
 use super::{platforms, process, short_names};
 use crate::error::{CliError, Result};
@@ -10,7 +11,7 @@ use clap::ValueEnum;
 use std::fmt;
 use std::fs::File;
 use std::io::Seek as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use swarm_model::constraint::architecture;
 use swarm_model::platform::ImagePlatform;
@@ -23,6 +24,7 @@ const REWRITE_FLAG: &str = "--rewrite-timestamp";
 const EPOCH_VARIABLE: &str = "SOURCE_DATE_EPOCH";
 /// What makes the docker CLI use another daemon than that of its current context.
 const DOCKER_HOST_VARIABLES: [&str; 4] = ["DOCKER_HOST", "DOCKER_TLS", "DOCKER_TLS_VERIFY", "DOCKER_CERT_PATH"];
+const PODMAN_HOST_VARIABLES: [&str; 2] = ["CONTAINER_HOST", "CONTAINER_CONNECTION"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Tool {
@@ -52,16 +54,21 @@ enum Daemon {
 /// What `docker buildx inspect` describes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Driver {
-    /// Docker's own BuildKit with the classic image store, which cannot export an archive.
+    /// Docker's own BuildKit with the classic image store, which cannot export an OCI layout.
     Classic,
     Exporting,
     /// The daemon has no BuildKit, as ours has none, so buildx would start a privileged container on it unasked.
     Implicit,
 }
 
+/// Of what `docker buildx inspect` prints.
+fn field<'a>(description: &'a str, name: &str) -> Option<&'a str> {
+    description.lines().find_map(|line| line.strip_prefix(name)).map(str::trim)
+}
+
 impl Driver {
     fn parse(description: &str) -> std::result::Result<Self, String> {
-        let field = |name: &str| description.lines().find_map(|line| line.strip_prefix(name)).map(str::trim);
+        let field = |name: &str| field(description, name);
         if let Some(error) = field("Error:") {
             return Err(error.to_owned());
         }
@@ -81,6 +88,8 @@ pub struct Builder {
     daemon: Daemon,
     /// Only for buildx.
     driver: Option<Driver>,
+    /// Its store is on this host. From another one, a push to loopback would reach whoever listens there.
+    is_local: bool,
 }
 
 /// One run of a builder.
@@ -93,8 +102,10 @@ pub struct Request<'a> {
     /// Takes the builder's output in place of standard error.
     pub log: Option<&'a File>,
     pub progress: Option<&'a str>,
-    /// Where the image is written.
-    pub archive: &'a Path,
+    /// An OCI layout for the image, with placeholders for the layers that are not needed. Other files go beside it.
+    pub layout: &'a Path,
+    /// Another build uses the image.
+    pub is_base: bool,
 }
 
 impl Builder {
@@ -141,11 +152,16 @@ impl Builder {
     }
 
     async fn probe(tool: Tool, daemon: Daemon) -> std::result::Result<Self, String> {
-        let mut builder = Self { tool, daemon, driver: None };
+        let mut builder = Self { tool, daemon, driver: None, is_local: cfg!(target_os = "linux") };
         if tool == Tool::Buildx {
-            builder.driver = Some(Driver::parse(&process::query(&mut builder.command(&["buildx", "inspect"])).await?)?);
+            let description = process::query(&mut builder.command(&["buildx", "inspect"])).await?;
+            builder.driver = Some(Driver::parse(&description)?);
+            let host = std::env::var("DOCKER_HOST").ok().filter(|host| daemon == Daemon::Inherited && !host.is_empty());
+            builder.is_local &= field(&description, "Endpoint:") == Some("default")
+                && host.is_none_or(|host| host.starts_with("unix://"));
         } else {
             process::query(&mut builder.command(&["info"])).await?;
+            builder.is_local &= PODMAN_HOST_VARIABLES.iter().all(|name| std::env::var_os(name).is_none());
         }
         Ok(builder)
     }
@@ -170,29 +186,70 @@ impl Builder {
         command
     }
 
-    /// Builds an image and writes it to the archive. The error says why not.
-    pub async fn build(&self, request: &Request<'_>) -> std::result::Result<(), String> {
-        let archive = request.archive.to_str().ok_or("the temporary directory's name is not valid UTF-8")?;
+    /// Builds an image, and returns the layout or the archive that has it. The error says why not.
+    pub async fn build(&self, request: &Request<'_>) -> std::result::Result<PathBuf, String> {
+        let layout = request.layout.to_str().ok_or("the temporary directory's name is not valid UTF-8")?;
         let epoch = std::env::var(EPOCH_VARIABLE).ok().filter(|epoch| !epoch.is_empty());
-        let id = match self.driver {
-            Some(Driver::Exporting | Driver::Implicit) => {
-                let rewrite = if epoch.is_some() { ",rewrite-timestamp=true" } else { "" };
-                let output = format!("--output=type=oci,{}{rewrite}", csv_field(&format!("dest={archive}")));
-                return self.run_build(request, &[output]).await;
-            }
-            Some(Driver::Classic) => self.build_in_store(request, vec!["--load".to_owned()]).await?,
-            None => self.build_with_buildah(request, epoch).await?,
+        if !self.has_local_store() {
+            let rewrite = if epoch.is_some() { ",rewrite-timestamp=true" } else { "" };
+            let output = format!("--output=type=oci,tar=false,{}{rewrite}", csv_field(&format!("dest={layout}")));
+            return self.run_build(request, &[output]).await.map(|()| request.layout.to_owned());
+        }
+        let receiver = match self.is_local {
+            true => Receiver::start(request.layout).await.ok(),
+            false => None,
         };
+        // Docker pushes only what has a tag. The port makes this one unique.
+        let tag = receiver.as_ref().filter(|_| self.tool == Tool::Buildx).map(Receiver::image_name);
+        let id = match self.tool {
+            Tool::Buildx => {
+                let flags = tag.iter().map(|tag| format!("--tag={tag}")).chain(["--load".to_owned()]);
+                self.build_in_store(request, flags.collect()).await?
+            }
+            Tool::Podman | Tool::Buildah => self.build_with_buildah(request, epoch).await?,
+        };
+        let _untag = tag.map(|tag| process::Finally(self.command(&["rmi", "--no-prune", &tag])));
+        if request.is_base && self.tool == Tool::Buildx {
+            process::query(&mut self.command(&["tag", &id, &base_tag(&id)])).await?;
+        }
+        match receiver {
+            Some(receiver) if self.push(&id, &receiver).await => Ok(request.layout.to_owned()),
+            // A builder in a virtual machine or in another network namespace has a loopback of its own.
+            Some(_) | None => self.export(&id, &format!("{layout}.tar"), request).await,
+        }
+    }
+
+    /// Whether the builder has pushed the image.
+    async fn push(&self, id: &str, receiver: &Receiver) -> bool {
+        let name = receiver.image_name();
+        let mut push = self.command(&["push", "--quiet"]);
+        if self.tool == Tool::Buildx {
+            push.arg(name).env_remove("DOCKER_AUTH_CONFIG");
+            push.envs(receiver.auth_file.parent().map(|directory| ("DOCKER_CONFIG", directory)));
+        } else {
+            // Another format would drop HEALTHCHECK and SHELL.
+            push.args(["--format=v2s2", "--tls-verify=false", "--authfile"]).arg(&receiver.auth_file);
+            push.args([id, &format!("docker://{name}")]);
+        }
+        let pushed = process::run(push.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null())).await;
+        pushed.is_ok_and(|status| status.success())
+    }
+
+    /// Writes the whole image to `archive`, and returns that.
+    async fn export(&self, id: &str, archive: &str, request: &Request<'_>) -> std::result::Result<PathBuf, String> {
         let mut export = match self.tool {
-            Tool::Buildx => self.command(&["save", "--output", archive, &id]),
-            Tool::Podman => self.command(&["save", "--quiet", "--format=docker-archive", "--output", archive, &id]),
-            Tool::Buildah => self.command(&["push", "--quiet", &id, &format!("docker-archive:{archive}")]),
+            Tool::Buildx => self.command(&["save", "--output", archive, id]),
+            Tool::Podman => self.command(&["save", "--quiet", "--format=docker-archive", "--output", archive, id]),
+            Tool::Buildah => self.command(&["push", "--quiet", id, &format!("docker-archive:{archive}")]),
         };
         if self.tool == Tool::Buildah {
             // It needs no credentials here, but fails if these name a file that does not exist.
             export.env_remove("DOCKER_CONFIG").env_remove("REGISTRY_AUTH_FILE");
         }
-        self.run(export.stdin(Stdio::null()), request).await.map_err(|why| format!("cannot export the image: {why}"))
+        self.run(export.stdin(Stdio::null()), request)
+            .await
+            .map_err(|why| format!("cannot export the image: {why}"))?;
+        Ok(archive.into())
     }
 
     /// Whether it builds into a store of its own, and would try to pull what is only there.
@@ -200,22 +257,12 @@ impl Builder {
         matches!(self.driver, None | Some(Driver::Classic))
     }
 
-    /// The flags that make `reference` mean the image that [`Self::build`] has written to `archive`.
-    pub async fn context_flags(
-        &self,
-        reference: &Reference,
-        archive: &Path,
-    ) -> std::result::Result<Vec<String>, String> {
+    /// The flags that make `reference` mean the image that [`Self::build`] has built for `layout`.
+    pub fn context_flags(&self, reference: &Reference, layout: &Path) -> std::result::Result<Vec<String>, String> {
         let place = match self.driver {
-            None => format!("container-image://{}", self.built_id(archive)?),
-            Some(Driver::Classic) => {
-                // BuildKit takes no image ID. This tag cannot be confused with that of a concurrent build.
-                let id = self.built_id(archive)?;
-                let tag = format!("localhost/swarm-base:{id}");
-                process::query(&mut self.command(&["tag", &id, &tag])).await?;
-                format!("docker-image://{tag}")
-            }
-            Some(Driver::Exporting | Driver::Implicit) => oci_layout(archive).map_err(|error| error.to_string())?,
+            None => format!("container-image://{}", self.built_id(layout)?),
+            Some(Driver::Classic) => format!("docker-image://{}", base_tag(&self.built_id(layout)?)),
+            Some(Driver::Exporting | Driver::Implicit) => oci_layout(layout).map_err(|error| error.to_string())?,
         };
         let written = Some(&reference.written).filter(|it| self.driver.is_none() && **it != reference.name);
         Ok(written.into_iter().chain([&reference.name]).map(|name| format!("--build-context={name}={place}")).collect())
@@ -258,21 +305,21 @@ impl Builder {
         Ok((architecture(found), created.to_owned()))
     }
 
-    /// Builds into the builder's own store, and returns the image ID. No name is set there, so concurrent builds
-    /// cannot be confused.
+    /// Builds into the builder's own store, and returns the image ID. The image's own name is not set there, so
+    /// concurrent builds cannot be confused.
     async fn build_in_store(
         &self,
         request: &Request<'_>,
         mut flags: Vec<String>,
     ) -> std::result::Result<String, String> {
-        let file = request.archive.with_extension("id");
+        let file = request.layout.with_extension("id");
         flags.push(format!("--iidfile={}", file.display()));
         self.run_build(request, &flags).await?;
-        self.built_id(request.archive)
+        self.built_id(request.layout)
     }
 
-    fn built_id(&self, archive: &Path) -> std::result::Result<String, String> {
-        let id = std::fs::read_to_string(archive.with_extension("id")).unwrap_or_default();
+    fn built_id(&self, layout: &Path) -> std::result::Result<String, String> {
+        let id = std::fs::read_to_string(layout.with_extension("id")).unwrap_or_default();
         let id = id.trim().trim_start_matches("sha256:");
         match !id.is_empty() && id.bytes().all(|byte| byte.is_ascii_hexdigit()) {
             true => Ok(id.to_owned()),
@@ -287,7 +334,7 @@ impl Builder {
             // Newer versions of Buildah reject the two together.
             command.env_remove(EPOCH_VARIABLE);
         }
-        if let Some(scratch) = request.archive.parent().filter(|_| self.tool != Tool::Buildx) {
+        if let Some(scratch) = request.layout.parent().filter(|_| self.tool != Tool::Buildx) {
             let written = short_names::write_configuration(scratch);
             let written = written.map_err(|error| format!("cannot copy the configuration of registries: {error}"))?;
             command.envs(written.map(|path| (short_names::VARIABLE, path)));
@@ -315,12 +362,13 @@ impl Builder {
     }
 }
 
-/// Unpacks an OCI archive beside itself, and returns buildx's address of its image.
-fn oci_layout(archive: &Path) -> std::io::Result<String> {
-    let directory = archive.with_extension("layout");
-    if !directory.exists() {
-        tar::Archive::new(File::open(archive)?).unpack(&directory)?;
-    }
+/// BuildKit takes no image ID. This tag cannot be confused with that of a concurrent build.
+fn base_tag(id: &str) -> String {
+    format!("localhost/swarm-base:{id}")
+}
+
+/// buildx's address of the image in a layout.
+fn oci_layout(directory: &Path) -> std::io::Result<String> {
     let index = serde_json::from_slice(&std::fs::read(directory.join("index.json"))?)?;
     Ok(format!("oci-layout://{}@{}", directory.display(), crate::json::text(&index, "/manifests/0/digest")))
 }

@@ -3,13 +3,14 @@
 use super::arguments::Arguments;
 use super::builder::{Builder, Request, Tool};
 use super::siblings::{Reference, Sibling, take_bases};
-use super::{BuildOptions, STDIN, platforms, process, reproducible};
+use super::{BuildOptions, STDIN, known_layers, platforms, process, reproducible};
 use crate::client::Client;
 use crate::commands::image::cluster::{self, Uploaded};
 use crate::error::{CliError, Result};
 use crate::output::table::write_out;
 use crate::output::warnings::warn;
 use compose::{Build, Dockerfile, SecretSource, is_remote_context};
+use futures_util::future::try_join_all;
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{Seek as _, Write as _};
@@ -97,28 +98,36 @@ impl Step<'_> {
 /// Checks all jobs, then builds all, then uploads all. Equal builds run once for each platform.
 pub async fn build_and_upload(client: &Client, jobs: &[Job], settings: &Settings<'_>) -> Result<Vec<Upload>> {
     let directory = process::scratch_directory()?;
-    let archive = |step: usize| directory.path().join(format!("{step}.tar"));
-    let (mut steps, mut archives) = (Vec::new(), Vec::new());
+    let layout = |step: usize| directory.path().join(step.to_string());
+    let mut steps = Vec::new();
+    let mut steps_of_jobs = Vec::new();
     for job in jobs {
-        for name in &job.names {
-            cluster::check(client, name, settings.stack).await?;
-        }
         let own = job
             .platforms
             .iter()
             .map(|platform| add_step(&mut steps, (&job.names[0], &job.build, platform), &[], settings));
-        archives.push(own.collect::<Result<BTreeSet<_>>>()?.into_iter().map(archive).collect::<Vec<PathBuf>>());
+        steps_of_jobs.push(own.collect::<Result<BTreeSet<_>>>()?);
     }
-    let builder = Builder::find(settings.options.builder).await?;
+    let names = jobs.iter().flat_map(|job| &job.names);
+    let checks = try_join_all(names.map(|name| known_layers::in_cluster(client, name, settings.stack)));
+    let (known, builder) = tokio::join!(checks, Builder::find(settings.options.builder));
+    let known: BTreeSet<String> = known?.into_iter().flatten().collect();
+    let builder = builder?;
     let arguments = steps.iter().map(|step| step.arguments(builder)).collect::<Result<Vec<_>>>()?;
+    let mut built = Vec::new();
     for (index, (step, mut arguments)) in steps.iter().zip(arguments).enumerate() {
         arguments.warnings.iter().for_each(|warning| warn(warning.code, format!("{}: {warning}", step.name)));
         for (reference, base) in &step.bases {
             let failed =
                 |why: String| CliError::usage(format!("cannot build {} on {}: {why}", step.name, steps[*base].name));
-            arguments.flags.extend(builder.context_flags(reference, &archive(*base)).await.map_err(failed)?);
+            arguments.flags.extend(builder.context_flags(reference, &layout(*base)).map_err(failed)?);
         }
-        run(builder, step.name, &step.build, &arguments, step.platform, &archive(index), settings).await?;
+        let is_base = steps.iter().flat_map(|other| &other.bases).any(|(_, base)| *base == index);
+        // A builder without a store reads a base from its layout, so that must be whole.
+        let skipped = if is_base && !builder.has_local_store() { &BTreeSet::new() } else { &known };
+        let layout = layout(index);
+        known_layers::create_layout(&layout, skipped).map_err(|error| CliError::file("create", &layout, &error))?;
+        built.push(run(builder, step, &arguments, &layout, is_base, settings).await?);
     }
 
     let edit_config: fn(&mut Vec<u8>) = match builder.tool {
@@ -126,9 +135,11 @@ pub async fn build_and_upload(client: &Client, jobs: &[Job], settings: &Settings
         Tool::Podman | Tool::Buildah => reproducible::strip_build_names,
     };
     let mut uploads = Vec::new();
-    for (job, archives) in jobs.iter().zip(&archives) {
+    for (job, own) in jobs.iter().zip(&steps_of_jobs) {
+        let archives = &Vec::from_iter(own.iter().map(|step| built[*step].clone()));
         for name in &job.names {
             let image = cluster::upload(client, archives, name, settings.stack, edit_config, settings.quiet).await?;
+            known_layers::remember(name, &image.blobs);
             if !settings.quiet {
                 eprintln!("{}: {}", image.name, image.summary());
             }
@@ -174,15 +185,15 @@ fn checked(mut build: Build) -> std::result::Result<Build, String> {
     Ok(build)
 }
 
+/// Returns the layout or the archive that has the image.
 async fn run(
     builder: Builder,
-    name: &str,
-    build: &Build,
+    Step { name, build, platform, .. }: &Step<'_>,
     arguments: &Arguments,
-    platform: &ImagePlatform,
-    archive: &Path,
+    layout: &Path,
+    is_base: bool,
     settings: &Settings<'_>,
-) -> Result<()> {
+) -> Result<PathBuf> {
     let what = format!("{name} for {}", platforms::name(platform));
     let mut inline = None;
     if let Dockerfile::Inline(text) = &build.dockerfile {
@@ -200,9 +211,13 @@ async fn run(
         stdin: inline.as_ref().or(settings.stdin.as_ref()),
         log: log.as_ref(),
         progress: settings.progress.as_deref(),
-        archive,
+        layout,
+        is_base,
     };
-    let Err(why) = builder.build(&request).await else { return Ok(()) };
+    let why = match builder.build(&request).await {
+        Ok(built) => return Ok(built),
+        Err(why) => why,
+    };
     if let Some(mut log) = log {
         let _ = log.rewind().and_then(|()| std::io::copy(&mut log, &mut std::io::stderr()));
     }

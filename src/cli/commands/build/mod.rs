@@ -5,8 +5,10 @@
 mod arguments;
 mod builder;
 pub(super) mod images;
+mod known_layers;
 pub(super) mod platforms;
 pub(super) mod process;
+mod receiver;
 mod reproducible;
 mod short_names;
 pub(super) mod siblings;

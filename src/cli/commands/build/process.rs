@@ -45,6 +45,15 @@ impl Drop for Running {
     }
 }
 
+/// A command that cleans up. It is started when this is dropped, also by an interrupt, and nobody waits for it.
+pub struct Finally(pub Command);
+
+impl Drop for Finally {
+    fn drop(&mut self) {
+        let _ = self.0.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
+    }
+}
+
 pub async fn run(command: &mut Command) -> std::io::Result<ExitStatus> {
     Running(command.spawn()?).0.wait().await
 }

@@ -1,4 +1,4 @@
-//! Reads `docker save` and OCI archives on the client, to find their images and send single layers.
+//! Reads `docker save` and OCI archives and layouts on the client, to find their images and send single layers.
 
 use crate::error::{CliError, Result};
 use crate::json::{list, text, texts};
@@ -8,6 +8,7 @@ use sha2::{Digest as _, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{self, BufReader, Read, Seek as _};
+use std::path::Path;
 use std::sync::Arc;
 use swarm_model::platform::ImagePlatform;
 
@@ -56,8 +57,23 @@ pub struct Image {
     pub names: Vec<String>,
     pub platform: ImagePlatform,
     pub config: Vec<u8>,
-    /// By diff ID, lowest first; compressed or not.
-    pub layers: Vec<(String, Member)>,
+    /// Lowest first.
+    pub layers: Vec<Layer>,
+}
+
+#[derive(Clone, Debug)]
+pub struct Layer {
+    pub diff_id: String,
+    /// Of its file, if that is named by one.
+    pub digest: Option<String>,
+    /// Compressed or not. `None` if a layout has only a placeholder for it.
+    pub content: Option<Member>,
+}
+
+/// The image that a builder has written to an OCI layout. An empty blob stands for a layer that the cluster has.
+pub fn read_layout(directory: &Path) -> Result<Vec<Image>> {
+    let images = Archive::of_layout(directory).and_then(Archive::images);
+    images.map_err(|error| CliError::usage(format!("cannot read the image that was built: {error}")))
 }
 
 /// The images in `file`, which may be a pipe and may be compressed. `shown` names it in errors.
@@ -167,9 +183,30 @@ struct Archive {
     /// Layers with their diff IDs that were found intact.
     checked: BTreeSet<(String, String)>,
     manifests_read: usize,
+    /// The names of a layout's empty blobs.
+    placeholders: BTreeSet<String>,
 }
 
 impl Archive {
+    fn of_layout(directory: &Path) -> io::Result<Self> {
+        let mut archive = Self::default();
+        let mut names = vec!["index.json".to_owned()];
+        for entry in std::fs::read_dir(directory.join("blobs/sha256"))? {
+            let entry = entry?;
+            let name = format!("blobs/sha256/{}", entry.file_name().display());
+            if entry.metadata()?.len() == 0 {
+                archive.placeholders.insert(name);
+            } else {
+                names.push(name);
+            }
+        }
+        for name in names {
+            let member = Member::whole(&File::open(directory.join(&name))?)?;
+            archive.files.insert(name, member);
+        }
+        Ok(archive)
+    }
+
     fn open(mut source: File) -> io::Result<Self> {
         let is_seekable = source.metadata()?.is_file() && source.stream_position()? == 0;
         let (mut plain, is_compressed) = decompress(&source)?;
@@ -301,6 +338,10 @@ impl Archive {
         })?;
         let mut layers = Vec::new();
         for (diff_id, name) in diff_ids.into_iter().zip(files) {
+            if self.placeholders.contains(name) {
+                layers.push(Layer { diff_id, digest: digest_in_name(name), content: None });
+                continue;
+            }
             let member = self.file(name)?;
             // Also a layer that will not be sent. The daemon checks the diff ID of those that are.
             if self.checked.insert((name.clone(), diff_id.clone())) {
@@ -309,7 +350,7 @@ impl Archive {
                     None => check(name, &diff_id, &mut decompress(member.clone())?.0)?,
                 }
             }
-            layers.push((diff_id, member));
+            layers.push(Layer { diff_id, digest: digest_in_name(name), content: Some(member) });
         }
         Ok(Image { names, platform, config, layers })
     }

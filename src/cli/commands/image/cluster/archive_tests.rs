@@ -77,7 +77,7 @@ fn a_truncated_archive_is_rejected_and_a_changed_byte_never_yields_other_content
         assert!(images(&archive[..length]).is_err(), "{length} of {} bytes", archive.len());
     }
     let content = |images: Vec<Image>| -> Vec<_> {
-        let layer = |image: &Image| digest_of(&mut image.layers[0].1.clone()).unwrap();
+        let layer = |image: &Image| digest_of(&mut image.layers[0].content.clone().unwrap()).unwrap();
         images.iter().map(|image| (image.config.clone(), layer(image))).collect()
     };
     let intact = content(images(&archive).unwrap());

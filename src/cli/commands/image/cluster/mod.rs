@@ -15,7 +15,7 @@ use crate::output::table::write_out;
 use crate::output::warnings::relay;
 use crate::units::{human_size, short_id};
 use api_types::ErrorCode;
-use archive::Image;
+use archive::{Image, Layer};
 use clap::Args;
 use futures_util::StreamExt as _;
 use hyper::Method;
@@ -34,6 +34,9 @@ pub struct ClusterArgs {
     stack: Option<String>,
 }
 
+/// The diff ID of each layer, by the digest of the file that it came in.
+pub type BlobDigests = BTreeMap<String, String>;
+
 /// A version of a cluster image that has its copies.
 #[derive(Clone, Debug, Default)]
 pub struct Uploaded {
@@ -48,6 +51,7 @@ pub struct Uploaded {
     pub layers_sent: usize,
     pub layers_total: usize,
     pub bytes_sent: u64,
+    pub blobs: BlobDigests,
 }
 
 impl Uploaded {
@@ -99,6 +103,12 @@ async fn read_archive(path: Option<&Path>) -> Result<Vec<Image>> {
     read.map_err(|error| CliError::usage(error.to_string()))?
 }
 
+async fn read_layout(directory: &Path) -> Result<Vec<Image>> {
+    let directory = directory.to_owned();
+    let read = tokio::task::spawn_blocking(move || archive::read_layout(&directory)).await;
+    read.map_err(|error| CliError::usage(error.to_string()))?
+}
+
 async fn send(client: &Client, all: Vec<Image>, name: &str, stack: Option<&str>, quiet: bool) -> Result<Uploaded> {
     let mut images: Vec<Image> = Vec::new();
     for image in all {
@@ -114,13 +124,19 @@ async fn send(client: &Client, all: Vec<Image>, name: &str, stack: Option<&str>,
         }
     }
     let mut seen = BTreeSet::new();
-    let layers = images.iter().flat_map(|image| &image.layers).map(|(diff_id, _)| diff_id.clone());
+    let all_layers = || images.iter().flat_map(|image| &image.layers);
+    let layers = all_layers().map(|layer| layer.diff_id.clone());
     let layers: Vec<String> = layers.filter(|layer| seen.insert(layer.clone())).collect();
+    let blobs = all_layers().filter_map(|layer| Some((layer.digest.clone()?, layer.diff_id.clone()))).collect();
     let query = [("name", Some(name)), ("stack", stack)];
     let mut is_last_try = false;
     loop {
-        let response = client.post("/cluster-images/missing", &query, Some(&json!({ "Layers": layers }))).await;
-        let missing: BTreeSet<String> = texts(&response?, "/Missing").into_iter().collect();
+        let missing = missing_layers(client, name, stack, &layers).await?;
+        let is_here = |diff_id: &String| all_layers().any(|layer| layer.diff_id == *diff_id && layer.content.is_some());
+        if !missing.iter().all(is_here) {
+            let message = format!("cannot upload {name}: the cluster has removed one of its layers during the build");
+            return Err(CliError::hinted(message, "run the command again"));
+        }
         for layer in layers.iter().filter(|layer| !quiet && !missing.contains(*layer)) {
             eprintln!("{}: already in the cluster", short_id(layer));
         }
@@ -132,19 +148,31 @@ async fn send(client: &Client, all: Vec<Image>, name: &str, stack: Option<&str>,
             // A layer was removed since the daemon said that it had it.
             Err(CliError::Daemon { status: 409, .. }) if !is_last_try => is_last_try = true,
             result => {
-                return Ok(Uploaded { layers_sent, layers_total: layers.len(), bytes_sent: bytes.get(), ..result? });
+                return Ok(Uploaded {
+                    layers_sent,
+                    layers_total: layers.len(),
+                    bytes_sent: bytes.get(),
+                    blobs,
+                    ..result?
+                });
             }
         }
     }
 }
 
-/// Fails if an upload under `name` would be refused, whatever its content.
-pub async fn check(client: &Client, name: &str, stack: Option<&str>) -> Result<()> {
+/// Those of the diff IDs that an upload must have. Fails if an upload under `name` would be refused, whatever its content.
+pub async fn missing_layers(
+    client: &Client,
+    name: &str,
+    stack: Option<&str>,
+    layers: &[String],
+) -> Result<BTreeSet<String>> {
     let query = [("name", Some(name)), ("stack", stack)];
-    client.post("/cluster-images/missing", &query, Some(&json!({ "Layers": [] }))).await.map(drop)
+    let response = client.post("/cluster-images/missing", &query, Some(&json!({ "Layers": layers }))).await?;
+    Ok(texts(&response, "/Missing").into_iter().collect())
 }
 
-/// Uploads the images of the archives, one for each platform, as a version of `name`. The name does not move.
+/// Uploads the images of the archives or OCI layouts, one for each platform, as a version of `name`. The name does not move.
 /// `edit_config` may change each image's configuration first.
 pub async fn upload(
     client: &Client,
@@ -156,7 +184,7 @@ pub async fn upload(
 ) -> Result<Uploaded> {
     let mut images = Vec::new();
     for path in archives {
-        images.extend(read_archive(Some(path)).await?);
+        images.extend(if path.is_dir() { read_layout(path).await? } else { read_archive(Some(path)).await? });
     }
     images.iter_mut().for_each(|image| edit_config(&mut image.config));
     send(client, images, name, stack, quiet).await
@@ -173,8 +201,12 @@ pub async fn upload_layer(
     let layer =
         archive::Member::whole(layer).map_err(|error| CliError::usage(format!("cannot upload {name}: {error}")))?;
     let platform = ImagePlatform { os: "linux".to_owned(), architecture: String::new(), variant: String::new() };
-    let image =
-        Image { names: Vec::new(), platform, config: config.to_vec(), layers: vec![(diff_id.to_owned(), layer)] };
+    let image = Image {
+        names: Vec::new(),
+        platform,
+        config: config.to_vec(),
+        layers: vec![Layer { diff_id: diff_id.to_owned(), digest: None, content: Some(layer) }],
+    };
     send(client, vec![image], name, Some(stack), true).await.map(drop)
 }
 

@@ -1,6 +1,6 @@
 //! Streams a request body that a thread writes and compresses.
 
-use super::archive::Image;
+use super::archive::{Image, Layer};
 use crate::client::Upload;
 use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
@@ -89,10 +89,12 @@ pub fn archive(images: Vec<Image>, mut missing: BTreeSet<String>, sent: fn(&str,
         for (number, image) in images.into_iter().enumerate() {
             let config = format!("config-{number}");
             append(&config, image.config.len() as u64, &mut image.config.as_slice())?;
-            let files: Vec<String> = image.layers.iter().map(|(diff_id, _)| file_of(diff_id)).collect();
+            let files: Vec<String> = image.layers.iter().map(|layer| file_of(&layer.diff_id)).collect();
             manifest.push(json!({ "Config": config, "Layers": files }));
-            for (diff_id, mut member) in image.layers.into_iter().filter(|(diff_id, _)| missing.remove(diff_id)) {
-                sent(&diff_id, append(&file_of(&diff_id), member.size, &mut member)?);
+            for Layer { diff_id, content, .. } in image.layers {
+                if let Some(mut member) = content.filter(|_| missing.remove(&diff_id)) {
+                    sent(&diff_id, append(&file_of(&diff_id), member.size, &mut member)?);
+                }
             }
         }
         let manifest = json!(manifest).to_string();

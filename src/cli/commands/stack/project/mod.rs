@@ -13,7 +13,7 @@ mod discover;
 pub mod git;
 mod ignored;
 mod location;
-mod memory;
+pub(crate) mod memory;
 mod mounts;
 mod move_in;
 mod rollout;
