@@ -28,14 +28,14 @@ const ACTIONS: Table = Table {
 };
 
 /// How the end of a dry run is told.
-#[derive(Clone, Copy, Debug, Args)]
+#[derive(Clone, Copy, Debug, Default, Args)]
 pub struct EndOptions {
     /// In a dry run, exit with 2 if there are changes and 0 if there are none
     #[arg(long)]
     detailed_exitcode: bool,
 }
 
-#[derive(Clone, Copy, Debug, Args)]
+#[derive(Clone, Copy, Debug, Default, Args)]
 pub struct DryRunOptions {
     /// Show what would change without changing anything
     #[arg(long)]

@@ -1,7 +1,7 @@
 //! `swarm events`.
 
 use crate::Context;
-use crate::client::filter;
+use crate::client::{Client, filter};
 use crate::error::{CliError, EXIT_TEMPLATE, Result};
 use crate::json::{int, object, text};
 use crate::output::go_names::Object;
@@ -10,6 +10,7 @@ use crate::output::template::Template;
 use crate::units::{event_time, parse_moment};
 use clap::Args;
 use futures_util::StreamExt as _;
+use futures_util::stream::BoxStream;
 use hyper::Method;
 use serde_json::Value;
 use swarm_model::template::Fault;
@@ -23,6 +24,12 @@ pub struct EventsArgs {
     /// Output format: json or a Go template
     #[arg(long, value_name = "TEMPLATE")]
     format: Option<String>,
+    #[command(flatten)]
+    period: Period,
+}
+
+#[derive(Debug, Args)]
+pub struct Period {
     /// Include past events from this timestamp or relative time
     #[arg(long, value_name = "TIME")]
     since: Option<String>,
@@ -31,10 +38,25 @@ pub struct EventsArgs {
     until: Option<String>,
 }
 
+impl Period {
+    /// `since` and `until`, as the API takes them.
+    fn bounds(&self) -> Result<[Option<String>; 2]> {
+        let now = OffsetDateTime::now_utc();
+        let moment = |text: &Option<String>| text.as_deref().map(|text| parse_moment(text, now)).transpose();
+        Ok([moment(&self.since)?, moment(&self.until)?])
+    }
+
+    /// The events of this period.
+    pub async fn open(&self, client: &Client, filters: Option<&str>) -> Result<BoxStream<'static, Result<Value>>> {
+        let [since, until] = self.bounds()?;
+        let query = [("filters", filters), ("since", since.as_deref()), ("until", until.as_deref())];
+        client.objects(Method::GET, "/events", &query, &[], None).await
+    }
+}
+
 pub async fn run(context: &Context, args: EventsArgs) -> Result<()> {
-    let now = OffsetDateTime::now_utc();
-    let moment = |text: &Option<String>| text.as_deref().map(|text| parse_moment(text, now)).transpose();
-    let (since, until) = (moment(&args.since)?, moment(&args.until)?);
+    // A wrong time is reported without a daemon.
+    args.period.bounds()?;
     let filters = filter::encode(&args.filters)?;
     let format = args.format.as_deref().filter(|format| !format.is_empty());
     let format = format.map(|format| if format == "json" { "{{json .}}" } else { format });
@@ -43,9 +65,7 @@ pub async fn run(context: &Context, args: EventsArgs) -> Result<()> {
         code: EXIT_TEMPLATE,
     };
     let template = format.map(Template::for_objects).transpose().map_err(wrong)?;
-    let client = context.client().await?;
-    let query = [("filters", filters.as_deref()), ("since", since.as_deref()), ("until", until.as_deref())];
-    let mut events = client.objects(Method::GET, "/events", &query, &[], None).await?;
+    let mut events = args.period.open(&context.client().await?, filters.as_deref()).await?;
     while let Some(event) = events.next().await {
         let event = event?;
         let line = match &template {
@@ -57,16 +77,19 @@ pub async fn run(context: &Context, args: EventsArgs) -> Result<()> {
     Ok(())
 }
 
-/// `TIME TYPE ACTION ID (KEY=VALUE, ...)`.
-fn line(event: &Value) -> String {
-    let ns = match int(event, "/timeNano") {
+pub fn time(event: &Value) -> String {
+    event_time(match int(event, "/timeNano") {
         0 => i128::from(int(event, "/time")) * 1_000_000_000,
         ns => i128::from(ns),
-    };
+    })
+}
+
+/// `TIME TYPE ACTION ID (KEY=VALUE, ...)`.
+pub fn line(event: &Value) -> String {
     let attributes = object(event, "/Actor/Attributes").into_iter().flatten();
     let attributes: Vec<String> =
         attributes.map(|(key, value)| format!("{key}={}", value.as_str().unwrap_or(""))).collect();
-    let mut out = event_time(ns);
+    let mut out = time(event);
     for word in [text(event, "/Type"), text(event, "/Action"), text(event, "/Actor/ID")] {
         if !word.is_empty() {
             out.push(' ');

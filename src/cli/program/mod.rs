@@ -4,6 +4,8 @@
 
 mod accept;
 mod completion;
+#[cfg(test)]
+mod compose_tests;
 pub mod help;
 mod man;
 #[cfg(test)]

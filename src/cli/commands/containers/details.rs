@@ -47,8 +47,13 @@ pub struct ExportArgs {
 pub async fn top(client: &Client, args: TopArgs) -> Result<()> {
     let (container, options) = args.words.split_first().map_or(("", [].as_slice()), |(name, rest)| (name, rest));
     let options = (!options.is_empty()).then(|| options.join(" "));
+    print_processes(client, container, options.as_deref()).await
+}
+
+/// `options` are those of ps(1).
+pub async fn print_processes(client: &Client, container: &str, options: Option<&str>) -> Result<()> {
     let path = format!("/containers/{}/top", segment(container));
-    let found = client.get_with(&path, &[("ps_args", options.as_deref())]).await?;
+    let found = client.get_with(&path, &[("ps_args", options)]).await?;
     let mut lines = vec![texts(&found, "/Titles").join("\t")];
     lines.extend(list(&found, "/Processes").iter().map(|process| texts(process, "").join("\t")));
     write_out(&align_from(&lines, PROCESS_WIDTH_MIN));

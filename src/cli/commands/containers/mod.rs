@@ -4,12 +4,12 @@ pub mod attach;
 mod commit;
 pub(crate) mod copy;
 mod create;
-mod details;
+pub(crate) mod details;
 pub mod exec;
 pub mod lifecycle;
 pub mod list;
 mod run;
-mod stats;
+pub(crate) mod stats;
 mod update;
 
 use super::common::InspectArgs;

@@ -46,7 +46,7 @@ const STATS: Table = Table {
 };
 
 #[derive(Debug, Args)]
-pub struct StatsArgs {
+pub struct StatsOptions {
     /// Include stopped containers
     #[arg(short, long)]
     all: bool,
@@ -59,9 +59,15 @@ pub struct StatsArgs {
     /// Do not truncate IDs
     #[arg(long)]
     no_trunc: bool,
+}
+
+#[derive(Debug, Args)]
+pub struct StatsArgs {
+    #[command(flatten)]
+    pub options: StatsOptions,
     /// Containers to show [default: all running containers]
     #[arg(value_name = "CONTAINER")]
-    containers: Vec<String>,
+    pub containers: Vec<String>,
 }
 
 /// A container as it is followed.
@@ -75,7 +81,7 @@ struct Followed {
 type Figures = (String, Option<Result<Value>>);
 
 pub async fn run(client: &Client, args: StatsArgs) -> Result<()> {
-    if args.no_stream { once(client, &args).await } else { follow(client, &args).await }
+    if args.options.no_stream { once(client, &args).await } else { follow(client, &args).await }
 }
 
 /// The containers that are meant, by the words their figures come under.
@@ -83,7 +89,7 @@ async fn names(client: &Client, args: &StatsArgs) -> Result<Vec<String>> {
     if !args.containers.is_empty() {
         return Ok(args.containers.clone());
     }
-    let found = client.list("/containers/json", &[("all", args.all.then_some("1"))]).await?;
+    let found = client.list("/containers/json", &[("all", args.options.all.then_some("1"))]).await?;
     Ok(found.iter().map(|container| short_id(text(container, "/Id")).to_owned()).collect())
 }
 
@@ -96,7 +102,7 @@ async fn once(client: &Client, args: &StatsArgs) -> Result<()> {
     let (mut rows, mut failures) = (Vec::new(), Vec::new());
     for (name, found) in names.iter().zip(asked) {
         match found {
-            Ok(found) => rows.push(row::row(name, Some(&found), args.no_trunc)),
+            Ok(found) => rows.push(row::row(name, Some(&found), args.options.no_trunc)),
             Err(error) => failures.push(error),
         }
     }
@@ -110,7 +116,7 @@ async fn once(client: &Client, args: &StatsArgs) -> Result<()> {
 
 fn render(args: &StatsArgs, rows: &[Value]) -> Result<String> {
     let configured = crate::client::config_file::setting(STATS.configured);
-    let format = args.format.as_deref().filter(|format| !format.is_empty()).or(configured.as_deref());
+    let format = args.options.format.as_deref().filter(|format| !format.is_empty()).or(configured.as_deref());
     STATS.render(rows, &Output { quiet: false, format })
 }
 
@@ -189,8 +195,8 @@ fn note(
     let name = short_id(text(event, "/Actor/ID"));
     match text(event, "/Action") {
         "start" => add(client, name, followed, all),
-        "create" if args.all => add(client, name, followed, all),
-        "die" if !args.all => followed.retain(|known| known.name != name),
+        "create" if args.options.all => add(client, name, followed, all),
+        "die" if !args.options.all => followed.retain(|known| known.name != name),
         "destroy" => followed.retain(|known| known.name != name),
         _ => {}
     }
@@ -200,7 +206,7 @@ fn note(
 fn picture(args: &StatsArgs, followed: &[Followed]) -> Result<String> {
     let row = |known: &Followed| {
         let fresh = known.last.as_ref().filter(|(_, at)| at.elapsed() < FIGURES_AGE_MAX);
-        row::row(&known.name, fresh.map(|(found, _)| found), args.no_trunc)
+        row::row(&known.name, fresh.map(|(found, _)| found), args.options.no_trunc)
     };
     let rows: Vec<Value> = followed.iter().map(row).collect();
     let lines: String =

@@ -16,7 +16,7 @@ mod logs;
 pub mod one_off;
 pub mod options;
 pub mod parse;
-mod pause;
+pub mod pause;
 pub mod pin;
 mod placement;
 mod probes;

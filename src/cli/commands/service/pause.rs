@@ -27,6 +27,12 @@ pub struct PauseArgs {
     services: Vec<String>,
 }
 
+impl PauseArgs {
+    pub fn of(services: Vec<String>) -> Self {
+        Self { wait: WaitOptions { detach: false, quiet: false, timeout: Default::default() }, services }
+    }
+}
+
 /// Whether a service, as the API shows it, is paused.
 pub fn is_paused(service: &Value) -> bool {
     !text(service, "/PausedAt").is_empty()

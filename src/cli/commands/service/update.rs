@@ -181,6 +181,12 @@ async fn roll_back(
     Err(last.unwrap_or_else(|| CliError::usage(format!("service {name} was not rolled back"))))
 }
 
+impl ScaleArgs {
+    pub fn of(scales: Vec<String>) -> Self {
+        Self { timeout: Default::default(), dry_run: DryRunOptions::default(), detach: false, scales }
+    }
+}
+
 pub async fn scale(client: &Client, args: ScaleArgs) -> Result<()> {
     let mut wanted = Vec::new();
     for word in &args.scales {

@@ -36,7 +36,7 @@ pub async fn page(client: &Client, stack: &Stack) -> String {
 }
 
 /// The address at which this client reaches a node. Over SSH that may be an alias, so the node's own is used.
-async fn host(client: &Client) -> String {
+pub async fn host(client: &Client) -> String {
     if let Host::Tcp(address) = client.host()
         && let Some((host, _port)) = address.rsplit_once(':')
     {
@@ -44,7 +44,11 @@ async fn host(client: &Client) -> String {
     }
     match text(&client.get("/info").await.unwrap_or_default(), "/Swarm/NodeAddr") {
         "" => "localhost".to_owned(),
-        address if address.contains(':') => format!("[{address}]"),
-        address => address.to_owned(),
+        address => bracketed(address),
     }
+}
+
+/// An IP address as it stands before a port.
+pub fn bracketed(address: &str) -> String {
+    if address.contains(':') { format!("[{address}]") } else { address.to_owned() }
 }

@@ -1,7 +1,7 @@
 //! `swarm db`: a client, a dump or a load in the container of a project's database. The passwords stay in that container.
 
 use super::services::{self, Services};
-use super::{Location, announced, inside};
+use super::{Location, announced};
 use crate::Context;
 use crate::client::{decode, segment};
 use crate::commands::backup::undo;
@@ -65,7 +65,7 @@ pub async fn run(context: &Context, DbArgs { location, command }: DbArgs) -> Res
     let client = &services.client;
     let (DbCommand::Shell { target, .. } | DbCommand::Dump(target) | DbCommand::Load { target, .. }) = &command;
     let (key, recipe) = choose(&services, target.service.as_deref()).await?;
-    let container = &inside::containers(&services, key, None).await?[0];
+    let container = &services.replicas(key, None).await?[0].id;
     let database = target.database.as_deref().unwrap_or_default();
     match &command {
         DbCommand::Shell { arguments, .. } => {

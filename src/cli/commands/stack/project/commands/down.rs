@@ -1,10 +1,11 @@
-//! `swarm compose down`.
+//! `swarm compose down` and `rm`.
 
 use super::super::copies::{Inventory, Volume};
 use super::super::location::Location;
 use super::super::source;
 use super::announced;
 use super::images::Remembered;
+use super::lifecycle::Names;
 use super::services::{self, Services};
 use crate::Context;
 use crate::client::decode;
@@ -33,6 +34,56 @@ pub struct DownArgs {
     services: Vec<String>,
 }
 
+#[derive(Debug, Args)]
+pub struct RemoveArgs {
+    /// Do not ask for confirmation
+    #[arg(short, long)]
+    force: bool,
+    /// Also remove services that run
+    #[arg(short, long)]
+    stop: bool,
+    #[command(flatten)]
+    names: Names,
+}
+
+/// Removes the services that are stopped. One that has completed goes only by name, since the next `up` would run it again.
+pub async fn remove(services: &Services, location: &Location, args: &RemoveArgs) -> Result<()> {
+    source::check_checkout(&services.client, location).await?;
+    let mut chosen = Vec::new();
+    for service in services.select_declared(&args.names.services, location)? {
+        let is_meant = match services.has_completed(service).await? && !service.is_scheduled() {
+            true => !args.names.services.is_empty(),
+            false => args.stop || service.is_stopped(),
+        };
+        chosen.extend(is_meant.then_some(service));
+    }
+    if chosen.is_empty() {
+        eprintln!("No stopped services");
+        return Ok(());
+    }
+    let keys = Vec::from_iter(chosen.iter().map(|service| services::key(service))).join(", ");
+    if !(args.force || prompt::is_possible() && prompt::confirm(&format!("Remove {keys}?"))?) {
+        return Err(CliError::hinted("nothing was removed", "to remove them without a question, add --force"));
+    }
+    remember_images(services, &chosen).await;
+    remove_services(services, &chosen).await
+}
+
+async fn remember_images(services: &Services, removed: &[&Service]) {
+    if let Err(error) = Remembered::keep(services, removed).await {
+        warn(WarningCode::Incomplete, format!("the next \"up\" will take the newest image of each tag: {error}"));
+    }
+}
+
+/// Returns when their tasks have stopped. Their volumes stay.
+async fn remove_services(services: &Services, chosen: &[&Service]) -> Result<()> {
+    for service in chosen {
+        eprintln!("Removing service {}", services::name(service));
+        services.client.delete(&service::path(&service.id), &[]).await?;
+    }
+    services.wait_until_ended(chosen).await?.then_some(()).ok_or_else(stack::list::unconfirmed)
+}
+
 pub async fn run(context: &Context, location: &Location, args: DownArgs) -> Result<()> {
     let outline = args.volumes.then(|| location.open()?.outline()).transpose()?;
     let name = outline.as_ref().map_or_else(|| location.name(), |stack| Ok(stack.name.clone()))?;
@@ -43,17 +94,11 @@ pub async fn run(context: &Context, location: &Location, args: DownArgs) -> Resu
         Some(stack) => confirmed_volumes(&services, stack, args.yes).await?,
         None => Vec::new(),
     };
-    if let Err(error) = Remembered::keep(&services, &chosen).await {
-        warn(WarningCode::Incomplete, format!("the next \"up\" will take the newest image of each tag: {error}"));
-    }
+    remember_images(&services, &chosen).await;
     if args.services.is_empty() {
         remove_project(&services).await?;
     } else {
-        for service in &chosen {
-            eprintln!("Removing service {}", services::name(service));
-            client.delete(&service::path(&service.id), &[]).await?;
-        }
-        wait(&services, &chosen).await?;
+        remove_services(&services, &chosen).await?;
     }
     for volume in volumes {
         volume.delete(client).await?;
@@ -64,10 +109,6 @@ pub async fn run(context: &Context, location: &Location, args: DownArgs) -> Resu
 /// Returns when its tasks have stopped. Its volumes stay.
 pub async fn remove_project(services: &Services) -> Result<()> {
     stack::list::remove_one(&services.client, &services.project, false).await
-}
-
-async fn wait(services: &Services, removed: &[&Service]) -> Result<()> {
-    services.wait_until_ended(removed).await?.then_some(()).ok_or_else(stack::list::unconfirmed)
 }
 
 /// Whether Compose would delete this volume with the service. It never deletes a mounted directory.

@@ -3,12 +3,10 @@
 use super::services::{self, Services};
 use crate::commands::containers::{copy, exec};
 use crate::commands::log_options::TaskLogOptions;
-use crate::commands::{stack, tasks};
+use crate::commands::stack;
 use crate::error::{CliError, Result};
-use crate::json::text;
 use api_types::services::Service;
 use clap::Args;
-use serde_json::Value;
 
 #[derive(Debug, Args)]
 pub struct LogsArgs {
@@ -54,44 +52,24 @@ pub async fn print_logs(services: &Services, chosen: &[&Service], options: &Task
     options.as_compose(names).print(&services.client, &stack::path(&services.project, "/logs"), 1, false).await
 }
 
-/// The IDs of the service's containers by slot; at least one. A container that is not healthy yet counts.
-pub(super) async fn containers(services: &Services, key: &str, index: Option<i64>) -> Result<Vec<String>> {
-    let tasks = services.tasks(&[services.get(key)?]).await?;
-    let runs = |task: &&Value| {
-        text(task, "/DesiredState") == "running" && matches!(text(task, "/Status/State"), "starting" | "running")
-    };
-    let chosen = tasks.iter().filter(runs).filter(|task| index.is_none_or(|index| tasks::slot(task) == index));
-    let ids = Vec::from_iter(
-        chosen.filter_map(|task| task["Status"]["ContainerStatus"]["ContainerID"].as_str()).map(str::to_owned),
-    );
-    if ids.is_empty() {
-        let replica = index.map(|index| format!("replica {index} of ")).unwrap_or_default();
-        return Err(CliError::hinted(
-            format!("{replica}service {key} is not running"),
-            "see \"swarm compose ps --all\"",
-        ));
-    }
-    Ok(ids)
-}
-
 pub async fn exec(services: &Services, args: ExecArgs) -> Result<()> {
     let (key, command) = exec::parted(&args.words)?;
-    let containers = containers(services, key, args.index).await?;
-    args.options.with_terminal_if_in_one().run(&services.client, &containers[0], command).await
+    let containers = services.replicas(key, args.index).await?;
+    args.options.with_terminal_if_in_one().run(&services.client, &containers[0].id, command).await
 }
 
 pub async fn copy(services: &Services, CopyArgs { index, copy: args }: CopyArgs) -> Result<()> {
     if let Some((key, path)) = copy::in_container(&args.from) {
-        let from = format!("{}:{path}", containers(services, key, index).await?[0]);
+        let from = format!("{}:{path}", services.replicas(key, index).await?[0].id);
         return copy::run(&services.client, copy::CopyArgs { from, ..args }).await;
     }
     let (key, path) = copy::in_container(&args.to).ok_or_else(|| CliError::usage("one side must be SERVICE:PATH"))?;
-    let containers = containers(services, key, index).await?;
+    let containers = services.replicas(key, index).await?;
     if args.from == "-" && containers.len() > 1 {
         return Err(CliError::hinted("standard input can be copied only once", "choose a replica with --index"));
     }
     for container in containers {
-        copy::run(&services.client, copy::CopyArgs { to: format!("{container}:{path}"), ..args.clone() }).await?;
+        copy::run(&services.client, copy::CopyArgs { to: format!("{}:{path}", container.id), ..args.clone() }).await?;
     }
     Ok(())
 }

@@ -1,20 +1,40 @@
-//! `swarm compose stop`, `start` and `restart`.
+//! `swarm compose stop`, `start`, `restart`, `kill`, `pause` and `scale`.
 
 use super::super::location::Location;
-use super::services::{Services, dependencies, key, name, stop_order, with_dependencies};
+use super::services::{Running, Services, dependencies, key, name, stop_order, with_dependencies};
+use crate::commands::common::tell;
 use crate::commands::service;
 use crate::commands::stack::list::unconfirmed;
 use crate::error::{CliError, Result};
 use crate::json::{int, set};
 use api_types::services::Service;
 use clap::Args;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use swarm_model::model::ServiceRole;
+
+/// At a time.
+const REQUESTS_MAX: usize = 16;
 
 #[derive(Debug, Args)]
 pub struct Names {
     /// Services [default: all]
     #[arg(value_name = "SERVICE")]
-    services: Vec<String>,
+    pub services: Vec<String>,
+}
+
+#[derive(Debug, Args)]
+pub struct KillArgs {
+    /// Signal to send; after KILL, the services stay stopped
+    #[arg(short, long, value_name = "SIGNAL", default_value = "KILL")]
+    signal: String,
+    #[command(flatten)]
+    names: Names,
+}
+
+#[derive(Debug, Args)]
+pub struct ScaleArgs {
+    #[arg(required = true, value_name = "SERVICE=REPLICAS")]
+    scales: Vec<String>,
 }
 
 async fn post(services: &Services, service: &Service, action: &str, dry_run: Option<&str>) -> Result<()> {
@@ -22,32 +42,85 @@ async fn post(services: &Services, service: &Service, action: &str, dry_run: Opt
     services.client.post(&path, &[("dryRun", dry_run)], None).await.map(drop)
 }
 
-pub async fn stop(services: &Services, location: &Location, args: &Names) -> Result<()> {
+/// Sends the requests together.
+async fn post_all(services: &Services, chosen: &[&Service], action: &str, dry_run: Option<&str>) -> Result<()> {
+    let posts = stream::iter(chosen).map(|service| post(services, service, action, dry_run));
+    posts.buffered(REQUESTS_MAX).try_collect().await
+}
+
+/// The services that are meant, if each of them may be stopped. A refusal must not leave the project half stopped.
+async fn stoppable<'a>(services: &'a Services, location: &Location, args: &Names) -> Result<Vec<&'a Service>> {
     super::super::source::check_checkout(&services.client, location).await?;
     let chosen = services.select_declared(&args.services, location)?;
-    // A refusal must not leave the project half stopped.
-    for service in &chosen {
-        post(services, service, "stop", Some("objects")).await?;
-    }
+    post_all(services, &chosen, "stop", Some("objects")).await?;
+    Ok(chosen)
+}
+
+pub async fn stop(services: &Services, location: &Location, args: &Names) -> Result<()> {
+    let chosen = stoppable(services, location, args).await?;
     let mut is_confirmed = true;
     for group in stop_order(chosen, |one, other| dependencies(one).contains(&name(other))) {
-        for service in &group {
-            eprintln!("Stopping {}", key(service));
-            post(services, service, "stop", None).await?;
-        }
+        group.iter().for_each(|service| eprintln!("Stopping {}", key(service)));
+        post_all(services, &group, "stop", None).await?;
         is_confirmed &= services.wait_until_ended(&group).await?;
     }
     is_confirmed.then_some(()).ok_or_else(unconfirmed)
+}
+
+/// As under Compose, what is killed stays stopped whatever its restart policy.
+pub async fn kill(services: &Services, location: &Location, args: &KillArgs) -> Result<()> {
+    let is_final = ["KILL", "SIGKILL", "9"].iter().any(|name| args.signal.eq_ignore_ascii_case(name));
+    let chosen = if is_final {
+        stoppable(services, location, &args.names).await?
+    } else {
+        super::super::source::check_checkout(&services.client, location).await?;
+        services.select_declared(&args.names.services, location)?
+    };
+    let running = services.running(&chosen).await?;
+    if is_final {
+        post_all(services, &chosen, "stop", None).await?;
+    }
+    let signal = async |container: &Running| {
+        eprintln!("Sending {} to {}", args.signal, container.name);
+        let path = format!("/containers/{}/kill", container.id);
+        match services.client.post(&path, &[("signal", Some(&args.signal))], None).await {
+            // It has ended meanwhile.
+            Ok(_) | Err(CliError::Daemon { status: 404 | 409, .. }) => None,
+            Err(error) => Some(error),
+        }
+    };
+    let results: Vec<_> = stream::iter(running.iter().map(signal)).buffered(REQUESTS_MAX).collect().await;
+    tell(results.into_iter().flatten().collect())?;
+    if is_final && !services.wait_until_ended(&chosen).await? {
+        return Err(unconfirmed());
+    }
+    Ok(())
+}
+
+pub async fn pause(services: &Services, location: &Location, args: &Names, is_paused: bool) -> Result<()> {
+    super::super::source::check_checkout(&services.client, location).await?;
+    let chosen = services.select(&args.services)?.into_iter().filter(|service| !service.is_stopped());
+    let names = chosen.map(|service| name(service).to_owned()).collect();
+    service::pause::run(&services.client, service::pause::PauseArgs::of(names), is_paused).await
+}
+
+/// Changes only the numbers of replicas, whatever else the files have changed.
+pub async fn scale(services: &Services, location: &Location, args: &ScaleArgs) -> Result<()> {
+    super::super::source::check_checkout(&services.client, location).await?;
+    let full = |setting: &String| {
+        let invalid = || CliError::flag(format!("invalid scale {setting:?}: write SERVICE=REPLICAS"));
+        let (key, count) = setting.split_once('=').ok_or_else(invalid)?;
+        Ok(format!("{}={count}", name(services.get(key)?)))
+    };
+    let scales = args.scales.iter().map(full).collect::<Result<_>>()?;
+    service::update::scale(&services.client, service::update::ScaleArgs::of(scales)).await
 }
 
 pub async fn start(services: &Services, args: &Names) -> Result<()> {
     services.client.require_progress()?;
     let named = services.select(&args.services)?;
     if named.is_empty() {
-        return Err(CliError::hinted(
-            format!("project {} has no service to start", services.project),
-            "run \"swarm compose up -d\"",
-        ));
+        return Err(services.nothing_deployed());
     }
     let of = |wanted: &str| services.all.iter().filter(|it| name(it) == wanted).flat_map(dependencies).collect();
     let names = with_dependencies(named.iter().map(|it| name(it)).collect(), of);
@@ -63,10 +136,9 @@ pub async fn start(services: &Services, args: &Names) -> Result<()> {
 
 /// Starts those that are stopped, and waits for those that do not serve yet.
 pub async fn resume(services: &Services, chosen: &[&Service]) -> Result<()> {
-    for service in chosen.iter().filter(|service| service.is_stopped()) {
-        eprintln!("Starting {}", key(service));
-        post(services, service, "start", None).await?;
-    }
+    let stopped = Vec::from_iter(chosen.iter().copied().filter(|service| service.is_stopped()));
+    stopped.iter().for_each(|service| eprintln!("Starting {}", key(service)));
+    post_all(services, &stopped, "start", None).await?;
     let is_serving = |it: &Service| {
         !it.is_stopped() && it.service_status.running_tasks > 0 && it.role() != Some(ServiceRole::OneShot)
     };

@@ -141,13 +141,12 @@ pub async fn ps(services: &Services, location: &Location, args: PsArgs) -> Resul
             } else {
                 args.status.iter().any(|it| it == state)
             };
-            let numbered = format!("{}-{}-{slot}", services.project, key(service));
             let image =
                 if task.is_null() { &service.container().image } else { text(task, "/Spec/ContainerSpec/Image") };
             rows.extend(is_wanted.then(|| {
                 json!({
                     "ID": text(task, "/Status/ContainerStatus/ContainerID"),
-                    "Name": service.spec.swarm.compose.container_name.as_deref().unwrap_or(&numbered),
+                    "Name": services.container_name(service, slot),
                     "Image": image_name(image),
                     "Project": services.project,
                     "Service": key(service),

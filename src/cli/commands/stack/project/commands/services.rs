@@ -23,6 +23,14 @@ pub struct Services {
     pub one_offs: Vec<Service>,
 }
 
+/// A container that runs. One that is not healthy yet counts.
+pub struct Running {
+    pub id: String,
+    /// As Compose would name it.
+    pub name: String,
+    pub task: Value,
+}
+
 pub fn name(service: &Service) -> &str {
     &service.spec.name
 }
@@ -120,6 +128,45 @@ impl Services {
             (tasks::slot(task), std::cmp::Reverse(crate::units::parse_time(text(task, "/CreatedAt"))))
         });
         Ok(found)
+    }
+
+    /// `slot` is 0 for a global service.
+    pub fn container_name(&self, service: &Service, slot: i64) -> String {
+        let numbered = || format!("{}-{}-{}", self.project, key(service), slot.max(1));
+        service.spec.swarm.compose.container_name.clone().unwrap_or_else(numbered)
+    }
+
+    /// The containers of these services, each service's by slot.
+    pub async fn running(&self, services: &[&Service]) -> Result<Vec<Running>> {
+        let mut found = self.tasks(services).await?;
+        found.retain(|task| {
+            text(task, "/DesiredState") == "running" && matches!(text(task, "/Status/State"), "starting" | "running")
+        });
+        let mut running = Vec::new();
+        for service in services {
+            for task in found.extract_if(.., |task| task["ServiceID"] == service.id) {
+                let id = text(&task, "/Status/ContainerStatus/ContainerID").to_owned();
+                let name = self.container_name(service, tasks::slot(&task));
+                running.extend((!id.is_empty()).then_some(Running { id, name, task }));
+            }
+        }
+        Ok(running)
+    }
+
+    /// The containers of a service, or that of its replica `index`; at least one.
+    pub async fn replicas(&self, key: &str, index: Option<i64>) -> Result<Vec<Running>> {
+        let mut running = self.running(&[self.get(key)?]).await?;
+        running.retain(|container| index.is_none_or(|index| tasks::slot(&container.task) == index));
+        if running.is_empty() {
+            let replica = index.map(|index| format!("replica {index} of ")).unwrap_or_default();
+            let message = format!("{replica}service {key} is not running");
+            return Err(CliError::hinted(message, "see \"swarm compose ps --all\""));
+        }
+        Ok(running)
+    }
+
+    pub fn nothing_deployed(&self) -> CliError {
+        CliError::hinted(format!("project {} has no deployed service", self.project), "run \"swarm compose up -d\"")
     }
 
     /// Whether the service has run to its end, and has nothing left to do.

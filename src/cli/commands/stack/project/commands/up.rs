@@ -54,7 +54,7 @@ pub struct UpArgs {
     #[arg(long, conflicts_with_all = ["force_recreate", "scale"])]
     no_recreate: bool,
     /// Remove the services that are no longer in the files
-    #[arg(long)]
+    #[arg(long, visible_alias = "prune")]
     remove_orphans: bool,
     /// Set the number of a service's replicas (repeatable)
     #[arg(long, value_name = "SERVICE=NUMBER")]
