@@ -128,8 +128,12 @@ impl TaskLogOptions {
             ("currentTasks", (self.log.tail != "all" && self.services.is_some()).then_some("1")),
         ];
         let details = !self.raw || self.log.details;
-        let mut reader = Reader::new(self.log.stream(client, path, details, self.until.as_deref(), &more).await?, tty);
-        let names = if self.no_resolve || self.raw { Names::default() } else { Names::fetch(client).await? };
+        let stream = self.log.stream(client, path, details, self.until.as_deref(), &more);
+        let names =
+            async { if self.no_resolve || self.raw { Ok(Names::default()) } else { Names::fetch(client).await } };
+        let (stream, names) = tokio::join!(stream, names);
+        let mut reader = Reader::new(stream?, tty);
+        let names = names?;
         let width = slots.max(1).to_string().len();
         let mut lines = Lines { options: self, client, names, width, tasks: BTreeMap::new() };
         while let Some(record) = reader.next().await? {

@@ -69,9 +69,9 @@ pub struct Names {
 
 impl Names {
     pub async fn fetch(client: &Client) -> Result<Self> {
-        let services = client.list("/services", &[]).await?;
+        let (services, nodes) = tokio::try_join!(client.list("/services", &[]), node::names(client))?;
         let pair = |service: &Value| (text(service, "/ID").to_owned(), text(service, "/Spec/Name").to_owned());
-        Ok(Self { services: services.iter().map(pair).collect(), nodes: node::names(client).await?, resolves: true })
+        Ok(Self { services: services.iter().map(pair).collect(), nodes, resolves: true })
     }
 
     pub fn node<'a>(&'a self, id: &'a str) -> &'a str {

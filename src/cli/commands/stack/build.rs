@@ -13,6 +13,7 @@ use crate::json::{list_mut, set, text};
 use crate::output::warnings::{show, warn};
 use api_types::services::Service;
 use compose::{Stack, StackService};
+use futures_util::future::try_join_all;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use swarm_model::model::{Node, stack_of};
@@ -67,11 +68,8 @@ async fn own_build(client: &Client, service: &StackService) -> Result<Option<Str
 
 /// Those of `services` whose image has not been built for their stack.
 pub async fn never_built<'a>(client: &Client, services: Vec<&'a StackService>) -> Result<Vec<&'a StackService>> {
-    let mut found = Vec::new();
-    for service in services {
-        found.extend(own_build(client, service).await?.is_none().then_some(service));
-    }
-    Ok(found)
+    let builds = try_join_all(services.iter().map(|service| own_build(client, service))).await?;
+    Ok(services.into_iter().zip(builds).filter(|(_, build)| build.is_none()).map(|(service, _)| service).collect())
 }
 
 /// The deployed services that are built and whose file names no image, each with the image that it has now.
@@ -169,15 +167,13 @@ pub async fn last_built(
         let tags = service.build.iter().flat_map(|build| &build.tags).map(|tag| compose::image_name(tag));
         pins.extend(tags.chain([image(service).clone()]).map(|name| (name.clone(), name)));
     }
+    let mut open = to_build(stack, true);
+    open.retain(|service| !pins.contains_key(image(service)) && !image(service).contains('@'));
+    let builds = try_join_all(open.iter().map(|service| own_build(client, service))).await?;
+    pins.extend(open.into_iter().zip(builds).filter_map(|(service, build)| Some((image(service).clone(), build?))));
     for service in &stack.services {
         let name = image(service);
         let Some(build) = service.build.as_ref().filter(|_| !pins.contains_key(name)) else { continue };
-        if !name.contains('@')
-            && let Some(reference) = own_build(client, service).await?
-        {
-            pins.insert(name.clone(), reference);
-            continue;
-        }
         // By its bare name, the service would get the other stack's build.
         let is_of_other_stack = !name.contains('@') && cluster::lookup(client, name).await?.is_some();
         let scope = if is_of_other_stack { "stack" } else { "cluster" };

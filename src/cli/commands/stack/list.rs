@@ -131,11 +131,10 @@ pub(super) async fn remove_one(client: &Client, stack: &str, detach: bool) -> Re
     }
     let label = of_stack(stack);
     let filters = filter::with(&[], &[("label", label.as_str())])?;
-    let mut found = Vec::new();
-    for part in &PARTS {
-        found.push(client.list(part.path, &[("filters", filters.as_deref())]).await?);
-    }
-    let revisions = super::record(client, stack).await?.map_or(0, |record| record.revisions.len());
+    let query = [("filters", filters.as_deref())];
+    let list_parts = || futures_util::future::try_join_all(PARTS.iter().map(|part| client.list(part.path, &query)));
+    let (mut found, record) = tokio::try_join!(list_parts(), super::record(client, stack))?;
+    let revisions = record.map_or(0, |record| record.revisions.len());
     if found.iter().all(Vec::is_empty) && revisions == 0 {
         // As docker: what is not there needs no removing.
         eprintln!("Nothing found in stack: {stack}");
@@ -145,9 +144,8 @@ pub(super) async fn remove_one(client: &Client, stack: &str, detach: bool) -> Re
         remove_in_batches(client, stack).await?;
     }
     let mut failures = Vec::new();
-    for (part, objects) in PARTS.iter().zip(&mut found).filter(|(_, objects)| !objects.is_empty()) {
-        // What is left gets a request of its own: a host's own networks, and failures.
-        let left = client.list(part.path, &[("filters", filters.as_deref())]).await?;
+    // What is left gets a request of its own: a host's own networks, and failures.
+    for ((part, objects), left) in PARTS.iter().zip(&mut found).zip(list_parts().await?) {
         let left: BTreeSet<&str> = left.iter().map(|object| text(object, part.id)).collect();
         objects.sort_by(|a, b| natural(text(a, part.name), text(b, part.name)));
         for object in objects.iter() {

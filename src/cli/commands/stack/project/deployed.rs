@@ -1,7 +1,8 @@
 //! What the cluster has of a stack before a deploy.
 
-use super::super::{images, path};
-use crate::client::{Client, decode};
+use super::super::{of_stack, path};
+use crate::client::{Client, decode, filter};
+use crate::commands::service;
 use crate::error::{CliError, Result};
 use crate::json::text;
 use api_types::backups::StackBackup;
@@ -35,8 +36,12 @@ impl Deployed {
         let record = super::super::record(client, stack).await?;
         let volumes_path = path(stack, "/volumes");
         let backup_path = path(stack, "/backup");
-        let (services, volumes, backup) =
-            tokio::try_join!(images::services(client, stack), client.get(&volumes_path), client.get(&backup_path))?;
+        let filters = filter::with(&[], &[("label", &of_stack(stack))])?;
+        let (services, volumes, backup) = tokio::try_join!(
+            service::list::fetch(client, filters.as_deref()),
+            client.get(&volumes_path),
+            client.get(&backup_path)
+        )?;
         let mut services: Vec<Service> = decode(services.into())?;
         services.retain(|service| !service.is_one_off());
         let volumes: Vec<StackVolume> = decode(volumes)?;

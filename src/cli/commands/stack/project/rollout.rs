@@ -158,15 +158,19 @@ impl<'a> Rollout<'a> {
         let Self { client, stack, options, .. } = self;
         if !options.detach {
             deploy::wait(client, options, stack, response).await?;
-            match summary::hosts(client, stack, &[]).await {
-                Ok(hosts) => write_out(&hosts),
-                Err(error) => warn(
+        }
+        let hosts = async { if options.detach { Ok(String::new()) } else { summary::hosts(client, stack, &[]).await } };
+        let (hosts, urls) = tokio::join!(hosts, urls::page(client, stack));
+        match hosts {
+            Ok(hosts) => write_out(&hosts),
+            Err(error) => {
+                warn(
                     WarningCode::Incomplete,
                     format!("the stack is deployed, but its hosts cannot be listed: {error}"),
-                ),
+                );
             }
         }
-        write_out(&urls::page(client, stack).await);
+        write_out(&urls);
         if let Some(expires) = &response.expires_at {
             write_out(&format!("Stack {} will be removed at {expires}\n", stack.name));
         }

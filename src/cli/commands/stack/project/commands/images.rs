@@ -148,17 +148,18 @@ impl Remembered {
     /// Before `removed` are removed. A database could not open its data with whatever `latest` has become.
     pub async fn keep(services: &Services, removed: &[&Service]) -> Result<()> {
         let mut all = Self::read(&services.client, &services.project)?;
-        for service in removed {
-            let (name, tag) =
-                (services::name(service), &compose::image_name(service.label(LABEL_IMAGE).unwrap_or_default()));
+        let tag_of = |service: &Service| compose::image_name(service.label(LABEL_IMAGE).unwrap_or_default());
+        let follows_registry = async |service: &&Service| {
+            let tag = tag_of(service);
+            let is_pinned = pin::digest_of(&service.container().image, &tag).is_some();
+            Ok::<_, CliError>(is_pinned && cluster::lookup(&services.client, &tag).await?.is_none())
+        };
+        let following = futures_util::future::try_join_all(removed.iter().map(follows_registry)).await?;
+        for (service, follows_registry) in removed.iter().zip(following) {
+            let name = services::name(service);
             let (tag, reference) = match (all.valid(name, &services.all), running(&services.all, name)) {
                 (Some(pulled), _) => (pulled.tag.clone(), pulled.reference.clone()),
-                (None, Some(image))
-                    if pin::digest_of(image, tag).is_some()
-                        && cluster::lookup(&services.client, tag).await?.is_none() =>
-                {
-                    (tag.to_owned(), image.to_owned())
-                }
+                (None, Some(image)) if follows_registry => (tag_of(service), image.to_owned()),
                 (None, _) => continue,
             };
             all.0.insert(name.to_owned(), Note { tag, reference, replaces: None });

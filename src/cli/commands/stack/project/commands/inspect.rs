@@ -175,8 +175,9 @@ pub async fn wait(services: &Services, args: &WaitArgs) -> Result<()> {
     let ended = services.tasks(&chosen).await?;
     let mut result = Ok(());
     for service in chosen {
-        let mut newest: Vec<&Value> = ended.iter().filter(|task| task["ServiceID"] == service.id).collect();
-        newest.dedup_by_key(|task| tasks::slot(task));
+        let mut places = std::collections::BTreeSet::new();
+        let own = ended.iter().filter(|task| task["ServiceID"] == service.id);
+        let newest: Vec<&Value> = own.filter(|task| places.insert(super::list::place(task))).collect();
         let codes: Option<Vec<i64>> = newest.iter().map(|task| exit_code(task)).collect();
         // A stop deletes the tasks, and with them their exit codes.
         let Some(codes) = codes.filter(|codes| !codes.is_empty()) else {

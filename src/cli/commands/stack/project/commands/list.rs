@@ -2,7 +2,7 @@
 
 use super::super::location::Location;
 use super::super::summary;
-use super::services::{Services, key};
+use super::services::{Services, key, tasks_of};
 use crate::client::{Client, decode};
 use crate::commands::common::image_name;
 use crate::commands::service::{self, one_off::has_ended};
@@ -111,19 +111,26 @@ fn state(service: &Service, task: &Value, alive: &BTreeSet<String>) -> (&'static
     }
 }
 
-pub async fn ps(services: &Services, location: &Location, args: PsArgs) -> Result<()> {
-    let (chosen, client, mut rows) =
-        (services.select_declared(&args.services, location)?, &services.client, Vec::new());
-    let (all, names, alive, ()) = tokio::try_join!(
-        services.tasks(&chosen),
-        tasks::Names::fetch(client),
+/// What a task shares with its successors: its slot, or in a global service its node.
+pub(super) fn place(task: &Value) -> (i64, &str) {
+    let slot = tasks::slot(task);
+    (slot, if slot == 0 { text(task, "/NodeID") } else { "" })
+}
+
+pub async fn ps(client: &Client, location: &Location, args: PsArgs) -> Result<()> {
+    let project = location.name()?;
+    let (services, all, nodes, alive, ()) = tokio::try_join!(
+        Services::fetch(client, &project),
+        tasks_of(client, &project),
+        node::names(client),
         node::alive(client),
-        warn_of_rollback(client, &services.project)
+        warn_of_rollback(client, &project)
     )?;
-    for service in chosen {
+    let mut rows = Vec::new();
+    for service in services.select_declared(&args.services, location)? {
         let mut seen = BTreeSet::new();
         let own = all.iter().filter(|task| task["ServiceID"] == service.id);
-        let own = own.filter(|task| seen.insert(names.task(task)) || !has_ended(task));
+        let own = own.filter(|task| seen.insert(place(task)) || !has_ended(task));
         let mut own: Vec<_> = own.map(|task| (tasks::slot(task).max(1), task)).collect();
         // The tasks of a stopped service are deleted.
         let expected = if own.is_empty() || service.is_stopped() {
@@ -150,7 +157,7 @@ pub async fn ps(services: &Services, location: &Location, args: PsArgs) -> Resul
                     "Image": image_name(image),
                     "Project": services.project,
                     "Service": key(service),
-                    "Node": names.node(text(task, "/NodeID")),
+                    "Node": nodes.get(text(task, "/NodeID")).map_or(text(task, "/NodeID"), String::as_str),
                     "State": state,
                     "Health": if state == "running" { text(task, HEALTH) } else { "" },
                     "ExitCode": int(task, "/Status/ContainerStatus/ExitCode"),

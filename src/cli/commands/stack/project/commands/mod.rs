@@ -111,7 +111,7 @@ pub async fn run(context: &Context, ComposeArgs { location, command }: ComposeAr
     match command {
         ComposeCommand::Up(args) => up::run(context, &location, args).await,
         ComposeCommand::Down(args) => down::run(context, &location, args).await,
-        ComposeCommand::Ps(args) => list::ps(&to_read().await?, &location, args).await,
+        ComposeCommand::Ps(args) => list::ps(&context.client().await?, &location, args).await,
         ComposeCommand::Logs(args) => inside::logs(&to_read().await?, args).await,
         ComposeCommand::Exec(args) => inside::exec(&to_change().await?, args).await,
         ComposeCommand::Run(args) => run::run(context, &location, args).await,

@@ -75,6 +75,15 @@ pub fn with_dependencies<'a>(mut names: Vec<&'a str>, of: impl Fn(&str) -> Vec<&
     found
 }
 
+/// The tasks of a project by slot, the newest first.
+pub async fn tasks_of(client: &Client, project: &str) -> Result<Vec<Value>> {
+    let filters = filter::with(&[], &[("label", &of_stack(project))])?;
+    let mut found = client.list("/tasks", &[("filters", filters.as_deref())]).await?;
+    found
+        .sort_by_key(|task| (tasks::slot(task), std::cmp::Reverse(crate::units::parse_time(text(task, "/CreatedAt")))));
+    Ok(found)
+}
+
 impl Services {
     pub async fn fetch(client: &Client, project: &str) -> Result<Self> {
         let filters = filter::with(&[], &[("label", &of_stack(project))])?;
@@ -86,9 +95,14 @@ impl Services {
         {
             warn(WarningCode::LikelyMistake, message);
         }
+        Ok(Self::of(client, project, listed))
+    }
+
+    /// Of services that were listed with their status.
+    pub fn of(client: &Client, project: &str, listed: Vec<Service>) -> Self {
         let (mut all, one_offs): (Vec<_>, _) = listed.into_iter().partition(|service| !service.is_one_off());
         all.sort_by(|one, other| name(one).cmp(name(other)));
-        Ok(Self { client: client.clone(), project: project.to_owned(), all, one_offs })
+        Self { client: client.clone(), project: project.to_owned(), all, one_offs }
     }
 
     pub fn get(&self, wanted: &str) -> Result<&Service> {
@@ -121,12 +135,8 @@ impl Services {
 
     /// The tasks of these services by slot, the newest first.
     pub async fn tasks(&self, services: &[&Service]) -> Result<Vec<Value>> {
-        let filters = filter::with(&[], &[("label", &of_stack(&self.project))])?;
-        let mut found = self.client.list("/tasks", &[("filters", filters.as_deref())]).await?;
+        let mut found = tasks_of(&self.client, &self.project).await?;
         found.retain(|task| services.iter().any(|service| task["ServiceID"] == service.id));
-        found.sort_by_key(|task| {
-            (tasks::slot(task), std::cmp::Reverse(crate::units::parse_time(text(task, "/CreatedAt"))))
-        });
         Ok(found)
     }
 

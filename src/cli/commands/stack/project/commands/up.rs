@@ -118,7 +118,8 @@ pub async fn run(context: &Context, location: &Location, args: UpArgs) -> Result
     let mut names = if args.start.no_deps { named.clone() } else { select::with_dependencies(&project.stack, &named) };
     let client = &announced(context, &project.stack.name).await?;
     let mut rollout = args.start.rollout(client, &project).await?;
-    let (before, mut kept) = (Services::fetch(client, &project.stack.name).await?, Vec::new());
+    let before = Services::of(client, &project.stack.name, rollout.deployed.services.clone());
+    let mut kept = Vec::new();
     for service in &before.all {
         let name = services::name(service);
         if args.no_recreate {
