@@ -1,6 +1,6 @@
 //! `POST /stacks/{name}/stop` and `/start`: stops or starts all services of a stack.
 
-use super::removal::{ORDER_TIMEOUT, POLL_INTERVAL};
+use super::removal::{ORDER_TIMEOUT, wait_while};
 use crate::handlers::dry_run;
 use crate::handlers::services::{decide_and_submit, submit_or_dry_run};
 use crate::server::error::ApiError;
@@ -25,8 +25,8 @@ pub async fn stop(call: Call, name: &str) -> Outcome {
     while !left.is_empty() {
         let next = control::next_to_remove(&view, &mut left);
         decide_and_submit(&call, |view, now| set_stopped(view, &next, true, now)).await?;
-        while !left.is_empty() && Instant::now() < deadline && is_running(&call.view().await?, &next) {
-            tokio::time::sleep(POLL_INTERVAL).await;
+        if !left.is_empty() {
+            wait_while(&call, deadline, |view| is_running(view, &next)).await?;
         }
     }
     empty(StatusCode::NO_CONTENT)

@@ -9,18 +9,31 @@ use crate::server::error::ApiError;
 use crate::server::request::{Call, Outcome, empty};
 use api_types::summary::Section;
 use axum::http::StatusCode;
+use futures_util::{FutureExt as _, StreamExt as _};
 use std::time::Duration;
 use swarm_core::audit_log::BATCH_MAX;
 use swarm_core::control::{self, StackPart};
 use swarm_core::store::{Conflict, ObjectRef, View};
 use swarm_core::warning::WarningCode;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
 /// The most objects that the error message names.
 const NAMED_MAX: usize = 10;
 /// After this, the services that are left stop together.
 pub(super) const ORDER_TIMEOUT: Duration = Duration::from_secs(25);
-pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Returns with the commit that ends the condition, or at the deadline.
+pub(super) async fn wait_while(
+    call: &Call,
+    deadline: Instant,
+    condition: impl Fn(&View) -> bool,
+) -> Result<(), ApiError> {
+    let mut commits = call.ports.cluster.watch();
+    while condition(&call.view().await?) && matches!(timeout_at(deadline, commits.next()).await, Ok(Some(_))) {
+        while let Some(Some(_)) = commits.next().now_or_never() {}
+    }
+    Ok(())
+}
 
 pub async fn remove(call: Call, name: &str) -> Outcome {
     let view = call.view().await?;
@@ -42,8 +55,8 @@ pub async fn remove(call: Call, name: &str) -> Outcome {
     while !services.is_empty() {
         let next = control::next_to_remove(&view, &mut services);
         failures.extend(remove_group(&call, &next).await?);
-        while !services.is_empty() && Instant::now() < deadline && is_stopping(&call.view().await?, &next) {
-            tokio::time::sleep(POLL_INTERVAL).await;
+        if !services.is_empty() {
+            wait_while(&call, deadline, |view| is_stopping(view, &next)).await?;
         }
     }
     failures.extend(remove_group(&call, &rest).await?);

@@ -21,7 +21,9 @@ use std::time::{Duration, Instant};
 use swarm_model::progress::{Advance, Stall};
 use swarm_model::warning::WarningCode;
 
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// A task is polled after a tenth of the time that it has taken so far, within these bounds.
+const POLL_INTERVAL_MIN: Duration = Duration::from_millis(4);
+const POLL_INTERVAL_MAX: Duration = Duration::from_millis(100);
 /// Docker's exit code for a command that could not be run.
 const EXIT_NOT_RUN: u8 = 125;
 
@@ -264,7 +266,7 @@ impl<'a> Job<'a> {
                 let message = format!("the command does not start: {reason}");
                 return Err(CliError::Coded { message, code: EXIT_NOT_RUN });
             }
-            tokio::time::sleep(POLL_INTERVAL).await;
+            tokio::time::sleep((began.elapsed() / 10).clamp(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX)).await;
         }
     }
 }
