@@ -76,6 +76,7 @@ pub struct LocalEngine {
     pub image_policy: crate::image_policy::Enforcer,
     pub containers: Containers,
     pub volumes: Volumes,
+    pub shared_files: runtime::volumes::files::SharedCopies,
     pub net: Net,
     pub events: Events,
     pub secrets: SecretFiles,

@@ -173,6 +173,7 @@ impl LocalEngine {
             }
         }
         let (images, files, secrets, name) = (self.images.clone(), self.files(&id), self.secrets.clone(), id.clone());
+        let shared_files = self.shared_files.clone();
         let removed = blocking(move || {
             let of_files = match std::fs::remove_dir_all(&files) {
                 Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(line(&error)),
@@ -181,7 +182,8 @@ impl LocalEngine {
             let of_image = images.release(&name).map_err(|error| EngineError(error.one_line()));
             let of_secrets =
                 secrets.remove(&name).map_err(|error| EngineError(format!("cannot remove its secrets: {error}")));
-            of_files.and(of_image).and(of_secrets)
+            let of_shared = shared_files.collect().map_err(|error| line(&error));
+            of_files.and(of_image).and(of_secrets).and(of_shared)
         });
         if let Err(error) = removed.await {
             tracing::warn!(%task, %error, "failed to remove the task's files");

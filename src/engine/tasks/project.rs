@@ -1,10 +1,10 @@
 //! Gives a task its project files, and the volumes that are kept for its image.
 
-use super::{EngineError, LocalEngine, Notes, blocking, contents, line, spec};
+use super::{EngineError, LocalEngine, Notes, blocking, container_id, contents, line, spec};
 use runtime::container::Status;
 use runtime::image::{Image, Rootfs};
 use runtime::spec::{Mount, MountKind, Propagation};
-use runtime::volumes::files::{self, Occasion, Reader, Source};
+use runtime::volumes::files::{self, Occasion, Reader, Share, Source};
 use serde::{Deserialize, Serialize};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
@@ -13,9 +13,12 @@ use swarm_core::model::{
     ContainerSpec, FILES_DIRECTORY, FilesMount, LABEL_FILES_IMAGE, LABEL_PROJECT_PATH, MountChoice, MountSource,
     ProjectMount, Task, clean_path,
 };
+use swarm_core::store::images::Parts;
 
 /// How long a container may be frozen while the files of its volume are replaced.
 const FREEZE_MAX: std::time::Duration = std::time::Duration::from_secs(2);
+/// Tasks share a copy of a directory whose tar is this long: about 100 small files. A shorter one is copied faster than mounted.
+const SHARED_BYTES_MIN: u64 = 100 << 10;
 
 /// A volume of a container, and the container's version of the files in it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -71,7 +74,9 @@ impl LocalEngine {
         for (index, mount) in container.files.iter().enumerate() {
             let (target, in_place) = (clean_path(&mount.target), !mount.file.is_empty());
             let unprivileged_owner = record(&mount.target).map_or((0, 0), |it| (it.uid, it.gid));
-            let source = Source { directory: self.directory_of(mount)?, owner, unprivileged_owner, in_place };
+            let files = self.files_of(task, mount, index).await?;
+            let source =
+                Source { directory: files.directory, layers: files.layers, owner, unprivileged_owner, in_place };
             let volume = container.mounts.iter().find(|other| clean_path(&other.target) == target);
             if let Some(MountSource::Volume { name, .. }) = volume.map(|volume| &volume.source) {
                 let found = self.volumes.sync_files(name, source.clone(), "", Occasion::Prepare).await;
@@ -81,13 +86,15 @@ impl LocalEngine {
                 continue;
             }
             // Beside the container's root, with which it is removed.
-            let directory = rootfs.path.with_file_name(format!("files-{index}"));
-            let (to, points, name) = (directory.clone(), mount_points(container, image, &target), mount.source.clone());
-            let copy = move || {
-                files::copy(&source, &to)?;
-                points.iter().try_for_each(|(path, is_file)| files::mount_point(&to, path, *is_file))
-            };
-            blocking(move || copy().map_err(|error| EngineError(format!("cannot copy {name}: {error}")))).await?;
+            let place = rootfs.path.with_file_name(format!("files-{index}"));
+            let points = mount_points(container, image, &target);
+            // An overlay cannot be ID-mapped.
+            let shared_as =
+                (files.is_large && !in_place && rootfs.ids.0.is_none()).then(|| Parts::of(&mount.image).name());
+            let (engine, id) = (self.clone(), container_id(task.id));
+            let copy = move || engine.read_only_copy(&id, &source, &place, shared_as.as_deref(), &points);
+            let copied = blocking(move || Ok(copy())).await?;
+            let directory = copied.map_err(|error| EngineError(format!("cannot copy {}: {error}", mount.source)))?;
             let kind = match in_place {
                 true => MountKind::Within { directory, path: PathBuf::from(&mount.file) },
                 false => MountKind::Bind { source: directory, propagation: Propagation::Rprivate },
@@ -103,14 +110,51 @@ impl LocalEngine {
         Ok(provided)
     }
 
-    fn directory_of(&self, mount: &FilesMount) -> Result<PathBuf, EngineError> {
+    /// The files of the task's mount with this index. Those of two layers are mounted until the task is removed.
+    async fn files_of(&self, task: &Task, mount: &FilesMount, index: usize) -> Result<Files, EngineError> {
         let failed = |why: &str| EngineError(format!("cannot mount {}: {why}", mount.source));
         let id = mount.image.split_once('@').map_or("", |(_, id)| id);
         let image = self.images.inspect(id).map_err(|error| failed(&error.one_line()))?;
-        match self.images.layer_directories(&image).as_slice() {
-            [layer] if image.config.labels.contains_key(LABEL_FILES_IMAGE) => Ok(layer.join(FILES_DIRECTORY)),
-            _ => Err(failed("its image does not hold project files")),
+        let layers = Vec::from_iter(self.images.layer_directories(&image).iter().map(|it| it.join(FILES_DIRECTORY)));
+        let is_large = self.images.base_tar_bytes(&image) >= Some(SHARED_BYTES_MIN);
+        let is_files = image.config.labels.contains_key(LABEL_FILES_IMAGE);
+        let directory = match layers.as_slice() {
+            [only] if is_files => only.clone(),
+            [_, _] if is_files => {
+                let (images, container) = (self.images.clone(), container_id(task.id));
+                let attach = move || Ok(images.attach_image(&container, &format!("source-{index}"), &image));
+                blocking(attach).await?.map_err(|error| failed(&error.one_line()))?.join(FILES_DIRECTORY)
+            }
+            _ => return Err(failed("its image does not hold project files")),
+        };
+        // A layer from somebody else may have a link in its place.
+        if layers.iter().any(|layer| layer.is_symlink()) {
+            return Err(failed("its image does not hold project files"));
         }
+        Ok(Files { directory, layers, is_large })
+    }
+
+    /// Gives a container the source's files with these mount points in them, at or below `place`, and returns where. With
+    /// `shared_as`, the name of their image, they are an overlay on a copy that other tasks have too. Blocks.
+    fn read_only_copy(
+        &self,
+        container: &str,
+        source: &Source,
+        place: &Path,
+        shared_as: Option<&str>,
+        points: &[(PathBuf, bool)],
+    ) -> std::io::Result<PathBuf> {
+        let add_points =
+            |to: &Path| points.iter().try_for_each(|(path, is_file)| files::mount_point(to, path, *is_file));
+        let Some(image_name) = shared_as else {
+            files::copy(source, place)?;
+            return add_points(place).map(|()| place.to_owned());
+        };
+        let share = self.shared_files.take(image_name, source, &place.with_extension("users"))?;
+        let edit = |overlay: &Path| share.apply(source, overlay).and_then(|()| add_points(&Share::files_in(overlay)));
+        let name = place.file_name().unwrap_or_default().to_string_lossy();
+        let overlay = self.images.attach_overlay(container, &name, std::slice::from_ref(&share.lower), edit);
+        Ok(Share::files_in(&overlay.map_err(|error| std::io::Error::other(error.one_line()))?))
     }
 
     /// Brings the container's volumes to its version of the files.
@@ -181,6 +225,14 @@ impl LocalEngine {
     }
 }
 
+/// Where a node has one version of a project's files.
+struct Files {
+    directory: PathBuf,
+    /// See [`Source::layers`].
+    layers: Vec<PathBuf>,
+    is_large: bool,
+}
+
 struct Running {
     id: String,
     started_at_ms: u64,
@@ -190,7 +242,7 @@ struct Running {
 impl Running {
     /// A file that is mounted by itself is rewritten in place, so nothing would ever uncover it again.
     fn needs_pins(&self, present: &Source) -> bool {
-        self.reader.source.directory != present.directory && !self.reader.source.in_place
+        self.reader.source.version() != present.version() && !self.reader.source.in_place
     }
 }
 

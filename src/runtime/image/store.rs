@@ -168,7 +168,7 @@ impl Inner {
                 return Ok(()); // Any layer may be part of that root.
             }
             let mut used: HashSet<&str> = state.catalog.layers().into_iter().map(Digest::hex).collect();
-            used.extend(state.snapshots.values().flat_map(|s| &s.chain_ids).map(Digest::hex));
+            used.extend(state.snapshots.values().flat_map(|s| s.chain_ids.iter().chain(&s.attached)).map(Digest::hex));
             used.extend(state.pins.keys().map(Digest::hex));
             for hex in self.layers.list()? {
                 if !used.contains(hex.as_str()) {

@@ -5,15 +5,19 @@
 //! A database that a container has written is data, and the project's version was only its seed, so it is no conflict.
 //! Everything but the async methods blocks.
 
+mod changes;
 mod databases;
 mod manifest;
 mod pin;
+mod shared;
 
 pub(super) use manifest::is_unwritten;
 pub use pin::Reader;
+pub use shared::{Share, SharedCopies};
 
 use super::shipped::Versions;
 use super::{DATA, Result, Volumes, check, failed, shipped};
+use changes::Changes;
 use manifest::{Content, Entry, Manifest, has_only, stat};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
@@ -31,8 +35,11 @@ const TEMPORARY: &str = ".swarm-new";
 /// One version of a project's files.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Source {
-    /// In an image's layer, which never changes.
+    /// In an image's layer, or in a mount of its layers. It never changes.
     pub directory: PathBuf,
+    /// The same directory in each layer: the base, and then the changes to it. Empty if an earlier release has noted it.
+    #[serde(default)]
+    pub layers: Vec<PathBuf>,
     /// The user and group that new entries get, unless they have their own in `directory`.
     pub owner: (u32, u32),
     /// Takes the place of `owner` if that is root. It is the checkout's, which an entrypoint may switch to.
@@ -40,6 +47,23 @@ pub struct Source {
     pub unprivileged_owner: (u32, u32),
     /// A file is mounted by itself, so it must keep its inode.
     pub in_place: bool,
+}
+
+impl Source {
+    /// The same for all containers that have these files.
+    pub fn version(&self) -> &Path {
+        self.layers.last().unwrap_or(&self.directory)
+    }
+
+    fn add_changes(&self, changes: &mut Changes) -> io::Result<()> {
+        self.layers.iter().skip(1).try_for_each(|layer| changes.add(layer, 0))
+    }
+
+    /// Where it may differ from its base layer.
+    fn changes(&self) -> io::Result<Changes> {
+        let mut changes = Changes { is_replaced: self.layers.is_empty(), ..Changes::default() };
+        self.add_changes(&mut changes).map(|()| changes)
+    }
 }
 
 /// The user and group that `user` means in the container at `rootfs`. An unknown user fails the container's start.
@@ -110,6 +134,7 @@ impl Found {
 /// One pass over a source and its target.
 struct Pass<'a> {
     source: &'a Source,
+    changes: Changes,
     /// Otherwise it only finds the conflicts.
     writes: bool,
     old: &'a BTreeMap<String, Entry>,
@@ -125,7 +150,34 @@ struct Pass<'a> {
     has_arrived: bool,
 }
 
-impl Pass<'_> {
+impl<'a> Pass<'a> {
+    /// Into a place that has nothing yet, so `old` is empty.
+    fn of_copy(source: &'a Source, old: &'a BTreeMap<String, Entry>) -> Self {
+        Self {
+            source,
+            changes: Changes::default(),
+            writes: true,
+            old,
+            new: BTreeMap::new(),
+            conflicts: Vec::new(),
+            is_durable: false,
+            changes_owner: false,
+            deleted: Deleted::None,
+            has_arrived: false,
+        }
+    }
+
+    /// The manifest's entry for a file that neither the project nor a container has changed, found without reading either.
+    fn untouched(&self, to: &Path, key: &str) -> Option<&'a Entry> {
+        let old = self.old.get(key).filter(|old| old.is_of_base && !self.changes_owner && !self.changes.covers(key))?;
+        fs::symlink_metadata(to).is_ok_and(|meta| meta.is_file() && stat(&meta) == old.stat).then_some(old)
+    }
+
+    /// See [`Entry::is_of_base`]. A file with an owner of its own is left out, since each pass looks at that owner.
+    fn is_of_base(&self, shipped: &Found, key: &str) -> bool {
+        shipped.meta.is_file() && (shipped.meta.uid(), shipped.meta.gid()) == (0, 0) && !self.changes.covers(key)
+    }
+
     /// The owner that the entry at `from` is to have.
     fn owner(&self, from: &Metadata) -> (u32, u32) {
         // Some programs insist that root owns their configuration, so a read-only copy stays root's if all can read it.
@@ -157,7 +209,12 @@ impl Pass<'_> {
         if depth > FILES_DEPTH_MAX || self.new.len() > FILES_ENTRIES_MAX {
             return Err(io::Error::other("there are too many files, or they are nested too deep"));
         }
+        if let Some(old) = from.and_then(|_| self.untouched(to, key)) {
+            self.new.insert(key.to_owned(), old.clone());
+            return Ok(());
+        }
         let shipped = from.map(Found::at).transpose()?.flatten();
+        let is_of_base = shipped.as_ref().is_some_and(|shipped| self.is_of_base(shipped, key));
         let wanted = shipped.as_ref().zip(from).map(|(it, from)| it.content(from)).transpose()?;
         let wanted = wanted.filter(|content| *content != Content::Other);
         let mode = shipped.as_ref().map_or(0, |it| it.meta.mode() & 0o777);
@@ -198,7 +255,7 @@ impl Pass<'_> {
                     return Ok(());
                 }
             } else if let Some(old) = old.filter(|old| is_same && old.stat == stat(&found.meta)) {
-                self.new.insert(key.to_owned(), old.clone());
+                self.new.insert(key.to_owned(), Entry { is_of_base, ..old.clone() });
                 return Ok(());
             } else {
                 let present = found.content(to)?;
@@ -212,7 +269,7 @@ impl Pass<'_> {
                     let is_recorded =
                         |content: &Content| content.version().is_some_and(|version| versions.has(key, version));
                     let recorded = wanted.clone().filter(is_recorded);
-                    let recorded = recorded.map(|content| Entry { content, mode, stat: Default::default() });
+                    let recorded = recorded.map(|content| Entry::unwritten(content, mode));
                     let old = old.or(recorded.as_ref());
                     let is_changed = wanted.as_ref().is_some_and(|it| old.is_none_or(|old| old.content != *it));
                     let is_data = has_log || databases::is_database(to)?;
@@ -244,15 +301,14 @@ impl Pass<'_> {
             }
             (_, found) => self.put(&shipped, &content, (to, key), found, mode)?,
         };
-        self.new.insert(key.to_owned(), Entry { content, mode, stat: stat(&meta) });
+        self.new.insert(key.to_owned(), Entry { content, mode, stat: stat(&meta), is_of_base });
         Ok(())
     }
 
     /// Records an entry and all below it without writing them. What the project has changed since is a conflict.
     fn keep_deleted(&mut self, from: &Path, key: &str, depth: usize) -> io::Result<()> {
         let shipped = Found::at(from)?.filter(|_| depth <= FILES_DEPTH_MAX).ok_or(io::ErrorKind::InvalidData)?;
-        let entry =
-            Entry { content: shipped.content(from)?, mode: shipped.meta.mode() & 0o777, stat: Default::default() };
+        let entry = Entry::unwritten(shipped.content(from)?, shipped.meta.mode() & 0o777);
         let known = if self.deleted == Deleted::All { Some(&entry) } else { self.old.get(key) };
         self.conflicts.extend(known.is_none_or(|known| known.content != entry.content).then(|| key.to_owned()));
         self.new.extend(known.map(|known| (key.to_owned(), known.clone())));
@@ -282,7 +338,7 @@ impl Pass<'_> {
             let (uid, gid) = self.owner(&fs::symlink_metadata(from)?);
             std::os::unix::fs::chown(to.path(), Some(uid), Some(gid))?;
         }
-        self.new.insert(key.to_owned(), Entry { content: Content::Directory, mode, stat: Default::default() });
+        self.new.insert(key.to_owned(), Entry::unwritten(Content::Directory, mode));
         self.children(from, to, key, depth)
     }
 
@@ -364,19 +420,7 @@ impl Pass<'_> {
 
 /// Makes `target`, which must not exist, a copy of the source. It does not outlast a power cut.
 pub fn copy(source: &Source, target: &Path) -> io::Result<()> {
-    let (old, new, conflicts) = Default::default();
-    Pass {
-        source,
-        writes: true,
-        old: &old,
-        new,
-        conflicts,
-        is_durable: false,
-        changes_owner: false,
-        deleted: Deleted::None,
-        has_arrived: false,
-    }
-    .run(target)
+    Pass::of_copy(source, &BTreeMap::new()).run(target)
 }
 
 /// Creates `path` in a [`copy`] that no container has seen yet, unless something is there or a link is on the way.
@@ -411,7 +455,8 @@ impl Volumes {
         check(name)?;
         let (dir, holder) = (self.dir.join(name), holder.to_owned());
         self.locked(name, move |_, _| {
-            let (data, old) = (dir.join(DATA), manifest::read(&dir)?.unwrap_or_default());
+            let data = dir.join(DATA);
+            let old = manifest::read(&dir)?.unwrap_or_default().against(&source);
             let writes = match &when {
                 Occasion::Prepare => fs::read_dir(&data).is_ok_and(|mut entries| entries.next().is_none()),
                 Occasion::Start => true,
@@ -435,6 +480,7 @@ impl Volumes {
             }
             let mut pass = Pass {
                 source: &source,
+                changes: source.changes().map_err(failed("read", source.version()))?,
                 writes,
                 old: &old.entries,
                 new,
@@ -446,7 +492,8 @@ impl Volumes {
             };
             pass.run(&data).map_err(failed("copy the project's files into", &data))?;
             if writes {
-                let new = Manifest { holder, owner: source.owner, entries: pass.new, names };
+                let base = source.layers.first().cloned();
+                let new = Manifest { holder, owner: source.owner, entries: pass.new, names, base };
                 manifest::write(&dir, &new)?;
                 shipped::record(&data, &new.names);
             }

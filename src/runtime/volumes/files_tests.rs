@@ -23,7 +23,13 @@ impl Fixture {
             fs::create_dir_all(directory.join(name).parent().unwrap()).unwrap();
             fs::write(directory.join(name), text).unwrap();
         }
-        Source { directory, owner: (1000, 1001), unprivileged_owner: (500, 500), in_place: false }
+        Source {
+            layers: vec![directory.clone()],
+            directory,
+            owner: (1000, 1001),
+            unprivileged_owner: (500, 500),
+            in_place: false,
+        }
     }
 
     async fn start(&self, source: &Source) -> Vec<String> {
@@ -37,6 +43,28 @@ impl Fixture {
     async fn content(&self) -> CopyContent {
         self.volumes.copy("v").await.unwrap().unwrap().content
     }
+}
+
+#[tokio::test]
+async fn changes_to_a_base_and_the_way_back_give_what_whole_versions_give() {
+    let it = Fixture::new().await;
+    let base = it.version(&["code", "both", "edited", "emptied", "gone", "same"].map(|name| (name, "1")));
+    let whole =
+        it.version(&[("code", "2"), ("both", "2"), ("edited", "1"), ("emptied", "1"), ("same", "1"), ("new", "2")]);
+    let upper = it.version(&[("code", "2"), ("both", "2"), ("gone", "stands for a whiteout"), ("new", "2")]);
+    let changed = Source { layers: vec![base.directory.clone(), upper.directory], ..whole };
+    it.start(&base).await;
+    for (name, text) in [("both", "container"), ("edited", "container"), ("emptied", "")] {
+        fs::write(it.data.join(name), text).unwrap();
+    }
+    // It is not read again.
+    fs::write(changed.directory.join("same"), "unread").unwrap();
+    let all =
+        || ["code", "both", "edited", "emptied", "gone", "same", "new"].map(|name| it.read(name).unwrap_or_default());
+    assert_eq!(it.start(&changed).await, ["/both"]);
+    assert_eq!(all(), ["2", "container", "container", "1", "", "1", "2"]);
+    assert_eq!(it.start(&base).await, [""; 0]);
+    assert_eq!(all(), ["1", "container", "container", "1", "1", "1", ""]);
 }
 
 #[tokio::test]

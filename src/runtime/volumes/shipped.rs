@@ -65,12 +65,15 @@ fn attribute(directory: &Path, name: &str) -> io::Result<Option<Vec<u8>>> {
 
 /// A digest of the names below `directory`.
 pub(super) fn names_in(directory: &Path) -> io::Result<String> {
-    let (mut hasher, mut left) = (Sha256::new(), vec![directory.to_owned()]);
-    while let Some(path) = left.pop() {
-        hasher.update(path.strip_prefix(directory).unwrap_or(&path).as_os_str().as_bytes());
+    let mut hasher = Sha256::new();
+    let mut left = vec![(directory.as_os_str().to_owned(), fs::symlink_metadata(directory)?.is_dir())];
+    while let Some((path, is_directory)) = left.pop() {
+        let path = Path::new(&path);
+        hasher.update(path.strip_prefix(directory).unwrap_or(path).as_os_str().as_bytes());
         hasher.update([0]);
-        if fs::symlink_metadata(&path)?.is_dir() {
-            let mut entries = fs::read_dir(path)?.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>()?;
+        if is_directory {
+            let read = |entry: fs::DirEntry| Ok((entry.path().into_os_string(), entry.file_type()?.is_dir()));
+            let mut entries = fs::read_dir(path)?.map(|entry| read(entry?)).collect::<io::Result<Vec<_>>>()?;
             entries.sort();
             left.extend(entries);
         }

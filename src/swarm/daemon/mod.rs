@@ -466,6 +466,7 @@ async fn start_engine(
     let distribution = engine::distribution::Distribution::new(images.clone(), events.clone());
     Ok((
         LocalEngine {
+            shared_files: runtime::volumes::files::SharedCopies::new(images.shared_directory()),
             images,
             image_policy,
             distribution,

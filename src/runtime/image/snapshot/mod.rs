@@ -4,6 +4,8 @@
 //! They outlive this process: the mounts stay, and the directory says what they are. What a container
 //! writes to its root is gone with it, and is not kept over a restart of the host; volumes are for that.
 
+mod attached;
+
 use super::digest::Digest;
 use super::disk::{self, Scratch};
 use super::error::{ImageError, Result};
@@ -56,6 +58,9 @@ pub(crate) struct SnapshotMeta {
     pub container_id: String,
     pub image: Digest,
     pub chain_ids: Vec<Digest>,
+    /// The layers of its other mounts; see [`ImageStore::attach_image`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub attached: Vec<Digest>,
     /// What the container has written outlives a reboot.
     #[serde(default)]
     pub kept: bool,
@@ -148,7 +153,10 @@ impl ImageStore {
             let meta = state.snapshots.remove(container_id);
             meta.iter().for_each(|meta| state.usage.touch(&meta.image));
             let damaged = state.damaged_roots.remove(container_id).is_some();
-            damaged || meta.is_some_and(|m| !state.catalog.images.contains_key(&m.image))
+            let is_unnamed = |layer: &Digest| !state.catalog.layers().into_iter().any(|named| named == layer);
+            damaged
+                || meta
+                    .is_some_and(|m| !state.catalog.images.contains_key(&m.image) || m.attached.iter().any(is_unnamed))
         };
         disk::remove_tree(&gone)?;
         if forgotten { self.inner.collect_layers() } else { Ok(()) }
@@ -209,6 +217,7 @@ impl ImageStore {
             container_id: container_id.to_owned(),
             image: image.clone(),
             chain_ids: record.chain_ids.clone(),
+            attached: Vec::new(),
             kept,
             id_range: pool.map(|pool| pool.choose(container_id, &taken)).transpose()?,
         };

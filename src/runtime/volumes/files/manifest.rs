@@ -1,6 +1,7 @@
 //! The manifest, `files.json`: what was last put into a volume, and whether the volume still has only that.
 
 use super::super::{DATA, Result, failed};
+use super::Source;
 use fsutil::Fsync;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -8,7 +9,7 @@ use std::ffi::OsStr;
 use std::fs::{self, Metadata};
 use std::io;
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use swarm_model::model::FILES_DEPTH_MAX;
 
 pub(super) const MANIFEST: &str = "files.json";
@@ -41,6 +42,16 @@ pub(super) struct Entry {
     pub mode: u32,
     /// Size and modification time when it was put there.
     pub stat: (u64, i64, i64),
+    /// It is a file with the content and the mode that it has in [`Manifest::base`].
+    #[serde(default)]
+    pub is_of_base: bool,
+}
+
+impl Entry {
+    /// One that no file in the volume matches by its size and time.
+    pub fn unwritten(content: Content, mode: u32) -> Self {
+        Self { content, mode, stat: Default::default(), is_of_base: false }
+    }
 }
 
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -53,6 +64,19 @@ pub(super) struct Manifest {
     /// See [`crate::volumes::shipped::names_in`]. Empty if an earlier release wrote it.
     #[serde(default)]
     pub names: String,
+    /// The first of [`Source::layers`].
+    #[serde(default)]
+    pub base: Option<PathBuf>,
+}
+
+impl Manifest {
+    /// With [`Entry::is_of_base`] meaning the base of this source.
+    pub fn against(mut self, source: &Source) -> Self {
+        if self.base.as_ref() != source.layers.first() {
+            self.entries.values_mut().for_each(|entry| entry.is_of_base = false);
+        }
+        self
+    }
 }
 
 pub(super) fn stat(meta: &Metadata) -> (u64, i64, i64) {

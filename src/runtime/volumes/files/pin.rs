@@ -31,9 +31,13 @@ impl Volumes {
         let dir = self.dir.join(name);
         self.locked(name, move |_, _| {
             let data = dir.join(DATA);
-            let entries = manifest::read(&dir)?.unwrap_or_default().entries;
+            let entries = manifest::read(&dir)?.unwrap_or_default().against(&reader.source).entries;
+            let changes = reader.source.changes().map_err(failed("read", reader.source.version()))?;
+            let may_differ = |(key, entry): &(&String, &manifest::Entry)| {
+                matches!(entry.content, Content::File(_)) && (!entry.is_of_base || changes.covers(key))
+            };
             let pinned = cover::in_process(reader.pid, |mount| {
-                for (key, entry) in entries.iter().filter(|(_, entry)| matches!(entry.content, Content::File(_))) {
+                for (key, entry) in entries.iter().filter(may_differ) {
                     if let Some((copy, covered)) = reader.prepare(&data, key, entry)? {
                         mount(&copy, &covered)?;
                     }
