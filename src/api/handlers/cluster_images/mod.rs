@@ -56,6 +56,10 @@ pub async fn list(call: Call) -> Outcome {
                 written["Current"] = (last_build == Some(version)).into();
             }
             written["Services"] = json!(services.get(&record.reference(version)).cloned().unwrap_or_default());
+            // A node of an earlier release mounts only project files of one layer.
+            if let ([only], true) = (&version.platforms[..], swarm_core::feature::level(&view) >= 5) {
+                written["Layers"] = json!(only.layers);
+            }
             written["InUse"] = named.has_version(record, version).into();
             listed.push(written);
         }

@@ -80,7 +80,8 @@ impl Uploaded {
     }
 }
 
-fn reference(version: &Value) -> String {
+/// Of a version as the API lists it.
+pub fn reference(version: &Value) -> String {
     format!("{}@{}", text(version, "/Name"), text(version, "/Digest"))
 }
 
@@ -134,7 +135,7 @@ async fn send(client: &Client, all: Vec<Image>, name: &str, stack: Option<&str>,
         let missing = missing_layers(client, name, stack, &layers).await?;
         let is_here = |diff_id: &String| all_layers().any(|layer| layer.diff_id == *diff_id && layer.content.is_some());
         if !missing.iter().all(is_here) {
-            let message = format!("cannot upload {name}: the cluster has removed one of its layers during the build");
+            let message = format!("cannot upload {name}: the cluster no longer has one of its layers");
             return Err(CliError::hinted(message, "run the command again"));
         }
         for layer in layers.iter().filter(|layer| !quiet && !missing.contains(*layer)) {
@@ -190,23 +191,23 @@ pub async fn upload(
     send(client, images, name, stack, quiet).await
 }
 
-/// Uploads an image of one plain layer, which is given with its diff ID, as a version of `name`. The name does not move.
-pub async fn upload_layer(
+/// Uploads an image with the diff IDs `layers` as a version of `name`. `top` is the plain tar of the last one, and the cluster
+/// has the others. The name does not move.
+pub async fn upload_top_layer(
     client: &Client,
     name: &str,
     stack: &str,
     config: &[u8],
-    (diff_id, layer): (&str, &std::fs::File),
+    layers: &[String],
+    top: &std::fs::File,
 ) -> Result<()> {
-    let layer =
-        archive::Member::whole(layer).map_err(|error| CliError::usage(format!("cannot upload {name}: {error}")))?;
+    let top = archive::Member::whole(top).map_err(|error| CliError::usage(format!("cannot upload {name}: {error}")))?;
+    let mut layers = Vec::from_iter(layers.iter().map(|id| Layer { diff_id: id.clone(), digest: None, content: None }));
+    if let Some(last) = layers.last_mut() {
+        last.content = Some(top);
+    }
     let platform = ImagePlatform { os: "linux".to_owned(), architecture: String::new(), variant: String::new() };
-    let image = Image {
-        names: Vec::new(),
-        platform,
-        config: config.to_vec(),
-        layers: vec![Layer { diff_id: diff_id.to_owned(), digest: None, content: Some(layer) }],
-    };
+    let image = Image { names: Vec::new(), platform, config: config.to_vec(), layers };
     send(client, vec![image], name, Some(stack), true).await.map(drop)
 }
 

@@ -1,20 +1,18 @@
 //! Reads the paths that a project mounts: what git ignores, what holds data, and the image that carries the rest.
 
 use super::attributes::{Attributes, Baseline, Style};
+use super::bundle::Bundle;
 use super::ignored::Repository;
 use crate::client::Client;
 use crate::client::endpoint::Host;
 use crate::commands::build::process::scratch_file;
-use crate::commands::image::cluster;
 use crate::error::{CliError, Result};
 use crate::units::binary_size;
-use serde_json::json;
-use sha2::{Digest as _, Sha256};
 use std::fs::{self, File};
-use std::io::{self, BufWriter, Read as _, Seek as _};
+use std::io::{self, BufWriter, Read as _};
 use std::path::{Path, PathBuf};
 use swarm_model::database_files::{self, HEADER_BYTES, LOG_SUFFIXES};
-use swarm_model::model::{FILES_BYTES_MAX, FILES_DEPTH_MAX, FILES_DIRECTORY, FILES_ENTRIES_MAX, LABEL_FILES_IMAGE};
+use swarm_model::model::{FILES_BYTES_MAX, FILES_DEPTH_MAX, FILES_DIRECTORY, FILES_ENTRIES_MAX};
 
 /// They only make git keep a directory, or are left by a file manager.
 const PLACEHOLDERS: [&str; 5] = [".gitkeep", ".keep", ".gitignore", ".empty", ".DS_Store"];
@@ -231,18 +229,7 @@ impl Checkout {
         let mut packer = Packer { checkout: self, baseline, style, exceptions, tar, contents: Contents::default() };
         let file = packer.root(path, filter).map_err(failed)?;
         let layer = packer.tar.into_inner().and_then(|writer| Ok(writer.into_inner()?)).map_err(failed)?;
-        let (contents, mut hasher) = (packer.contents, digest_io::IoWrapper(Sha256::new()));
-        (&layer).rewind().and_then(|()| io::copy(&mut &layer, &mut hasher)).map_err(failed)?;
-        let diff_id = format!("sha256:{}", hex::encode(hasher.0.finalize()));
-        Ok(Bundle {
-            config: image_config(&image_name, &diff_id),
-            name: image_name,
-            has_former_name: false,
-            diff_id,
-            layer,
-            file,
-            contents,
-        })
+        Bundle::new(image_name, layer, file, packer.contents).map_err(failed)
     }
 }
 
@@ -265,58 +252,6 @@ pub struct Contents {
     /// Packed databases that may lack the transactions in their logs.
     pub open_databases: Vec<PathBuf>,
     entries: usize,
-}
-
-/// The image of one mounted path. Equal content and modes give an equal image.
-#[derive(Debug)]
-pub struct Bundle {
-    name: String,
-    /// The cluster has it under a name that may be another stack's by now, so it is not uploaded.
-    has_former_name: bool,
-    config: Vec<u8>,
-    diff_id: String,
-    /// A tar archive.
-    pub layer: File,
-    /// See [`swarm_model::model::FilesMount::file`].
-    pub file: String,
-    pub contents: Contents,
-}
-
-/// Without an architecture, the image is for every node. With its name, it is never another stack's image.
-fn image_config(name: &str, diff_id: &str) -> Vec<u8> {
-    let config = json!({
-        "architecture": "",
-        "os": "linux",
-        "config": { "Labels": { LABEL_FILES_IMAGE: name } },
-        "rootfs": { "type": "layers", "diff_ids": [diff_id] },
-    });
-    config.to_string().into_bytes()
-}
-
-impl Bundle {
-    /// Becomes the image `deployed` if that has the same content, whatever its name. The stack may have been renamed since.
-    pub fn or_deployed(mut self, deployed: &str) -> Self {
-        let Some((name, digest)) = deployed.split_once("@sha256:") else { return self };
-        let config = image_config(name, &self.diff_id);
-        if name != self.name && hex::encode(Sha256::digest(&config)) == digest {
-            self.has_former_name = true;
-            self.name = name.to_owned();
-            self.config = config;
-        }
-        self
-    }
-
-    pub fn reference(&self) -> String {
-        format!("{}@sha256:{}", self.name, hex::encode(Sha256::digest(&self.config)))
-    }
-
-    /// The name is never published, so the cluster keeps a version only for as long as a revision needs it.
-    pub async fn upload(&self, client: &Client, stack: &str) -> Result<()> {
-        if self.has_former_name {
-            return Ok(());
-        }
-        cluster::upload_layer(client, &self.name, stack, &self.config, (&self.diff_id, &self.layer)).await
-    }
 }
 
 struct Packer<'a> {

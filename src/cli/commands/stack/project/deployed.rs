@@ -2,9 +2,10 @@
 
 use super::super::{of_stack, path};
 use crate::client::{Client, decode, filter};
+use crate::commands::image::cluster;
 use crate::commands::service;
 use crate::error::{CliError, Result};
-use crate::json::text;
+use crate::json::{int, text, texts};
 use api_types::backups::StackBackup;
 use api_types::json::{Object, read_project_mount};
 use api_types::services::{Files, Mount, Service};
@@ -20,6 +21,8 @@ pub struct Deployed {
     pub services: Vec<Service>,
     /// Also those that no service mounts any more. True if one has data, which nodes report with a delay.
     pub volumes: BTreeMap<String, bool>,
+    /// The diff IDs of the cluster images that a ready node has, by reference. Empty until all nodes mount two layers of files.
+    pub layers: BTreeMap<String, Vec<String>>,
     /// Of a preview.
     pub expires: Option<time::OffsetDateTime>,
     /// Of the stack, read before the rest; 0 if it has no record. A deploy that comes in between makes this one conflict.
@@ -37,17 +40,21 @@ impl Deployed {
         let volumes_path = path(stack, "/volumes");
         let backup_path = path(stack, "/backup");
         let filters = filter::with(&[], &[("label", &of_stack(stack))])?;
-        let (services, volumes, backup) = tokio::try_join!(
+        let (services, volumes, backup, images) = tokio::try_join!(
             service::list::fetch(client, filters.as_deref()),
             client.get(&volumes_path),
-            client.get(&backup_path)
+            client.get(&backup_path),
+            client.list("/cluster-images", &[])
         )?;
         let mut services: Vec<Service> = decode(services.into())?;
         services.retain(|service| !service.is_one_off());
         let volumes: Vec<StackVolume> = decode(volumes)?;
         let StackBackup { has_default_target, data_from } = decode(backup)?;
+        let available = images.iter().filter(|image| int(image, "/Copies") > 0);
+        let layers = available.map(|image| (cluster::reference(image), texts(image, "/Layers"))).collect();
         Ok(Self {
             services,
+            layers,
             volumes: volumes.into_iter().map(|volume| (volume.name, volume.has_data)).collect(),
             expires: record.as_ref().and_then(|record| crate::units::parse_time(record.expires_at.as_ref()?)),
             version: record.map_or(0, |record| record.version.index),

@@ -4,6 +4,7 @@
 //! [`super::deploy`], which `swarm stack deploy` uses too.
 
 mod attributes;
+mod bundle;
 mod checkout;
 pub mod commands;
 mod copies;

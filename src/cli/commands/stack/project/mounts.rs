@@ -6,7 +6,8 @@
 mod upload;
 
 use super::attributes::{Attributes, Baseline, Style};
-use super::checkout::{Bundle, Checkout, Exceptions, Found, is_or_holds_database};
+use super::bundle::Bundle;
+use super::checkout::{Checkout, Exceptions, Found, is_or_holds_database};
 use super::deployed::Deployed;
 use super::warnings::{self, abridged};
 use crate::error::{CliError, Result};
@@ -434,7 +435,7 @@ pub fn plan(stack: &mut Stack, checkout: &Checkout, deployed: &Deployed) -> Resu
                 let exceptions = Exceptions { apart: &apart, included, with_journals: false };
                 let packing = upload::Packing { checkout, source, stack: &stack.name, exceptions };
                 let (mut bundle, style) =
-                    packing.bundle(files.map(|files| files.image.as_str()), &mut plan.warnings)?;
+                    packing.bundle(files.map(|files| files.image.as_str()), deployed, &mut plan.warnings)?;
                 is_recorded = style == Style::Current;
                 // What containers have written stays, and moving in brings the data from the old host.
                 let is_replaced = volume.is_some_and(|name| checkout.is_moving_in || deployed.has_data(name));

@@ -1,7 +1,8 @@
 //! Packs a mounted path that is uploaded, and checks that the result is complete.
 
 use super::super::attributes::Style;
-use super::super::checkout::{Bundle, Checkout, Exceptions, Filter, Found, is_journal, is_or_holds_database};
+use super::super::bundle::Bundle;
+use super::super::checkout::{Checkout, Exceptions, Filter, Found, is_journal, is_or_holds_database};
 use super::super::deployed::Deployed;
 use super::super::warnings::abridged;
 use super::Source;
@@ -20,19 +21,28 @@ pub(super) struct Packing<'a> {
 }
 
 impl Packing<'_> {
-    /// If an earlier release made the `deployed` image from the same content, that is the bundle, because a new digest
+    /// If an earlier release made the deployed `image` from the same content, that is the bundle, because a new digest
     /// would restart the services.
-    pub fn bundle(&self, deployed: Option<&str>, warnings: &mut Vec<Warning>) -> Result<(Bundle, Style)> {
-        let bundle = self.pack(Style::Current, false)?.or_deployed(deployed.unwrap_or_default());
-        let Some(image) = deployed.filter(|image| *image != bundle.reference()) else {
+    pub fn bundle(
+        &self,
+        image: Option<&str>,
+        deployed: &Deployed,
+        warnings: &mut Vec<Warning>,
+    ) -> Result<(Bundle, Style)> {
+        let layers = image.and_then(|image| deployed.layers.get(image)).map_or(&[][..], Vec::as_slice);
+        let bundle = self.pack(Style::Current, false)?.or_deployed(image.unwrap_or_default(), layers);
+        let Some(image) = image.filter(|image| *image != bundle.reference()) else {
             return Ok((bundle, Style::Current));
         };
         let with_journals = bundle.contents.lacks_journals.then_some(Style::Current);
         let unrecorded = [Style::OnDisk, Style::GroupWritable].into_iter().filter(|_| self.source.record.is_none());
         for style in with_journals.into_iter().chain(unrecorded) {
             // With its journals it may exceed a limit, and then it is not what was uploaded.
-            let Some(same) =
-                self.pack(style, true).ok().map(|old| old.or_deployed(image)).filter(|old| old.reference() == image)
+            let Some(same) = self
+                .pack(style, true)
+                .ok()
+                .map(|old| old.or_deployed(image, &[]))
+                .filter(|old| old.reference() == image)
             else {
                 continue;
             };
@@ -44,7 +54,10 @@ impl Packing<'_> {
             }
             return Ok((same, style));
         }
-        Ok((bundle, Style::Current))
+        match layers.first() {
+            Some(base) => Ok((bundle.or_changes_to(base, self.stack)?, Style::Current)),
+            None => Ok((bundle, Style::Current)),
+        }
     }
 
     fn pack(&self, style: Style, with_journals: bool) -> Result<Bundle> {
