@@ -481,10 +481,10 @@ bench-neighbours: $(if $(BINARY),,build) ## measure an update beside 100,000 rep
 	scripts/setup.sh bench-metrics
 	$(AS_ROOT) scripts/isolate.sh python3 -B tests/bench/neighbours.py $(or $(BINARY),$(SWARM))
 
-.PHONY: bench-deploy
-bench-deploy: $(if $(BINARY),,build) ## compare `swarm deploy` with Docker Compose, over SSH with a round trip of 50 ms
+.PHONY: bench-daily
+bench-daily: $(if $(BINARY),,build) ## compare the daily commands with Docker Compose; ONLY="one three-large ssh files" selects settings
 	scripts/setup.sh test test-docker
-	$(AS_ROOT) scripts/isolate.sh python3 -B tests/bench/deploy.py $(or $(BINARY),$(SWARM))
+	$(AS_ROOT) scripts/isolate.sh python3 -B tests/bench/daily.py $(or $(BINARY),$(SWARM)) $(ROUNDS:%=--rounds=%) $(if $(ONLY),--only $(ONLY))
 
 .PHONY: bench-backup
 bench-backup: $(if $(BINARY),,build) ## measure how long a backup freezes a busy database of 1 GB, on XFS and ext4

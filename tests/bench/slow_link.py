@@ -1,4 +1,4 @@
-"""Runs a command, and delays its standard input and output by 25 ms each: a link with a round trip of 50 ms."""
+"""Runs a command, and delays its standard input and output as a link with a round trip of $ROUND_TRIP_MS does."""
 
 import contextlib
 import os
@@ -8,7 +8,7 @@ import sys
 import threading
 import time
 
-DELAY_SECONDS = 0.025
+DELAY_SECONDS = int(os.environ.get("ROUND_TRIP_MS", "50")) / 2000
 
 
 def relay(source: int, target: int) -> None:
