@@ -1,6 +1,7 @@
 //! Running restic on a host, and the request and the result of restoring a cluster's backup.
 
 use super::{Answer, Archive, Upload};
+use std::collections::BTreeSet;
 use swarm_core::backup::{Location, Operation, Reply};
 use swarm_core::model::Availability;
 use swarm_core::volume_files::{FileKind, Listing};
@@ -48,6 +49,11 @@ pub enum FileContent {
 /// restic on one host. Dropping a call stops it. Every failure says its cause and, where there is one, the remedy.
 pub trait Backups: Send + Sync + 'static {
     fn run(&self, operation: Operation) -> Answer<'_, Reply>;
+
+    /// The IDs of a repository's snapshots, if they can be had faster than by [`Operation::List`].
+    fn snapshot_ids<'a>(&'a self, _location: &'a Location) -> Answer<'a, Option<BTreeSet<String>>> {
+        Box::pin(async { Ok(None) })
+    }
 
     /// Returns the new snapshot's ID.
     fn save_file(&self, location: Location, content: FileContent, tags: Vec<String>) -> Answer<'_, String>;

@@ -6,11 +6,15 @@ use crate::Ports;
 use crate::backend::{Answer, Archive, Failure, Standbys, Upload, VolumeData};
 use axum::body::Body;
 use axum::http::{Method, StatusCode};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use swarm_core::backup::checkpoint::Capture;
 use swarm_core::backup::choice::Catalog;
+use swarm_core::backup::manifest::Manifest;
 use swarm_core::backup::snapshot::Snapshot;
 use swarm_core::backup::{Location, Operation, Reply, former};
+use swarm_core::model::TargetAccess;
+use swarm_core::store::View;
 use swarm_core::trash::{Disposal, Entry};
 use swarm_core::volume_move::{Arrival, Expected, Inventory, NeededImage, Pass, Seal};
 use swarm_core::{NodeId, standby, trash};
@@ -96,7 +100,44 @@ pub async fn history(ports: &Ports, location: Location) -> Result<Vec<Snapshot>,
 
 /// Lists the repositories that `needed` names, until it names no new one.
 pub async fn catalog(ports: &Ports, needed: impl Fn(&Catalog) -> Vec<Location>) -> Catalog {
+    complete(ports, Catalog::default(), needed).await
+}
+
+/// Those snapshots of the manifests that still exist, and the logs that continue them. A manifest describes its snapshots,
+/// so a volume's repository is opened only if the names of its files cannot be listed.
+pub async fn catalog_of_manifests(
+    ports: &Ports,
+    view: &View,
+    access: &TargetAccess,
+    manifests: &[Manifest],
+) -> Catalog {
+    let mut named: BTreeMap<&str, Vec<Snapshot>> = BTreeMap::new();
+    for (volume, snapshot) in manifests.iter().flat_map(|manifest| &manifest.volumes) {
+        named.entry(volume).or_default().push(snapshot.clone());
+    }
+    let volumes = Vec::from_iter(named.keys().map(|volume| Location::of_volume(access, volume)));
+    let listed = super::fan_out::each(volumes.iter().collect(), |volume| snapshot_ids(ports, view, volume)).await;
     let mut catalog = Catalog::default();
+    for ((volume, ids), mut snapshots) in volumes.iter().zip(listed).zip(named.into_values()) {
+        if let Some(ids) = ids {
+            snapshots.retain(|snapshot| ids.contains(&snapshot.id));
+            catalog.insert(volume, Ok(snapshots));
+        }
+    }
+    complete(ports, catalog, |listed| [volumes.clone(), listed.logs_of(&volumes)].concat()).await
+}
+
+/// Under the volume's present and former names.
+async fn snapshot_ids(ports: &Ports, view: &View, volume: &Location) -> Option<BTreeSet<String>> {
+    let backups = ports.local.backups().ok()?;
+    let mut ids = BTreeSet::new();
+    for era in former::eras(view, volume) {
+        ids.extend(backups.snapshot_ids(&era.location).await.ok()??);
+    }
+    Some(ids)
+}
+
+async fn complete(ports: &Ports, mut catalog: Catalog, needed: impl Fn(&Catalog) -> Vec<Location>) -> Catalog {
     loop {
         let missing: Vec<Location> =
             needed(&catalog).into_iter().filter(|it| !catalog.has(it)).take(LISTINGS_MAX).collect();

@@ -4,7 +4,7 @@ use crate::backend::SwarmState;
 use crate::executors::{backups, images, unfenced};
 use crate::handlers::services::decide_and_submit;
 use crate::json::{merge_target_access, parse_moment_ns, rfc3339_ms, write_snapshot};
-use crate::peer::volumes::{catalog, history, snapshots};
+use crate::peer::volumes::{catalog, catalog_of_manifests, history, snapshots};
 use crate::server::error::ApiError;
 use crate::server::lookup;
 use crate::server::request::{Call, Outcome, ok};
@@ -16,7 +16,7 @@ use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse as _;
 use serde_json::json;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 use swarm_core::backup::choice::{Choice, Wanted};
 use swarm_core::backup::log::replay;
@@ -90,9 +90,7 @@ pub async fn list_of_stack(call: Call, name: &str) -> Outcome {
     }
     for target in view.backup_targets().filter(|target| is_used(target.id)).cloned().collect::<Vec<_>>() {
         let manifests = Manifest::all(&history(&call.ports, Location::of_manifests(&target.access, name)).await?);
-        let names: BTreeSet<&String> = manifests.iter().flat_map(|manifest| manifest.volumes.keys()).collect();
-        let volumes: Vec<Location> = names.iter().map(|name| location(&target, name)).collect();
-        let listed = catalog(&call.ports, |listed| [volumes.clone(), listed.logs_of(&volumes)].concat()).await;
+        let listed = catalog_of_manifests(&call.ports, &view, &target.access, &manifests).await;
         let failed = |error| ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, error);
         for manifest in &manifests {
             let (header, missing) = (&manifest.header, listed.missing(&target.access, manifest));

@@ -9,6 +9,7 @@ mod restic;
 mod restore;
 mod save;
 mod shutdown;
+mod snapshot_files;
 mod standby;
 mod standby_peer;
 mod trash;
@@ -221,6 +222,10 @@ async fn timed<T>(
 impl Backups for BoundBackups {
     fn run(&self, operation: Operation) -> Answer<'_, Reply> {
         Box::pin(self.perform(operation))
+    }
+
+    fn snapshot_ids<'a>(&'a self, location: &'a Location) -> Answer<'a, Option<std::collections::BTreeSet<String>>> {
+        Box::pin(async { Ok(self.snapshot_files(location).await) })
     }
 
     fn save_file(&self, location: Location, content: FileContent, tags: Vec<String>) -> Answer<'_, String> {
