@@ -102,6 +102,11 @@ pub trait Host: Send + Sync + 'static {
         Box::pin(std::future::ready(Err(Failure::NotImplemented("checking routes"))))
     }
 
+    /// Whether this node's proxy runs and has its ports.
+    fn serves_routes(&self) -> bool {
+        false
+    }
+
     /// The requests that this node's proxy has finished in each minute from `since` on, by the minute's number.
     fn route_minutes(&self, since: i64) -> Answer<'_, BTreeMap<i64, Vec<RouteMinute>>>;
 

@@ -1,6 +1,8 @@
 //! `GET /services/{id}/progress` and `GET /stacks/{id}/progress`: the verdict of [`swarm_core::health::progress`], as a
 //! long poll.
 
+pub mod proxies;
+
 use crate::server::error::ApiError;
 use crate::server::lookup;
 use crate::server::request::{Call, Outcome, ok};
@@ -25,11 +27,12 @@ const PAUSE_MAX: Duration = Duration::from_secs(1);
 
 pub async fn of_service(call: Call, name: &str) -> Outcome {
     let query = ProgressQuery::read(|name| call.query.text(name))?;
-    hold(&call, &query, |view, now| {
+    hold(&call, &query, |view, now, are_proxies_confirmed| {
         let service = lookup::service(view, name)?;
         Ok(match query.goal {
             Goal::Running => {
-                progress::running(view, &[service], Change { since: query.since, ..Change::default() }, now)
+                let change = Change { since: query.since, are_proxies_confirmed, ..Change::default() };
+                progress::running(view, &[service], change, now)
             }
             Goal::Ended => progress::ended(view, view.tasks_of_service(service.id)),
             Goal::Paused => progress::paused(view, service, true),
@@ -46,12 +49,13 @@ pub async fn of_stack(call: Call, name: &str) -> Outcome {
     }
     let query = ProgressQuery::read(|name| call.query.text(name))?;
     let is_chosen = |service: &String| query.services.is_empty() || query.services.contains(service);
-    hold(&call, &query, |view, now| match query.goal {
+    hold(&call, &query, |view, now, are_proxies_confirmed| match query.goal {
         Goal::Running => {
             let change = Change {
                 since: query.since,
                 is_deploy: query.revision.is_some(),
                 keeps_conflicts: query.keeps_conflicts,
+                are_proxies_confirmed,
             };
             let services = services(view, name, &query)?;
             Ok(match view.stack_by_name(name).zip(query.revision) {
@@ -93,23 +97,31 @@ fn services<'a>(view: &'a View, stack: &str, query: &ProgressQuery) -> Result<Ve
 }
 
 /// Responds once the answer differs from the one that the client has seen. Each answer comes from a linearizable read, so
-/// a manager that is cut off never reports a success.
+/// a manager that is cut off never reports a success. The last argument of `judge` is [`Change::are_proxies_confirmed`].
 async fn hold(
     call: &Call,
     query: &ProgressQuery,
-    judge: impl Fn(&View, WallTime) -> Result<Judged, ApiError>,
+    judge: impl Fn(&View, WallTime, bool) -> Result<Judged, ApiError>,
 ) -> Outcome {
     let mut commits = call.ports.cluster.watch();
     let deadline = Instant::now() + query.wait.map_or(HOLD_MAX, Duration::from_secs).min(HOLD_MAX);
     loop {
         let view = call.view().await?;
         let began = Instant::now();
-        let Judged { progress, warnings } = judge(&view, call.ports.cluster.now())?;
+        let now = call.ports.cluster.now();
+        let mut judged = judge(&view, now, false)?;
+        // Also before a response, or a client of a large service would ask again without a break.
+        let pause = (began.elapsed() * PAUSE_FACTOR).min(PAUSE_MAX);
+        if judged.progress.verdict == Verdict::Pending && progress::are_proxies_starting(&view, now) {
+            let confirmed = judge(&view, now, true)?;
+            if confirmed.progress.verdict != Verdict::Pending && proxies::all_serve(call).await {
+                judged = confirmed;
+            }
+        }
+        let Judged { progress, warnings } = judged;
         let mut hasher = DefaultHasher::new();
         progress.hash(&mut hasher);
         let tag = format!("{:x}", hasher.finish());
-        // Also before a response, or a client of a large service would ask again without a break.
-        let pause = (began.elapsed() * PAUSE_FACTOR).min(PAUSE_MAX);
         if !query.seen.is_empty() && progress.verdict == Verdict::Pending && pause >= Duration::from_millis(1) {
             sleep(pause).await;
         }

@@ -98,6 +98,11 @@ impl Elsewhere {
         Self { node, name, path: "/host-paths".to_owned() }
     }
 
+    /// Whether a node serves routes.
+    pub fn proxy_state(node: NodeId, name: String) -> Self {
+        Self { node, name, path: "/proxy-state".to_owned() }
+    }
+
     /// The metrics of a node.
     pub fn metrics(node: NodeId, name: String) -> Self {
         Self { node, name, path: "/metrics/node".to_owned() }

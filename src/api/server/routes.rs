@@ -218,6 +218,7 @@ pub static ROUTES: &[Route] = routes! { |call, server, name|
     GET    "history-data/hours/*"      Full,           Internal  => history::peer::hour(&server.history, name);
     PUT    "history-data/hours/*"      Full,           Internal  => history::peer::merge_hour(call, &server.history, name);
     GET    "host-paths"                Full,           Internal  => stacks::host_paths::serve(call);
+    GET    "proxy-state"               Full,           Internal  => progress::proxies::serve(call);
 
     GET    "schedulers/*"              Read(Cluster),  Never     => schedulers::inspect(call, name);
     POST   "schedulers/*/bindings"     Write(Cluster), Never     => schedulers::bind(call, name);

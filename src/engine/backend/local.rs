@@ -119,6 +119,10 @@ impl Host for BoundLocal {
         })
     }
 
+    fn serves_routes(&self) -> bool {
+        self.engine.net.proxy().is_serving()
+    }
+
     fn route_minutes(&self, since: i64) -> Answer<'_, BTreeMap<i64, Vec<RouteMinute>>> {
         Box::pin(async move {
             let minutes = self.engine.net.proxy().minutes(since).await;

@@ -64,6 +64,8 @@ struct Inputs {
 #[derive(Clone, Default, PartialEq)]
 struct Status {
     fault: Option<String>,
+    /// The process runs, and there is no fault.
+    is_serving: bool,
     /// A route has existed since the daemon started.
     has_had_routes: bool,
 }
@@ -206,6 +208,10 @@ impl Proxy {
     /// Why the routes are not served. The text stays the same for as long as the fault lasts.
     pub fn fault(&self) -> Option<String> {
         self.status.borrow().fault.clone()
+    }
+
+    pub(crate) fn is_serving(&self) -> bool {
+        self.status.borrow().is_serving
     }
 
     /// Whether any node's proxy may have connections to tasks.

@@ -116,6 +116,7 @@ impl Supervisor {
                 tracing::warn!(fault, "cannot serve HTTP routes");
             }
             status.has_had_routes |= !self.table.is_empty();
+            status.is_serving = fault.is_none() && self.running.is_some();
             status.fault = fault;
         });
     }

@@ -188,3 +188,17 @@ fn tasks_have_ended_only_when_their_nodes_have_said_so() {
     world.pass(4 * SECOND);
     assert_eq!(verdict(&world), Verdict::Done);
 }
+
+#[test]
+fn the_first_route_is_live_once_the_nodes_have_confirmed_it_or_had_time_to_object() {
+    let mut world = super::routes::world();
+    let id = world.create(super::routes::routed("web", "", "shop.test"));
+    world.pass(SECOND);
+    let verdict = |world: &World, are_proxies_confirmed| {
+        let change = Change { are_proxies_confirmed, ..Change::default() };
+        progress::running(&world.view(), &[&world.service(id)], change, world.now).progress.verdict
+    };
+    assert_eq!([false, true].map(|is_confirmed| verdict(&world, is_confirmed)), [Verdict::Pending, Verdict::Live]);
+    world.pass(MINUTE);
+    assert_eq!(verdict(&world, false), Verdict::Done);
+}

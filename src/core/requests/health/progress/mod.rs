@@ -18,8 +18,8 @@ mod slots;
 pub use failure::{automatic_rollback, cause_of_failure, permanent_failure};
 pub use goals::{ended, of_run, paused};
 pub use release::of_release;
-pub use routes::are_proxies_starting;
 pub(super) use routes::no_proxy;
+pub use routes::{are_proxies_starting, proxy_nodes};
 pub use service::of_service;
 pub(super) use service::shortfall;
 pub use swarm_model::progress::*;
@@ -42,6 +42,8 @@ pub struct Change {
     pub is_deploy: bool,
     /// A container's version of a project file is meant to win, as when a move has brought it from Docker.
     pub keeps_conflicts: bool,
+    /// Each of the [`proxy_nodes`] has said that it serves routes, so no report of a failure is on its way.
+    pub are_proxies_confirmed: bool,
 }
 
 /// A verdict, and what the user should know beside it.

@@ -2,10 +2,11 @@
 
 use super::{Change, Finding, Judged, Verdict};
 use crate::dispatch::conditions::proxy_fault;
-use crate::model::{NodeState, Service};
+use crate::model::{Node, NodeState, Service};
 use crate::store::View;
 use crate::warning::WarningCode;
 use crate::{Cause, Reason, WallTime, certificate};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// How long a node may take to report that its ports are in use: two readings a second apart, and a new session.
@@ -24,11 +25,15 @@ pub fn are_proxies_starting(view: &View, now: WallTime) -> bool {
     view.routes().next().is_some() && view.routes().all(|(service, _)| is_new(service))
 }
 
-/// The nodes that should serve routes, each with the reason if it does not.
-fn proxies(view: &View) -> impl Iterator<Item = Option<String>> {
+/// The nodes that should serve routes.
+pub fn proxy_nodes(view: &View) -> impl Iterator<Item = &Arc<Node>> {
     let settings = view.proxy_settings();
-    let nodes = view.nodes().filter(move |node| node.status.state != NodeState::Down && settings.runs_on(node));
-    nodes.map(|node| proxy_fault(node).map(|fault| format!("node {}: {fault}", node.display_name())))
+    view.nodes().filter(move |node| node.status.state != NodeState::Down && settings.runs_on(node))
+}
+
+/// For each of those, the reason if it does not.
+fn proxies(view: &View) -> impl Iterator<Item = Option<String>> {
+    proxy_nodes(view).map(|node| proxy_fault(node).map(|fault| format!("node {}: {fault}", node.display_name())))
 }
 
 pub(in super::super) fn no_proxy(view: &View) -> Option<Reason> {
@@ -76,7 +81,7 @@ pub(super) fn check(view: &View, services: &[&Service], change: Change, now: Wal
         let text = format!("{more} more nodes do not serve routes; see \"swarm status\"");
         judged.warnings.insert(WarningCode::RouteDown.with(text));
     }
-    if are_proxies_starting(view, now) {
+    if !change.are_proxies_confirmed && are_proxies_starting(view, now) {
         judged.progress.verdict = Verdict::Pending;
         judged.progress.advance.is_busy = true;
     }
