@@ -428,6 +428,11 @@ pub trait Containers: Send + Sync + 'static {
         Box::pin(async move { Ok(self.containers().await?.into_iter().filter(|it| selection.includes(it)).collect()) })
     }
 
+    /// The state of each container. A host should describe none for this.
+    fn container_states(&self) -> Answer<'_, Vec<ContainerState>> {
+        Box::pin(async { Ok(self.containers().await?.iter().map(|container| container.state).collect()) })
+    }
+
     /// Whether a container is known to have this ID or name, without reading any. `false` proves nothing.
     fn knows_container(&self, _text: &str) -> bool {
         false

@@ -92,8 +92,8 @@ pub async fn info(call: Call) -> Outcome {
         host.warnings.extend(ignored.iter().map(|warning| format!("WARNING: {warning}")));
     }
     let images = call.ports.local.image_count().await?;
-    let containers = call.containers().await?;
-    let count = |state| containers.iter().filter(|container| container.state == state).count();
+    let containers = call.container_states().await?;
+    let count = |state| containers.iter().filter(|found| **found == state).count();
     let now = rfc3339_ms(call.ports.cluster.now());
     let stopped = count(ContainerState::Exited) + count(ContainerState::Created);
     let (swarm, data_path) = tokio::join!(swarm_info(&call), call.data_path());

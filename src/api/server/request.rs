@@ -163,6 +163,18 @@ impl Call {
         self.select_containers(Selection::All).await
     }
 
+    /// Those of [`Self::containers`].
+    pub async fn container_states(&self) -> Result<Vec<crate::backend::ContainerState>, ApiError> {
+        if self.sees_all_containers() {
+            return Ok(self.ports.local.container_states().await?);
+        }
+        Ok(self.containers().await?.iter().map(|container| container.state).collect())
+    }
+
+    fn sees_all_containers(&self) -> bool {
+        !self.scope.is_read_only() && self.scope.stacks().is_none()
+    }
+
     /// Some of [`Self::containers`].
     pub async fn select_containers(&self, selection: Selection<'_>) -> Result<Vec<ContainerRecord>, ApiError> {
         let mut containers = self.ports.local.select_containers(selection).await?;
@@ -176,8 +188,7 @@ impl Call {
 
     /// Whether [`Self::select_containers`] has one with this ID or name. A scope that hides nothing needs no record.
     pub async fn has_container(&self, text: &str) -> Result<bool, ApiError> {
-        let sees_all = !self.scope.is_read_only() && self.scope.stacks().is_none();
-        Ok(sees_all && self.ports.local.knows_container(text)
+        Ok(self.sees_all_containers() && self.ports.local.knows_container(text)
             || !self.select_containers(Selection::Named(text)).await?.is_empty())
     }
 

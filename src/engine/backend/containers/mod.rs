@@ -64,6 +64,14 @@ impl Containers for BoundLocal {
         })
     }
 
+    fn container_states(&self) -> Answer<'_, Vec<api::backend::ContainerState>> {
+        Box::pin(async {
+            let ids = self.catalog.select(&self.engine.containers, |_| true).map_err(|error| internal(&error))?;
+            let states = futures_util::stream::iter(ids).map(|id| record::state(self, id, LISTED_SHIM_TIMEOUT));
+            Ok(states.buffered(SHIMS_AT_ONCE).filter_map(std::future::ready).collect().await)
+        })
+    }
+
     fn knows_container(&self, text: &str) -> bool {
         self.catalog.knows(&self.engine.containers, |it| Selection::Named(text).includes(it))
     }

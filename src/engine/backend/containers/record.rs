@@ -35,21 +35,7 @@ pub async fn record(local: &BoundLocal, id: String, limit: Duration) -> Option<C
             (described(id.clone(), spec.clone()), files(engine, &id, &spec), ns(created_at_ms))
         }
     };
-    let status = match engine.containers.is_being_created(&id) {
-        true => Some(Status::Created { pid: 0 }),
-        false => match tokio::time::timeout(limit, engine.containers.known_status(&id)).await {
-            // It has recorded no exit. A prune must not take it for stopped.
-            Err(_) | Ok(Err(Error::Timeout(_) | Error::Refused { .. })) => {
-                record.error = Error::Timeout(id).to_string();
-                Some(Status::Running { pid: 0, started_at_ms: 0 })
-            }
-            // Nobody has paused it, and proxies and health monitors must not take it for that in each round of a standby.
-            Ok(Ok(Status::Paused { pid, started_at_ms })) if engine.containers.is_briefly_frozen(&id) => {
-                Some(Status::Running { pid, started_at_ms })
-            }
-            Ok(status) => status.ok(),
-        },
-    };
+    let status = status(engine, id, limit, &mut record).await;
     if record.name.is_empty() {
         record.name = own.as_ref().map_or(&record.id, |own| &own.record.name).clone();
     }
@@ -76,6 +62,38 @@ pub async fn record(local: &BoundLocal, id: String, limit: Duration) -> Option<C
         record.error = damage;
     }
     Some(record)
+}
+
+/// The [`ContainerRecord::state`] of [`record`], without the rest. `None` when it went meanwhile.
+pub async fn state(local: &BoundLocal, id: String, limit: Duration) -> Option<ContainerState> {
+    let own = local.standalone.get(&id);
+    let mut record = ContainerRecord::default();
+    let status = status(&local.engine, id.clone(), limit, &mut record).await;
+    if status.is_none() && !local.engine.containers.exists(&id) {
+        return None;
+    }
+    add_status(&mut record, status);
+    own.iter().for_each(|own| add_own(&mut record, own));
+    Some(record.state)
+}
+
+/// Notes in `record` if the shim does not respond.
+async fn status(engine: &LocalEngine, id: String, limit: Duration, record: &mut ContainerRecord) -> Option<Status> {
+    match engine.containers.is_being_created(&id) {
+        true => Some(Status::Created { pid: 0 }),
+        false => match tokio::time::timeout(limit, engine.containers.known_status(&id)).await {
+            // It has recorded no exit. A prune must not take it for stopped.
+            Err(_) | Ok(Err(Error::Timeout(_) | Error::Refused { .. })) => {
+                record.error = Error::Timeout(id).to_string();
+                Some(Status::Running { pid: 0, started_at_ms: 0 })
+            }
+            // Nobody has paused it, and proxies and health monitors must not take it for that in each round of a standby.
+            Ok(Ok(Status::Paused { pid, started_at_ms })) if engine.containers.is_briefly_frozen(&id) => {
+                Some(Status::Running { pid, started_at_ms })
+            }
+            Ok(status) => status.ok(),
+        },
+    }
 }
 
 /// A network that a container will be on when it runs: it has no address there yet.
