@@ -3,7 +3,7 @@
 use super::{AccessLogQuery, Answer, Failure, LocalEvent, NodeCounters, NodeSample, RouteMinute};
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use swarm_core::ServiceId;
 use swarm_core::model::Channel;
 use swarm_core::monitor::{CheckResult, DiskCheck, Observation, RouteCheck};
@@ -55,15 +55,13 @@ pub struct HostInfo {
     pub warnings: Vec<String>,
 }
 
-/// Bytes in use (API `SystemDataUsageResponse`).
+/// Bytes that images use.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct DiskUsage {
+pub struct LayerUsage {
     /// All layers, each counted once.
     pub layers_bytes: i64,
     /// The part of them that belongs to images with containers.
     pub used_layers_bytes: i64,
-    /// By volume name.
-    pub volumes_bytes: BTreeMap<String, i64>,
 }
 
 /// The host and its daemon.
@@ -76,8 +74,11 @@ pub trait Host: Send + Sync + 'static {
         Box::pin(async { Ok(self.info().await?.cgroup_version) })
     }
 
-    /// What takes how much space.
-    fn disk_usage(&self) -> Answer<'_, DiskUsage>;
+    /// The space that images take.
+    fn layer_usage(&self) -> Answer<'_, LayerUsage>;
+
+    /// The bytes in each of these volumes that is on this host's disk. It visits all their files.
+    fn volume_bytes(&self, names: BTreeSet<String>) -> Answer<'_, BTreeMap<String, i64>>;
 
     /// Reads the usage of this host and its running containers.
     fn sample(&self) -> Answer<'_, NodeSample>;

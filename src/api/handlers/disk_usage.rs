@@ -1,6 +1,6 @@
 //! `/system/df`: what takes how much space on this host.
 
-use crate::backend::{ContainerState, DiskUsage, ImageRecord, VolumeRecord};
+use crate::backend::{ContainerState, ImageRecord, LayerUsage, VolumeRecord};
 use crate::handlers::containers::write_summary as write_container;
 use crate::handlers::images::Contents;
 use crate::handlers::volumes::write_volume;
@@ -8,6 +8,7 @@ use crate::json::Fields;
 use crate::server::error::ApiError;
 use crate::server::request::{Call, Outcome, ok};
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 
 const KINDS: [&str; 4] = ["container", "image", "volume", "build-cache"];
 
@@ -65,9 +66,9 @@ struct Part {
 pub async fn answer(call: Call) -> Outcome {
     let wanted = Wanted::read(&call)?;
     let local = &call.ports.local;
-    let usage = local.disk_usage().await.map_err(ApiError::from)?;
     let mut fields = Fields::new();
     if wanted.has("image") {
+        let usage = local.layer_usage().await?;
         let contents = Contents::read(&call, true, false).await?;
         fields = wanted.write(fields, ["ImageUsage", "Images"], images(&local.images().await?, &contents, &usage));
         if wanted.legacy {
@@ -79,7 +80,9 @@ pub async fn answer(call: Call) -> Outcome {
         fields = wanted.write(fields, ["ContainerUsage", "Containers"], containers(&call, now_ns).await?);
     }
     if wanted.has("volume") {
-        fields = wanted.write(fields, ["VolumeUsage", "Volumes"], volumes(&local.volumes().await?, &usage));
+        let all = local.volumes().await?;
+        let bytes = local.volume_bytes(all.iter().map(|volume| volume.name.clone()).collect()).await?;
+        fields = wanted.write(fields, ["VolumeUsage", "Volumes"], volumes(&all, &bytes));
     }
     if wanted.has("build-cache") {
         fields = wanted.write(fields, ["BuildCacheUsage", "BuildCache"], Part::default());
@@ -88,7 +91,7 @@ pub async fn answer(call: Call) -> Outcome {
 }
 
 /// What would come free when all unused images were removed: the layers that no image in use has.
-fn images(images: &[ImageRecord], contents: &Contents, usage: &DiskUsage) -> Part {
+fn images(images: &[ImageRecord], contents: &Contents, usage: &LayerUsage) -> Part {
     let objects: Vec<Value> = images.iter().map(|image| contents.summary(image).into()).collect();
     Part {
         active: images.iter().filter(|image| image.containers > 0).count(),
@@ -117,8 +120,8 @@ async fn containers(call: &Call, now_ns: i64) -> Result<Part, ApiError> {
     Ok(part)
 }
 
-fn volumes(volumes: &[VolumeRecord], usage: &DiskUsage) -> Part {
-    let bytes = |volume: &VolumeRecord| usage.volumes_bytes.get(&volume.name).copied();
+fn volumes(volumes: &[VolumeRecord], bytes_by_name: &BTreeMap<String, i64>) -> Part {
+    let bytes = |volume: &VolumeRecord| bytes_by_name.get(&volume.name).copied();
     let objects = volumes.iter().map(|volume| {
         let data = json!({ "Size": bytes(volume).unwrap_or(-1), "RefCount": volume.users });
         write_volume(volume).set("UsageData", data).into()

@@ -100,7 +100,7 @@ pub async fn prune(call: Call) -> Outcome {
             && filters.labels("label", &volume.labels)
             && filters.no_labels("label!", &volume.labels)
     });
-    let usage = local.disk_usage().await?;
+    let bytes = local.volume_bytes(unused.clone().map(|volume| volume.name.clone()).collect()).await?;
     let (mut deleted, mut reclaimed) = (Vec::new(), 0i64);
     let mut notices = Vec::new();
     for volume in unused {
@@ -111,7 +111,7 @@ pub async fn prune(call: Call) -> Outcome {
             }
             Ok(None) => {
                 deleted.push(volume.name.as_str());
-                reclaimed += usage.volumes_bytes.get(&volume.name).copied().unwrap_or(0);
+                reclaimed += bytes.get(&volume.name).copied().unwrap_or(0);
             }
             // A container was faster, or somebody else removed it.
             Err(Failure::Conflict(_) | Failure::NotFound(_)) => {}

@@ -548,10 +548,13 @@ impl Host for FakeLocal {
         Box::pin(async { Ok(info) })
     }
 
+    fn layer_usage(&self) -> Answer<'_, LayerUsage> {
+        Box::pin(async { Ok(LayerUsage { layers_bytes: 1000, used_layers_bytes: 950 }) })
+    }
+
     /// Each volume holds seven bytes.
-    fn disk_usage(&self) -> Answer<'_, DiskUsage> {
-        let volumes = self.volumes.lock().unwrap().iter().map(|volume| (volume.name.clone(), 7)).collect();
-        Box::pin(async { Ok(DiskUsage { layers_bytes: 1000, used_layers_bytes: 950, volumes_bytes: volumes }) })
+    fn volume_bytes(&self, names: BTreeSet<String>) -> Answer<'_, BTreeMap<String, i64>> {
+        Box::pin(async { Ok(names.into_iter().map(|name| (name, 7)).collect()) })
     }
 
     /// Each running container uses 4096 bytes. Its service is in its label.

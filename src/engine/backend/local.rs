@@ -7,12 +7,12 @@ use super::{blocking, internal, usage};
 use crate::standalone::Standalone;
 use crate::tasks::LocalEngine;
 use api::backend::{
-    AccessLogQuery, Answer, DiskUsage, Failure, Host, HostInfo, LocalEvent, NodeCounters, NodeSample, RouteMinute,
+    AccessLogQuery, Answer, Failure, Host, HostInfo, LayerUsage, LocalEvent, NodeCounters, NodeSample, RouteMinute,
 };
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use swarm_core::ServiceId;
 use swarm_core::model::Channel;
@@ -71,24 +71,26 @@ impl Host for BoundLocal {
         Box::pin(std::future::ready(Ok(self.info.cgroup_version)))
     }
 
-    fn disk_usage(&self) -> Answer<'_, DiskUsage> {
-        Box::pin(async {
-            let volumes = self.engine.volumes.list().await.map_err(|error| internal(&error))?;
-            let images = self.engine.images.clone();
-            blocking(move || {
-                let layers_bytes = images.layer_bytes().map_err(failure)?;
-                let prepared = images.list_prepared().map_err(failure)?;
-                let used_layers_bytes = images.layer_bytes_of(prepared.iter().map(|rootfs| &rootfs.image_id));
-                // What is mounted is elsewhere: on a server, or counted there.
-                let own = volumes.into_iter().filter(|volume| volume.options.is_empty());
-                let volumes_bytes = own.map(|volume| (volume.name, usage::bytes(&volume.mountpoint)));
-                Ok(DiskUsage {
-                    layers_bytes: i64::try_from(layers_bytes).unwrap_or(i64::MAX),
-                    used_layers_bytes: i64::try_from(used_layers_bytes).unwrap_or(i64::MAX),
-                    volumes_bytes: volumes_bytes.collect(),
-                })
+    fn layer_usage(&self) -> Answer<'_, LayerUsage> {
+        let images = self.engine.images.clone();
+        Box::pin(blocking(move || {
+            let layers_bytes = images.layer_bytes().map_err(failure)?;
+            let prepared = images.list_prepared().map_err(failure)?;
+            let used_layers_bytes = images.layer_bytes_of(prepared.iter().map(|rootfs| &rootfs.image_id));
+            Ok(LayerUsage {
+                layers_bytes: i64::try_from(layers_bytes).unwrap_or(i64::MAX),
+                used_layers_bytes: i64::try_from(used_layers_bytes).unwrap_or(i64::MAX),
             })
-            .await
+        }))
+    }
+
+    fn volume_bytes(&self, names: BTreeSet<String>) -> Answer<'_, BTreeMap<String, i64>> {
+        Box::pin(async move {
+            let volumes = self.engine.volumes.list().await.map_err(|error| internal(&error))?;
+            // What is mounted is elsewhere: on a server, or counted there.
+            let own =
+                volumes.into_iter().filter(move |volume| volume.options.is_empty() && names.contains(&volume.name));
+            blocking(move || Ok(own.map(|volume| (volume.name, usage::bytes(&volume.mountpoint))).collect())).await
         })
     }
 
