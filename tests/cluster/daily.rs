@@ -1,6 +1,6 @@
 //! Everyday work on a project: Compose's commands, secrets from sops, a pipeline's token and OpenTofu.
 
-use crate::harness::{Cluster, tool};
+use crate::harness::{Cluster, SOON, tool, wait_until};
 use crate::project::{Laptop, upload_images};
 
 const COMMON: &str =
@@ -43,6 +43,91 @@ fn compose_commands_keep_data_until_its_deletion_is_confirmed() {
     assert!(laptop.fails("swarm compose down -v", 1).contains("Deletes: shop_data"));
     laptop.sh("swarm compose exec web true; swarm compose run -d web; swarm compose down -v --yes");
     assert_eq!(laptop.sh("swarm compose run web cat /data/rows /files/rows /kept/rows"), "migrated\nfirst\nfirst");
+}
+
+#[test]
+fn the_other_compose_commands_act_on_the_containers_of_every_host() {
+    let cluster = Cluster::up("others", 2);
+    let laptop = with_images(&cluster);
+    let web = "command: [sh, -c, 'trap \"echo reloaded\" HUP; httpd -h /www; echo up; while :; do sleep 0.1; done']";
+    let web = format!("{}, ports: ['8080:80']", COMMON.replace("command: sleep 1d", web));
+    let db = format!("{COMMON}, restart: always, volumes: ['data:/data']");
+    let test = "image: 'app:1', command: [sh, -c, 'sleep 1; exit 3'], restart: 'no', profiles: [test]";
+    let services = format!("web: {{{web}}}, db: {{{db}}}, test: {{{test}}}");
+    laptop.write("compose.yaml", &format!("services: {{{services}}}\nvolumes: {{data: {{}}}}"));
+    laptop.sh("swarm compose up -d; swarm compose scale web=2; swarm compose exec db touch /data/row");
+    let states = || laptop.sh("swarm compose ps -a --format '{{.Name}} {{.State}}' web db");
+    let top = laptop.sh("swarm compose top");
+    assert!(top.contains("shop-web-2\n") && top.contains("sleep 1d"), "{top}");
+    assert_eq!(laptop.sh("swarm compose stats --no-stream web").lines().count(), 3);
+    assert!(laptop.sh("swarm compose port web 80").ends_with(":8080"));
+    assert!(laptop.fails("swarm compose port db 5432", 1).contains("does not publish port 5432/tcp"));
+    assert_eq!(laptop.sh("swarm compose images --format '{{.Service}} {{.Repository}}'"), "db app\nweb app");
+
+    laptop.sh("swarm compose kill -s HUP web");
+    wait_until("both have it", SOON, || laptop.sh("swarm compose logs web").matches("reloaded").count() == 2);
+    assert!(laptop.sh("swarm compose rm -f 2>&1").contains("No stopped services"));
+    laptop.sh("swarm compose kill db");
+    assert_eq!(states(), "shop-db-1 exited\nshop-web-1 running\nshop-web-2 running");
+    let events = laptop.sh("swarm compose events --json --since 10m --until 0s db");
+    assert!(events.contains(r#""action":"die""#) && !events.contains(r#""service":"web""#), "{events}");
+    assert!(laptop.fails("swarm compose rm", 1).contains("add --force"));
+    laptop.sh("swarm compose rm -f");
+    assert_eq!(laptop.sh("swarm stack services --format '{{.Name}}'"), "shop_web");
+    assert_eq!(laptop.sh("swarm compose up -d >&2; swarm compose exec db ls /data"), "row");
+
+    laptop.sh("swarm compose restart web");
+    let tail = || laptop.sh("swarm compose logs --tail 1 web");
+    wait_until("each replica has one line", SOON, || tail().lines().count() == 2 && !tail().contains("reloaded"));
+    laptop.sh("swarm compose up -d test || true");
+    laptop.fails("swarm compose wait test", 3);
+    assert!(laptop.fails("swarm compose watch", 1).contains("swarm deploy"));
+    let holder = laptop.sh("swarm compose ps --format '{{.Node}}' db");
+    let other = if holder == cluster.node_name(1) { 2 } else { 1 };
+    laptop.sh("swarm compose down");
+    let remove = format!("swarm -H {} volume rm shop_data 2>&1 || true", cluster.docker_host(other));
+    wait_until("it names the node", SOON, || laptop.sh(&remove).contains(&format!("--node {holder} shop_data")));
+}
+
+#[test]
+fn a_small_change_to_a_large_directory_is_sent_alone_and_gives_the_same_files() {
+    let cluster = Cluster::up("layers", 1);
+    let laptop = with_images(&cluster);
+    let mounts = "volumes: ['./site:/read:ro', './site:/write']";
+    laptop.write("compose.yaml", &format!("services: {{web: {{{COMMON}, {mounts}}}}}"));
+    (0..300).for_each(|number| laptop.write(&format!("site/pages/{number}"), "page"));
+    ["bin/run", "gone/file", "was-file", "private/key"].iter().for_each(|it| laptop.write(&format!("site/{it}"), "1"));
+    laptop.sh("chmod 700 site/private; git add -A; git commit -qm first; swarm deploy");
+    let list = "find . -exec stat -c \"%N %a %u\" {} + | sort; find . -type f -exec md5sum {} + | sort";
+    let files = |project: &str| {
+        let of = |path| laptop.sh(&format!("swarm compose -p {project} exec web sh -c 'cd {path}; {list}'"));
+        ["/read", "/write"].map(of)
+    };
+    let first = files("shop");
+
+    laptop.sh("cd site; echo 2 | tee pages/7 private/key new; chmod +x bin/run; rm -r gone was-file; \
+        mkdir was-file; echo 2 > was-file/file; ln -s pages/7 link; git add -A; git commit -qm second");
+    laptop.sh("swarm deploy; swarm deploy -p whole");
+    let layers = "swarm image inspect -f '{{len .RootFS.Layers}}' $(swarm image ls -aq) | sort -u";
+    assert_eq!(laptop.sh(layers), "1\n2");
+    let second = files("shop");
+    assert!(second == files("whole") && second != first, "{second:?}");
+    let container = laptop.sh("swarm compose ps -q");
+    laptop.sh("mkdir ../colleague; HOME=$PWD/../colleague swarm deploy");
+    assert_eq!(laptop.sh("swarm compose ps -q"), container, "a client without the index sees no change");
+    laptop.sh("swarm stack rollback");
+    assert_eq!(files("shop"), first);
+}
+
+#[test]
+fn a_project_is_deployed_over_ssh() {
+    let cluster = Cluster::up("overssh", 1);
+    let laptop = with_images(&cluster);
+    laptop.write("bin/ssh", &format!("#!/bin/sh\nexec swarm -H {} system dial-stdio\n", cluster.docker_host(1)));
+    laptop.write("compose.yaml", &format!("services: {{web: {{{COMMON}}}}}"));
+    let script =
+        "export PATH=$PWD/bin:$PATH SWARM_HOST=ssh://far; swarm deploy >&2; swarm compose ps --format '{{.State}}'";
+    assert_eq!(laptop.sh(script), "running");
 }
 
 #[test]

@@ -67,6 +67,7 @@ pub const EVENTS: &[(&str, Act)] = &[
     ("rollback-twice", Act::Project(mistakes::roll_back_twice)),
     ("crash", Act::Project(crash)),
     ("stop-start", Act::Project(stop_and_start)),
+    ("kill-remove", Act::Project(kill_and_remove)),
     ("redeploy", Act::Project(remove_and_deploy)),
     ("move-volume", Act::Project(|site, project, _| move_data(site, project, project.data_host % 3 + 1))),
     ("move-stack", Act::Project(move_stack)),
@@ -189,6 +190,13 @@ fn stop_and_start(site: &Site, project: &mut Project, _: u64) {
         site.journal.fail(&project.name, Check::Truth, "a task runs after compose stop".into());
     }
     waits(site, project, &project.developer.clone(), &format!("compose -p {} start", project.name));
+}
+
+fn kill_and_remove(site: &Site, project: &mut Project, _: u64) {
+    for command in ["kill db", "rm --force db"] {
+        succeeds(site, &project.administrator(), &format!("compose -p {} {command}", project.name));
+    }
+    deploy_as_administrator(site, project);
 }
 
 fn remove_and_deploy(site: &Site, project: &mut Project, _: u64) {

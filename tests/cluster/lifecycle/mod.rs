@@ -31,7 +31,7 @@ use traits::TRAITS;
 const PROJECTS: [&str; 4] = [
     "volume data-directory lockstep backups file read-only-file source-tree secret secret-variable replicas health-check password token dotenv",
     "backups project-backup image-volume file migration worker scheduled-job env-file private-image published-port own-name dotenv database",
-    "image-volume shared-volume tracked-ignored-file sidecar init-container allow-list route-check standby",
+    "image-volume shared-volume large-directory tracked-ignored-file sidecar init-container allow-list route-check standby",
     "shared-directory",
 ];
 /// Of one seed.
