@@ -276,11 +276,13 @@ test-undo: ## take back a Django migration under kills, power cuts and a full di
 	$(AS_ROOT) scripts/isolate.sh python3 -B tests/projects/undo.py $(or $(BINARY),target/debug/swarm) $(ONLY)
 
 .PHONY: test-move-in
-test-move-in: ## move projects in from Docker 28, with interruptions; ONLY="wordpress stack" selects some, ONLY=benchmark times the copy
+test-move-in: ## move projects in from Docker 28, with interruptions; ONLY="wordpress stack" selects some, ONLY=benchmark times the copy, STORES=classic one image store
 	scripts/setup.sh test test-docker test-projects
 	tests/projects/setup.sh
 	$(if $(BINARY),,$(CARGO) build --locked --workspace --bin swarm)
-	$(AS_ROOT) scripts/isolate.sh python3 -B tests/projects/move_in.py $(or $(BINARY),target/debug/swarm) $(ONLY)
+	for store in $(or $(STORES),classic containerd); do \
+	  $(AS_ROOT) env DOCKER_STORE=$$store scripts/isolate.sh python3 -B tests/projects/move_in.py $(or $(BINARY),target/debug/swarm) $(ONLY) || exit; \
+	done
 
 .PHONY: test-failover
 test-failover: ## destroy hosts and cut their power under databases with standby volumes; ONLY=hosts, ONLY=power-cuts or ONLY="leader send source-open" selects some

@@ -2,6 +2,7 @@
 
 usage: scripts/isolate.sh python3 -B tests/projects/move_in.py SWARM_BINARY [NAME...]
 Run it as root, after tests/projects/setup.sh. "benchmark" runs only if it is named.
+With DOCKER_STORE=containerd, Docker keeps its images in containerd, as new installations of Docker 29 do.
 """
 
 import os

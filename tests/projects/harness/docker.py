@@ -1,5 +1,6 @@
 """A Docker daemon with a /run of its own, so that the cluster's hosts do not see its socket."""
 
+import json
 import os
 import subprocess
 from contextlib import ExitStack
@@ -16,7 +17,8 @@ class Docker:
     def __init__(self, work: Path, cleanup: ExitStack, *enter: str) -> None:
         """`enter` is a command that runs the daemon in another network namespace."""
         work.mkdir()
-        (work / "daemon.json").write_text('{"ip-forward-no-drop": true}')
+        features = {"containerd-snapshotter": os.environ.get("DOCKER_STORE") == "containerd"}
+        (work / "daemon.json").write_text(json.dumps({"ip-forward-no-drop": True, "features": features}))
         self.address = f"unix://{work}/docker.sock"
         options = f"--data-root {work}/data --config-file {work}/daemon.json -H {self.address}".split()
         log = cleanup.enter_context((work / "dockerd.log").open("w"))
