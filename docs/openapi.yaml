@@ -948,6 +948,7 @@ paths:
         - {name: tail, in: query, type: string, description: The number of lines for each task}
         - {name: grep, in: query, type: string, description: "A regular expression that lines must match; also for services and tasks"}
         - {name: removedTasks, in: query, type: boolean, description: "Adds the kept logs of removed tasks; also for services"}
+        - {name: currentTasks, in: query, type: boolean, description: "Leaves out each task that has ended and has a successor with a log; also for services"}
       responses:
         "200": {description: The logs, schema: {type: string, format: binary}}
         default: {$ref: "#/responses/error"}
@@ -3161,6 +3162,7 @@ definitions:
             Nodes: {type: array, items: {type: string}}
       Services: {type: array, items: {type: string}, description: In lists only}
       InUse: {type: boolean, description: "A service, task or kept revision names it; in lists only"}
+      Layers: {type: array, items: {type: string}, description: "The diff IDs of an image with one platform; in lists only"}
       Warnings: {type: array, items: {type: string}, description: After an upload only}
       WarningCodes: {$ref: "#/definitions/WarningCodes"}
   Retention:
