@@ -1,7 +1,8 @@
 //! Synchronizes project files into a directory that containers may write to, without overwriting what they wrote.
 //!
 //! A volume's manifest records what was last put there. An entry is replaced or removed only if it still has that content,
-//! is empty, or has the [`mark`] of a shipped file. Containers run meanwhile, so every path is resolved from an open directory and no link is followed.
+//! has the [`mark`] of a shipped file, or is empty while the project has changed it. Containers run meanwhile, so every path
+//! is resolved from an open directory and no link is followed.
 //! A database that a container has written is data, and the project's version was only its seed, so it is no conflict.
 //! Everything but the async methods blocks.
 
@@ -262,16 +263,17 @@ impl<'a> Pass<'a> {
                 is_present = Some(&present) == wanted.as_ref();
                 let is_shipped =
                     matches!(&present, Content::File(it) if found.meta.mtime_nsec() == i64::from(mark(key, it)));
-                let is_edited = !is_shipped && !found.is_empty_file() && old.is_none_or(|old| old.content != present);
+                let is_edited = !is_shipped && old.is_none_or(|old| old.content != present);
                 let has_log = !is_present && databases::may_have_logged_writes(to, self.source.in_place)?;
-                if !is_present && is_edited || has_log {
-                    // The manifest has stayed behind in a move or a restore, and the project still has the same version.
-                    let is_recorded =
-                        |content: &Content| content.version().is_some_and(|version| versions.has(key, version));
-                    let recorded = wanted.clone().filter(is_recorded);
-                    let recorded = recorded.map(|content| Entry::unwritten(content, mode));
-                    let old = old.or(recorded.as_ref());
-                    let is_changed = wanted.as_ref().is_some_and(|it| old.is_none_or(|old| old.content != *it));
+                // The manifest has stayed behind in a move or a restore, and the project still has the same version.
+                let is_recorded =
+                    |content: &Content| content.version().is_some_and(|version| versions.has(key, version));
+                let recorded = wanted.clone().filter(is_recorded).map(|content| Entry::unwritten(content, mode));
+                let old = old.or(recorded.as_ref());
+                let is_changed = wanted.as_ref().is_some_and(|it| old.is_none_or(|old| old.content != *it));
+                // Emptying a file settles a conflict. Without one it is a write like any other, as to a queue.
+                let is_given_up = found.is_empty_file() && (is_changed || wanted.is_none());
+                if !is_present && is_edited && !is_given_up || has_log {
                     let is_data = has_log || databases::is_database(to)?;
                     self.conflicts.extend((is_changed && !is_data).then(|| key.to_owned()));
                     self.new.extend(old.filter(|_| wanted.is_some()).map(|old| (key.to_owned(), old.clone())));

@@ -62,9 +62,9 @@ async fn changes_to_a_base_and_the_way_back_give_what_whole_versions_give() {
     let all =
         || ["code", "both", "edited", "emptied", "gone", "same", "new"].map(|name| it.read(name).unwrap_or_default());
     assert_eq!(it.start(&changed).await, ["/both"]);
-    assert_eq!(all(), ["2", "container", "container", "1", "", "1", "2"]);
+    assert_eq!(all(), ["2", "container", "container", "", "", "1", "2"]);
     assert_eq!(it.start(&base).await, [""; 0]);
-    assert_eq!(all(), ["1", "container", "container", "1", "1", "1", ""]);
+    assert_eq!(all(), ["1", "container", "container", "", "1", "1", ""]);
 }
 
 #[tokio::test]

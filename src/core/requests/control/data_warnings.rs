@@ -79,7 +79,7 @@ pub fn conflict_warning(task: &Task) -> Option<Warning> {
     let paths = Some(&task.status.conflicts).filter(|paths| !paths.is_empty())?;
     Some(WarningCode::FileKept.with(format!(
         "{} differs between the project and the container, and the container's version was kept; copy it into the \
-         project with \"swarm cp\", or, if it holds no data that you need, make it an empty file in the container and run \"swarm service update --force {}\"",
+         project with \"swarm cp\", delete it there if the container has deleted it, or, if it holds no data that you need, make it an empty file in the container and run \"swarm service update --force {}\"",
         paths.join(", "),
         task.service_name
     )))
