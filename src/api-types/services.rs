@@ -22,12 +22,17 @@ pub struct Service {
     /// Only in a list with `status`.
     pub service_status: Counts,
     stopped_at: Option<String>,
+    paused_at: Option<String>,
     schedule_status: Option<IgnoredAny>,
 }
 
 impl Service {
     pub fn is_stopped(&self) -> bool {
         self.stopped_at.is_some()
+    }
+
+    pub fn is_paused(&self) -> bool {
+        self.paused_at.is_some()
     }
 
     pub fn is_scheduled(&self) -> bool {
@@ -163,6 +168,8 @@ pub struct Compose {
 #[serde(rename_all = "PascalCase")]
 pub struct Dependency {
     pub service: String,
+    #[serde(default)]
+    pub optional: bool,
 }
 
 /// Uploaded files of a project.

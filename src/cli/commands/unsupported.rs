@@ -13,7 +13,7 @@ const INSTEAD: [(&str, &str); 16] = [
     ("checkpoint", "checkpoint and restore are not supported"),
     ("compose attach", "use \"swarm attach\" with a container from \"swarm compose ps -q SERVICE\""),
     ("compose bridge", "no conversion is needed: \"swarm deploy\" reads the compose files"),
-    ("compose commit", "use \"swarm commit\" with a container from \"swarm compose ps -q SERVICE\""),
+    ("compose commit", "on its node, use \"swarm commit\" with a container from \"swarm compose ps -q SERVICE\""),
     ("compose create", "use \"swarm compose up -d\"; \"swarm compose run\" creates what it needs by itself"),
     ("compose export", "use \"swarm export\" with a container from \"swarm compose ps -q SERVICE\""),
     ("compose publish", "use \"docker compose publish\", which needs no cluster"),

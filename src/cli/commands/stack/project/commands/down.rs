@@ -46,14 +46,14 @@ pub struct RemoveArgs {
     names: Names,
 }
 
-/// Removes the services that are stopped. One that has completed goes only by name, since the next `up` would run it again.
+/// Removes the services that are stopped or have exited. One that has completed goes only by name, since the next `up` would run it again.
 pub async fn remove(services: &Services, location: &Location, args: &RemoveArgs) -> Result<()> {
     source::check_checkout(&services.client, location).await?;
     let mut chosen = Vec::new();
     for service in services.select_declared(&args.names.services, location)? {
         let is_meant = match services.has_completed(service).await? && !service.is_scheduled() {
             true => !args.names.services.is_empty(),
-            false => args.stop || service.is_stopped(),
+            false => args.stop || service.is_stopped() || services.has_exited(service).await?,
         };
         chosen.extend(is_meant.then_some(service));
     }

@@ -2,7 +2,7 @@
 
 use super::super::urls;
 use super::lifecycle::Names;
-use super::services::{Services, key, name};
+use super::services::{Services, key, name, nothing_runs};
 use crate::client::filter;
 use crate::commands::containers::{details, stats};
 use crate::commands::stack::{list, of_stack};
@@ -79,7 +79,7 @@ pub struct WaitArgs {
 }
 
 pub async fn top(services: &Services, args: &Names) -> Result<()> {
-    for container in services.running(&services.select(&args.services)?).await? {
+    for container in services.running(&services.select_some(&args.services)?).await? {
         write_out(&format!("{}\n", container.name));
         details::print_processes(&services.client, &container.id, None).await?;
         write_out("\n");
@@ -88,9 +88,9 @@ pub async fn top(services: &Services, args: &Names) -> Result<()> {
 }
 
 pub async fn stats(services: &Services, args: StatsArgs) -> Result<()> {
-    let running = services.running(&services.select(&args.names.services)?).await?;
+    let running = services.running(&services.select_some(&args.names.services)?).await?;
     if running.is_empty() {
-        return Err(CliError::hinted("no container is running", "see \"swarm compose ps --all\""));
+        return Err(nothing_runs());
     }
     let containers = running.iter().map(|container| short_id(&container.id).to_owned()).collect();
     stats::run(&services.client, stats::StatsArgs { options: args.options, containers }).await
@@ -167,10 +167,7 @@ pub async fn events(services: &Services, args: &EventsArgs) -> Result<()> {
 
 /// Exits with the first exit code that is not 0.
 pub async fn wait(services: &Services, args: &WaitArgs) -> Result<()> {
-    let chosen = services.select(&args.names.services)?;
-    if chosen.is_empty() {
-        return Err(services.nothing_deployed());
-    }
+    let chosen = services.select_some(&args.names.services)?;
     services.wait_until_ended(&chosen).await?.then_some(()).ok_or_else(list::unconfirmed)?;
     let ended = services.tasks(&chosen).await?;
     let mut result = Ok(());

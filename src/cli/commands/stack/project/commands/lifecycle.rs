@@ -1,7 +1,7 @@
 //! `swarm compose stop`, `start`, `restart`, `kill`, `pause` and `scale`.
 
 use super::super::location::Location;
-use super::services::{Running, Services, dependencies, key, name, stop_order, with_dependencies};
+use super::services::{Running, Services, dependencies, key, name, nothing_runs, stop_order, with_dependencies};
 use crate::commands::common::tell;
 use crate::commands::service;
 use crate::commands::stack::list::unconfirmed;
@@ -56,12 +56,19 @@ async fn stoppable<'a>(services: &'a Services, location: &Location, args: &Names
     Ok(chosen)
 }
 
+/// As under Compose, a stop ends a pause. Otherwise the next start would do nothing.
+async fn post_stop(services: &Services, chosen: &[&Service]) -> Result<()> {
+    post_all(services, chosen, "stop", None).await?;
+    let paused = Vec::from_iter(chosen.iter().copied().filter(|service| service.is_paused()));
+    post_all(services, &paused, "unpause", None).await
+}
+
 pub async fn stop(services: &Services, location: &Location, args: &Names) -> Result<()> {
     let chosen = stoppable(services, location, args).await?;
     let mut is_confirmed = true;
     for group in stop_order(chosen, |one, other| dependencies(one).contains(&name(other))) {
         group.iter().for_each(|service| eprintln!("Stopping {}", key(service)));
-        post_all(services, &group, "stop", None).await?;
+        post_stop(services, &group).await?;
         is_confirmed &= services.wait_until_ended(&group).await?;
     }
     is_confirmed.then_some(()).ok_or_else(unconfirmed)
@@ -69,6 +76,7 @@ pub async fn stop(services: &Services, location: &Location, args: &Names) -> Res
 
 /// As under Compose, what is killed stays stopped whatever its restart policy.
 pub async fn kill(services: &Services, location: &Location, args: &KillArgs) -> Result<()> {
+    services.select_some(&[])?;
     let is_final = ["KILL", "SIGKILL", "9"].iter().any(|name| args.signal.eq_ignore_ascii_case(name));
     let chosen = if is_final {
         stoppable(services, location, &args.names).await?
@@ -78,7 +86,9 @@ pub async fn kill(services: &Services, location: &Location, args: &KillArgs) -> 
     };
     let running = services.running(&chosen).await?;
     if is_final {
-        post_all(services, &chosen, "stop", None).await?;
+        post_stop(services, &chosen).await?;
+    } else if running.is_empty() {
+        return Err(nothing_runs());
     }
     let signal = async |container: &Running| {
         eprintln!("Sending {} to {}", args.signal, container.name);
@@ -97,10 +107,20 @@ pub async fn kill(services: &Services, location: &Location, args: &KillArgs) -> 
     Ok(())
 }
 
+/// Only what runs is paused. A pause of a migration that has completed would hold up the next release.
 pub async fn pause(services: &Services, location: &Location, args: &Names, is_paused: bool) -> Result<()> {
     super::super::source::check_checkout(&services.client, location).await?;
-    let chosen = services.select(&args.services)?.into_iter().filter(|service| !service.is_stopped());
-    let names = chosen.map(|service| name(service).to_owned()).collect();
+    let mut chosen = services.select_some(&args.services)?;
+    if is_paused {
+        let running = services.running(&chosen).await?;
+        chosen.retain(|service| running.iter().any(|container| container.task["ServiceID"] == service.id));
+        if chosen.is_empty() {
+            return Err(nothing_runs());
+        }
+    } else {
+        chosen.retain(|service| service.is_paused());
+    }
+    let names = chosen.into_iter().map(|service| name(service).to_owned()).collect();
     service::pause::run(&services.client, service::pause::PauseArgs::of(names), is_paused).await
 }
 
@@ -118,20 +138,36 @@ pub async fn scale(services: &Services, location: &Location, args: &ScaleArgs) -
 
 pub async fn start(services: &Services, args: &Names) -> Result<()> {
     services.client.require_progress()?;
-    let named = services.select(&args.services)?;
-    if named.is_empty() {
-        return Err(services.nothing_deployed());
-    }
+    let named = services.select_some(&args.services)?;
     let of = |wanted: &str| services.all.iter().filter(|it| name(it) == wanted).flat_map(dependencies).collect();
     let names = with_dependencies(named.iter().map(|it| name(it)).collect(), of);
-    for service in named.into_iter().filter(|it| !it.is_stopped() && !it.is_scheduled()) {
-        let tasks = services.tasks(&[service]).await?;
-        let has_exited = !tasks.is_empty() && tasks.iter().all(service::one_off::has_ended);
-        if has_exited && is_meant(services, service, args).await? {
+    let needed = Vec::from_iter(services.all.iter().filter(|it| names.contains(name(it))));
+    check_dependencies_exist(services, &needed).await?;
+    for service in named {
+        if services.has_exited(service).await? && is_meant(services, service, args).await? {
             replace_tasks(services, service).await?;
         }
     }
-    resume(services, &Vec::from_iter(services.all.iter().filter(|it| names.contains(name(it))))).await
+    resume(services, &needed).await
+}
+
+/// A stopped service would wait for ever for a dependency that `rm` or `down` has removed.
+async fn check_dependencies_exist(services: &Services, chosen: &[&Service]) -> Result<()> {
+    for service in chosen.iter().filter(|service| service.is_stopped()) {
+        let required = service.spec.swarm.depends_on.iter().filter(|dependency| !dependency.optional);
+        let names = required.map(|dependency| dependency.service.as_str());
+        for wanted in names.filter(|wanted| services.all.iter().all(|other| name(other) != *wanted)) {
+            // It may belong to another stack.
+            match services.client.get(&service::path(wanted)).await {
+                Err(error) if error.is_not_found() => {
+                    let message = format!("{} depends on {wanted}, which is not deployed", key(service));
+                    return Err(CliError::hinted(message, "run \"swarm compose up -d\""));
+                }
+                found => found.map(drop)?,
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Starts those that are stopped, and waits for those that do not serve yet.
@@ -148,7 +184,9 @@ pub async fn resume(services: &Services, chosen: &[&Service]) -> Result<()> {
 pub async fn restart(services: &Services, args: &Names) -> Result<()> {
     services.client.require_progress()?;
     let mut waited = Vec::new();
-    let groups = stop_order(services.select(&args.services)?, |one, other| dependencies(one).contains(&name(other)));
+    let chosen = services.select(&args.services)?;
+    check_dependencies_exist(services, &chosen).await?;
+    let groups = stop_order(chosen, |one, other| dependencies(one).contains(&name(other)));
     for service in groups.into_iter().rev().flatten() {
         if service.is_stopped() {
             post(services, service, "start", None).await?;

@@ -78,7 +78,8 @@ fn add(mut command: Command, name: &str) -> Command {
             let (long, short) = flag.split_once(',').unwrap_or((flag, ""));
             let reject = move |_: &str| Err::<String, _>(format!("--{long} is not supported: {remedy}"));
             let arg = Arg::new(flag).long(long).short(short.chars().next()).hide(true).value_name("VALUE");
-            arg.num_args(0..=1).default_missing_value("true").value_parser(reject)
+            // The next word is not taken for its value, so the error does not blame that word.
+            arg.num_args(0..=1).require_equals(true).default_missing_value("true").value_parser(reject)
         }));
     }
     let implied = IMPLIED.iter().filter(|row| applies(row.0)).flat_map(|row| row.1.split(' '));

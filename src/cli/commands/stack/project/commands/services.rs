@@ -75,6 +75,10 @@ pub fn with_dependencies<'a>(mut names: Vec<&'a str>, of: impl Fn(&str) -> Vec<&
     found
 }
 
+pub fn nothing_runs() -> CliError {
+    CliError::hinted("no container is running", "see \"swarm compose ps --all\"")
+}
+
 /// The tasks of a project by slot, the newest first.
 pub async fn tasks_of(client: &Client, project: &str) -> Result<Vec<Value>> {
     let filters = filter::with(&[], &[("label", &of_stack(project))])?;
@@ -175,8 +179,22 @@ impl Services {
         Ok(running)
     }
 
-    pub fn nothing_deployed(&self) -> CliError {
+    fn nothing_deployed(&self) -> CliError {
         CliError::hinted(format!("project {} has no deployed service", self.project), "run \"swarm compose up -d\"")
+    }
+
+    /// As [`Self::select`], for a command that would otherwise do nothing and not say so.
+    pub fn select_some(&self, keys: &[String]) -> Result<Vec<&Service>> {
+        Some(self.select(keys)?).filter(|chosen| !chosen.is_empty()).ok_or_else(|| self.nothing_deployed())
+    }
+
+    /// Whether its containers have ended by themselves, well or badly, and none is to follow.
+    pub async fn has_exited(&self, service: &Service) -> Result<bool> {
+        if service.is_stopped() || service.is_scheduled() {
+            return Ok(false);
+        }
+        let tasks = self.tasks(&[service]).await?;
+        Ok(!tasks.is_empty() && tasks.iter().all(service::one_off::has_ended))
     }
 
     /// Whether the service has run to its end, and has nothing left to do.
