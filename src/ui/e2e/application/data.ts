@@ -1,12 +1,14 @@
 // What a stack's page does with data. Each step continues from the one before.
 import assert from "node:assert/strict";
-import { swarm, until, type Host } from "../cluster.ts";
+import { hosts, swarm, until, type Host } from "../cluster.ts";
 import type { Tab } from "../tab.ts";
 import { actOnPlan, deploy, exec, expectOutput, expectVerdict, fileOf, item } from "./desk.ts";
 import { release } from "./releases.ts";
 
 const ROWS = "cat /data/rows";
 const DATA = { list: "Data", text: "desk_data" };
+
+const dataNode = () => swarm("service", "ps", "-f", "desired-state=running", "--format", "{{.Node}}", "desk_web");
 
 export async function undo(tab: Tab) {
   await exec("echo first > /data/rows");
@@ -39,7 +41,7 @@ export async function restore(tab: Tab) {
 
 export async function undelete(tab: Tab) {
   await exec("echo deleted > /data/rows");
-  const node = await swarm("service", "ps", "-f", "desired-state=running", "--format", "{{.Node}}", "desk_web");
+  const node = await dataNode();
   await actOnPlan(tab, "Remove", /desk_data/);
   await tab.go("Volumes");
   const row = tab.page.getByRole("row").filter({ hasText: "desk_data" }).filter({ hasText: node });
@@ -59,7 +61,17 @@ export async function undelete(tab: Tab) {
   await expectVerdict(tab, "healthy");
 }
 
-export async function move(tab: Tab, { name }: Host) {
+export async function move(tab: Tab, target: Host) {
+  // The scheduler may have chosen the target for the first deploy.
+  if ((await dataNode()) === target.name) {
+    const other = hosts.find(({ name }) => name !== target.name);
+    assert.ok(other);
+    await moveTo(tab, other);
+  }
+  await moveTo(tab, target);
+}
+
+async function moveTo(tab: Tab, { name }: Host) {
   const data = item(tab, "Data", "desk_data");
   await tab.get("button", "Move", data).click();
   const dialog = tab.page.getByRole("dialog");
