@@ -168,6 +168,9 @@ def deployed_elsewhere(site: Site) -> None:
     journal = json.loads(path.read_text())
     journal["phase"], journal["transfers"]["shop_named"]["stage"] = "Copying", "Sending"
     path.write_text(json.dumps(journal))
+    # The containerd store does not show that the image was never pulled, so the move has not taken over its tag.
+    site.docker("save", "--output", site.work / "saved.tar", "small:1")
+    site.swarm("image", "load", "--cluster", "--input", str(site.work / "saved.tar"))
     site.swarm("stack", "deploy", "--detach=false", "-c", "compose.yaml", "shop")
     site.swarm("service", "exec", "shop_db", "sh", "-c", "echo newer > /named/row")
     site.swarm("stack", "rm", "--detach=false", "shop")
