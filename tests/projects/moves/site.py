@@ -98,4 +98,4 @@ class Site:
     def remove_volumes(self) -> None:
         for copy in self.cluster.rows("volume", "ls", "--cluster"):
             if copy["Status"] == "current":
-                self.swarm("volume", "rm", "--node", copy["Node"], copy["Name"])
+                self.swarm("volume", "rm", "--force", "--node", copy["Node"], copy["Name"])
