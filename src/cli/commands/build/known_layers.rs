@@ -10,13 +10,12 @@ use crate::commands::image::cluster::{self, BlobDigests};
 use crate::commands::stack::project::memory;
 use crate::error::Result;
 use crate::platform;
-use sha2::{Digest as _, Sha256};
 use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 
 fn file(name: &str) -> Option<PathBuf> {
-    let hash = hex::encode(&Sha256::digest(name)[..8]);
+    let hash = memory::file_name_of(name);
     Some(platform::home()?.join(".swarm").join("builds").join(format!("{hash}.json")))
 }
 

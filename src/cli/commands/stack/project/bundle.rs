@@ -118,7 +118,7 @@ impl Bundle {
 
     /// Where this client keeps the index of one of the path's base layers.
     fn index_file(&self, stack: &str, diff_id: &str) -> Option<PathBuf> {
-        let [path, layer] = [self.name.as_str(), diff_id].map(|text| hex::encode(&Sha256::digest(text)[..8]));
+        let [path, layer] = [self.name.as_str(), diff_id].map(memory::file_name_of);
         Some(memory::directory(stack, "files")?.join(path).join(format!("{layer}.json")))
     }
 

@@ -8,6 +8,11 @@ use sha2::{Digest as _, Sha256};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
+/// Stands for any text in a path.
+pub fn file_name_of(text: impl AsRef<[u8]>) -> String {
+    hex::encode(&Sha256::digest(text)[..8])
+}
+
 /// `None` if the user has no home directory.
 pub fn directory(project: &str, kind: &str) -> Option<PathBuf> {
     Some(platform::home()?.join(".swarm").join("projects").join(project).join(kind))
@@ -18,9 +23,7 @@ pub fn file(project: &str, kind: &str, address: &str) -> Result<PathBuf> {
     let missing = || {
         CliError::usage(format!("{} is not set, and this command keeps a file in ~/.swarm", platform::HOME_VARIABLE))
     };
-    Ok(directory(project, kind)
-        .ok_or_else(missing)?
-        .join(format!("{}.json", hex::encode(&Sha256::digest(address)[..8]))))
+    Ok(directory(project, kind).ok_or_else(missing)?.join(format!("{}.json", file_name_of(address))))
 }
 
 pub fn read<T: DeserializeOwned>(path: &Path) -> Result<Option<T>> {
