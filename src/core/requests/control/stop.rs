@@ -1,13 +1,22 @@
 //! Stops and starts a service. Unlike scaling to 0, that works in every mode and is no new version.
 
-use super::{Refusal, txn};
+use super::{Refusal, pause_service, txn};
 use crate::WallTime;
 use crate::dependency::release;
 use crate::model::Service;
 use crate::store::{Change, Object, ObjectRef, Precondition, Txn, View};
 
-/// The transaction is empty if there is nothing to do.
+/// The transaction is empty if there is nothing to do. A stop ends a pause, as in Docker: otherwise the next start would do
+/// nothing.
 pub fn stop_service(view: &View, service: &Service, stopped: bool, now: WallTime) -> Result<Txn, Refusal> {
+    let mut txn = set_stopped(view, service, stopped, now)?;
+    if stopped && !service.removing {
+        txn.append(pause_service(view, service.id, false, now)?);
+    }
+    Ok(txn)
+}
+
+fn set_stopped(view: &View, service: &Service, stopped: bool, now: WallTime) -> Result<Txn, Refusal> {
     // A migration's completed task is the record that keeps a start or a rollback from running it again.
     let has_completed = || {
         service.spec.schedule.is_none() && release::has_completed(view, service) && service.wanted_replicas() != Some(0)

@@ -26,6 +26,19 @@ fn a_stopped_service_has_no_task_and_no_problem_and_starts_as_it_was() {
 }
 
 #[test]
+fn a_stop_ends_a_pause() {
+    let mut world = World::upgraded(1);
+    let id = world.create(replicated("web", "web:1", 1));
+    world.settle();
+    world.apply(&control::pause_service(&world.view(), id, true, world.now).unwrap());
+    world.settle();
+    stop(&mut world, id, true);
+    assert!(world.tasks(id).is_empty());
+    stop(&mut world, id, false);
+    assert_eq!((world.running(id).len(), world.service(id).paused), (1, None));
+}
+
+#[test]
 fn an_unchanged_deploy_starts_a_stopped_service() {
     let (mut world, mut spec) = (World::upgraded(1), replicated("shop_web", "web:1", 1));
     spec.labels.insert(LABEL_NAMESPACE.into(), "shop".into());

@@ -56,19 +56,12 @@ async fn stoppable<'a>(services: &'a Services, location: &Location, args: &Names
     Ok(chosen)
 }
 
-/// As under Compose, a stop ends a pause. Otherwise the next start would do nothing.
-async fn post_stop(services: &Services, chosen: &[&Service]) -> Result<()> {
-    post_all(services, chosen, "stop", None).await?;
-    let paused = Vec::from_iter(chosen.iter().copied().filter(|service| service.is_paused()));
-    post_all(services, &paused, "unpause", None).await
-}
-
 pub async fn stop(services: &Services, location: &Location, args: &Names) -> Result<()> {
     let chosen = stoppable(services, location, args).await?;
     let mut is_confirmed = true;
     for group in stop_order(chosen, |one, other| dependencies(one).contains(&name(other))) {
         group.iter().for_each(|service| eprintln!("Stopping {}", key(service)));
-        post_stop(services, &group).await?;
+        post_all(services, &group, "stop", None).await?;
         is_confirmed &= services.wait_until_ended(&group).await?;
     }
     is_confirmed.then_some(()).ok_or_else(unconfirmed)
@@ -86,7 +79,7 @@ pub async fn kill(services: &Services, location: &Location, args: &KillArgs) -> 
     };
     let running = services.running(&chosen).await?;
     if is_final {
-        post_stop(services, &chosen).await?;
+        post_all(services, &chosen, "stop", None).await?;
     } else if running.is_empty() {
         return Err(nothing_runs());
     }
