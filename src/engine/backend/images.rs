@@ -280,8 +280,8 @@ impl Images for BoundLocal {
         Box::pin(async {
             let engine = self.engine.clone();
             blocking(move || {
-                let prepared = engine.images.list_prepared().map_err(failure)?;
-                let users = |image: &Image| prepared.iter().filter(|p| p.image_id == image.id).count();
+                let image_users = engine.images.image_users();
+                let users = |image: &Image| image_users.get(&image.id).copied().unwrap_or(0);
                 let images = engine.images.list().map_err(failure)?;
                 Ok(images.iter().map(|image| record(image, i64::try_from(users(image)).unwrap_or(0))).collect())
             })

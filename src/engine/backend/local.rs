@@ -75,8 +75,7 @@ impl Host for BoundLocal {
         let images = self.engine.images.clone();
         Box::pin(blocking(move || {
             let layers_bytes = images.layer_bytes().map_err(failure)?;
-            let prepared = images.list_prepared().map_err(failure)?;
-            let used_layers_bytes = images.layer_bytes_of(prepared.iter().map(|rootfs| &rootfs.image_id));
+            let used_layers_bytes = images.layer_bytes_of(images.image_users().keys());
             Ok(LayerUsage {
                 layers_bytes: i64::try_from(layers_bytes).unwrap_or(i64::MAX),
                 used_layers_bytes: i64::try_from(used_layers_bytes).unwrap_or(i64::MAX),

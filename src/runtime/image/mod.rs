@@ -53,5 +53,5 @@ pub use registry::{
     Resolved, RetryPolicy, client_tls,
 };
 pub use signatures::StoredSignatures;
-pub use snapshot::{Prepared, RootParts, Rootfs};
+pub use snapshot::{RootParts, Rootfs};
 pub use store::{Image, ImageStore, Removed, StoreOptions};

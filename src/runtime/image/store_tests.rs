@@ -199,6 +199,7 @@ fn a_containers_root_shows_the_image_keeps_its_writes_and_survives_the_daemon() 
         prepared.iter().map(|p| (p.container_id.as_str(), p.mounted)).collect::<Vec<_>>(),
         [("c1", true), ("c2", true)]
     );
+    assert_eq!(store.image_users(), [(image.id.clone(), 2)].into());
     let again = store.prepare("c1", &image).expect("is there");
     assert_eq!(fs::read_to_string(again.path.join("etc/name")).expect("read"), "mine");
 

@@ -13,6 +13,7 @@ use super::layer::overlay::{self, Overlay};
 use super::store::{Image, ImageStore, Inner, State};
 use crate::userns::{self, IdMap, IdRange, Pool};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::PoisonError;
@@ -33,6 +34,7 @@ pub struct Rootfs {
 }
 
 /// A root that was prepared and not released.
+#[cfg(test)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Prepared {
     pub container_id: String,
@@ -162,7 +164,17 @@ impl ImageStore {
         if forgotten { self.inner.collect_layers() } else { Ok(()) }
     }
 
+    /// How many containers have a root of each image that is in use.
+    pub fn image_users(&self) -> BTreeMap<Digest, usize> {
+        let mut users = BTreeMap::new();
+        for root in self.inner.state().snapshots.values() {
+            *users.entry(root.image.clone()).or_default() += 1;
+        }
+        users
+    }
+
     /// All roots that were prepared and not released, also by an earlier process.
+    #[cfg(test)]
     pub fn list_prepared(&self) -> Result<Vec<Prepared>> {
         let metas: Vec<SnapshotMeta> = self.inner.state().snapshots.values().cloned().collect();
         let mounts = overlay::mounts_below(&self.inner.snapshots_dir())?;
