@@ -11,19 +11,23 @@ mod databases;
 mod manifest;
 mod pin;
 mod shared;
+mod unwritten;
 
-pub(super) use manifest::is_unwritten;
+pub(super) use manifest::Manifests;
 pub use pin::Reader;
 pub use shared::{Share, SharedCopies};
+pub(super) use unwritten::Trackers;
 
 use super::shipped::Versions;
 use super::{DATA, Result, Volumes, check, failed, shipped};
 use changes::Changes;
-use manifest::{Content, Entry, Manifest, has_only, stat};
+use manifest::{Content, Entry, Manifest, has_only, stat, stat_of};
+use nix::fcntl::AtFlags;
+use nix::sys::stat::{FileStat, fstatat};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::fs::{self, File, Metadata, Permissions};
 use std::io;
 use std::os::fd::AsRawFd;
@@ -168,10 +172,14 @@ impl<'a> Pass<'a> {
         }
     }
 
-    /// The manifest's entry for a file that neither the project nor a container has changed, found without reading either.
-    fn untouched(&self, to: &Path, key: &str) -> Option<&'a Entry> {
+    /// The manifest's entry for a file in `directory` that needs no work, found without opening it or the project's.
+    fn untouched(&self, directory: &Found, name: &OsStr, key: &str) -> Option<&'a Entry> {
         let old = self.old.get(key).filter(|old| old.is_of_base && !self.changes_owner && !self.changes.covers(key))?;
-        fs::symlink_metadata(to).is_ok_and(|meta| meta.is_file() && stat(&meta) == old.stat).then_some(old)
+        let is_as_written =
+            |found: FileStat| found.st_mode & libc::S_IFMT == libc::S_IFREG && stat_of(&found) == old.stat;
+        // What the project has not changed is no conflict, whatever a container did with it.
+        (!self.writes || fstatat(&directory.handle, name, AtFlags::AT_SYMLINK_NOFOLLOW).is_ok_and(is_as_written))
+            .then_some(old)
     }
 
     /// See [`Entry::is_of_base`]. A file with an owner of its own is left out, since each pass looks at that owner.
@@ -209,10 +217,6 @@ impl<'a> Pass<'a> {
     ) -> io::Result<()> {
         if depth > FILES_DEPTH_MAX || self.new.len() > FILES_ENTRIES_MAX {
             return Err(io::Error::other("there are too many files, or they are nested too deep"));
-        }
-        if let Some(old) = from.and_then(|_| self.untouched(to, key)) {
-            self.new.insert(key.to_owned(), old.clone());
-            return Ok(());
         }
         let shipped = from.map(Found::at).transpose()?.flatten();
         let is_of_base = shipped.as_ref().is_some_and(|shipped| self.is_of_base(shipped, key));
@@ -345,13 +349,12 @@ impl<'a> Pass<'a> {
     }
 
     fn children(&mut self, from: Option<&Path>, to: &Found, key: &str, depth: usize) -> io::Result<()> {
-        let mut names: BTreeSet<OsString> = BTreeSet::new();
-        for entry in from.map(fs::read_dir).transpose()?.into_iter().flatten() {
-            names.insert(entry?.file_name());
-        }
+        let shipped = from.map(fs::read_dir).transpose()?.into_iter().flatten();
+        let shipped = shipped.map(|entry| Ok(entry?.file_name())).collect::<io::Result<Vec<OsString>>>()?;
         let prefix = format!("{key}/");
         let earlier = self.old.range(prefix.clone()..).map_while(|(key, _)| key.strip_prefix(&prefix));
-        names.extend(earlier.filter(|name| !name.contains('/')).map(OsString::from));
+        let earlier = earlier.filter(|name| !name.contains('/')).map(OsString::from);
+        let names: BTreeSet<OsString> = earlier.chain(shipped).collect();
         if databases::is_written_directory(&names, &to.path(), key, self.old)? {
             let below = self.old.range(prefix.clone()..).take_while(|(key, _)| key.starts_with(&prefix));
             self.new.extend(below.map(|(key, entry)| (key.clone(), entry.clone())));
@@ -365,10 +368,24 @@ impl<'a> Pass<'a> {
                 self.new.extend(self.old.get(key).map(|entry| (key.clone(), entry.clone())));
                 continue;
             }
+            if let Some(old) = from.and_then(|_| self.untouched(to, name, key)) {
+                self.new.extend(self.writes.then(|| (key.clone(), old.clone())));
+                continue;
+            }
             let from = from.map(|from| from.join(name));
             self.entry(from.as_deref(), &to.path().join(name), key, depth + 1, &versions)?;
         }
         if !self.writes || !self.is_durable {
+            return Ok(());
+        }
+        // A tree may have thousands of directories, and other containers are frozen while each fsync waits for the disk.
+        let is_as_before = |key: &str| self.new.get(key) == self.old.get(key);
+        let continues_manifest = self.deleted == Deleted::InManifest && !self.changes_owner;
+        if continues_manifest
+            && !self.changes.covers(key)
+            && is_as_before(key)
+            && keys.iter().all(|key| is_as_before(key))
+        {
             return Ok(());
         }
         let version = |key: &String| self.new.get(key).and_then(|entry| entry.content.version());
@@ -456,9 +473,9 @@ impl Volumes {
     pub async fn sync_files(&self, name: &str, source: Source, holder: &str, when: Occasion) -> Result<Vec<String>> {
         check(name)?;
         let (dir, holder) = (self.dir.join(name), holder.to_owned());
-        self.locked(name, move |_, _| {
+        self.locked(name, move |this, name| {
             let data = dir.join(DATA);
-            let old = manifest::read(&dir)?.unwrap_or_default().against(&source);
+            let old = this.manifest(name)?.unwrap_or_default().against(&source);
             let writes = match &when {
                 Occasion::Prepare => fs::read_dir(&data).is_ok_and(|mut entries| entries.next().is_none()),
                 Occasion::Start => true,
@@ -468,13 +485,13 @@ impl Volumes {
             let (new, conflicts) = Default::default();
             let source = if old.owner.0 == 0 { source } else { Source { owner: old.owner, ..source } };
             let changes_owner = writes && source.owner.0 != old.owner.0;
-            let names = shipped::names_in(&source.directory).map_err(failed("read", &source.directory))?;
+            let source_names = || shipped::names_in(&source.directory).map_err(failed("read", &source.directory));
             let recorded = shipped::recorded(&data).map_err(failed("read the attributes of", &data))?;
             let deleted = match &recorded {
                 // A container cannot delete the file that it mounts, and could not start without it.
                 _ if source.in_place => Deleted::None,
                 Some(recorded) if *recorded == old.names => Deleted::InManifest,
-                Some(recorded) if *recorded == names => Deleted::All,
+                Some(recorded) if *recorded == source_names()? => Deleted::All,
                 Some(_) | None => Deleted::None,
             };
             if writes && recorded.is_some() {
@@ -495,9 +512,10 @@ impl Volumes {
             pass.run(&data).map_err(failed("copy the project's files into", &data))?;
             if writes {
                 let base = source.layers.first().cloned();
-                let new = Manifest { holder, owner: source.owner, entries: pass.new, names, base };
-                manifest::write(&dir, &new)?;
-                shipped::record(&data, &new.names);
+                let names = source_names()?;
+                let new = Manifest { holder, owner: source.owner, entries: pass.new, names: names.clone(), base };
+                this.write_manifest(name, new)?;
+                shipped::record(&data, &names);
             }
             Ok(pass.conflicts)
         })

@@ -99,6 +99,16 @@ async fn a_new_version_replaces_what_is_unchanged_and_keeps_what_a_container_wro
 }
 
 #[tokio::test]
+async fn a_manifest_that_has_come_with_other_data_is_read_again() {
+    let (it, other) = (Fixture::new().await, Fixture::new().await);
+    it.start(&it.version(&[("code", "1")])).await;
+    other.start(&other.version(&[("code", "1"), ("more", "1")])).await;
+    assert_eq!(it.content().await, CopyContent::Empty);
+    fs::rename(other.data.with_file_name(MANIFEST), it.data.with_file_name(MANIFEST)).unwrap();
+    assert_eq!(it.content().await, CopyContent::Data, "a shipped file is missing");
+}
+
+#[tokio::test]
 async fn modes_and_links_are_kept_and_the_container_s_user_owns_the_files() {
     let it = Fixture::new().await;
     let source = it.version(&[("bin/run", "x")]);
@@ -144,6 +154,73 @@ async fn a_copy_counts_as_empty_until_a_container_writes_data() {
         fs::write(it.data.join(written), "data").unwrap();
         it.start(&it.version(&[("code", "1")])).await;
         assert_eq!(it.content().await, CopyContent::Data, "{written}");
+    }
+}
+
+/// One that is large enough to be tracked.
+fn large(it: &Fixture, code: &str) -> Source {
+    let names = Vec::from_iter((0..unwritten::TRACKED_ENTRIES_MIN).map(|number| format!("many/{number}")));
+    let files = names.iter().map(|name| (name.as_str(), "1")).chain([("dir/code", code), ("dir/other", "1")]);
+    it.version(&Vec::from_iter(files))
+}
+
+#[tokio::test]
+async fn a_large_copy_is_tracked_through_versions_and_harmless_changes_until_any_kind_of_write() {
+    let mut it = Fixture::new().await;
+    let (first, second) = (large(&it, "1"), large(&it, "2"));
+    it.start(&first).await;
+    assert_eq!(it.content().await, CopyContent::Empty);
+    it.start(&second).await;
+    let sh = |data: &Path, script: &str| {
+        assert!(std::process::Command::new("sh").args(["-ec", script]).current_dir(data).status().unwrap().success());
+    };
+    for harmless in ["cat many/1 > /dev/null; : > mount-point; mkdir new __pycache__", "echo x > __pycache__/a"] {
+        sh(&it.data, harmless);
+        assert_eq!(it.content().await, CopyContent::Empty, "{harmless}");
+        assert!(it.volumes.trackers.is_on("v"), "{harmless}");
+    }
+    for write in [
+        "echo 3 > dir/code",
+        "rm dir/code",
+        "echo 3 > dir/upload",
+        "mkdir -p dir/a/b; echo 3 > dir/a/b/upload",
+        "mv dir/code ../../moved",
+        "mv dir ../../moved; mkdir dir; cp -p ../../moved/other dir",
+        "ln dir/code link; echo 3 > link; rm link",
+        "ln dir/code __pycache__/link; echo 3 > __pycache__/link",
+    ] {
+        sh(&it.data, "cp -a dir ../../saved");
+        // As after a restart of the daemon.
+        it.volumes = Volumes::open(it.dir.path().join("volumes")).await.unwrap();
+        assert_eq!(it.content().await, CopyContent::Empty, "before {write}");
+        assert!(it.volumes.trackers.is_on("v"), "before {write}");
+        sh(&it.data, write);
+        for _ in 0..2 {
+            assert_eq!(it.content().await, CopyContent::Data, "{write}");
+        }
+        sh(&it.data, "rm -rf dir ../../moved __pycache__/link; mv ../../saved dir");
+    }
+}
+
+#[tokio::test]
+async fn a_write_through_a_mapping_is_found_whenever_the_file_was_opened() {
+    use nix::sys::mman::{MapFlags, ProtFlags, mmap};
+    for is_opened_first in [true, false] {
+        let it = Fixture::new().await;
+        it.start(&large(&it, "1")).await;
+        if !is_opened_first {
+            assert_eq!(it.content().await, CopyContent::Empty);
+        }
+        let file = File::options().read(true).write(true).open(it.data.join("dir/code")).unwrap();
+        let access = ProtFlags::PROT_READ | ProtFlags::PROT_WRITE;
+        // SAFETY: the mapping is new, and is never removed.
+        let mapped = unsafe { mmap(None, 1.try_into().unwrap(), access, MapFlags::MAP_SHARED, &file, 0) }.unwrap();
+        for _ in 0..2 {
+            assert_eq!(it.content().await, CopyContent::Empty);
+        }
+        // SAFETY: the file has one byte.
+        unsafe { mapped.cast::<u8>().write_volatile(b'2') };
+        assert_eq!(it.content().await, CopyContent::Data, "{is_opened_first}");
     }
 }
 

@@ -142,6 +142,8 @@ pub struct Volumes {
     scan_fault: Arc<std::sync::Mutex<Option<String>>>,
     last_scan: Arc<std::sync::Mutex<Option<VolumeScan>>>,
     trash_pins: Arc<trash::Pins>,
+    manifests: Arc<files::Manifests>,
+    trackers: Arc<files::Trackers>,
 }
 
 impl Volumes {
@@ -162,6 +164,8 @@ impl Volumes {
             scan_fault: Arc::default(),
             last_scan: Arc::default(),
             trash_pins: Arc::default(),
+            manifests: Arc::default(),
+            trackers: Arc::default(),
         })
     }
 

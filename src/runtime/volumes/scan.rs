@@ -81,6 +81,8 @@ impl Volumes {
         let mut names = names.await.map_err(failed("read", &self.dir))??;
         // In the middle of its removal a volume is in no directory, and must not be reported as lost.
         names.extend(last.into_iter().flat_map(|last| last.copies.keys().cloned()));
+        self.manifests.retain(&names);
+        self.trackers.retain(&names);
         for name in names {
             let read = match last {
                 Some(last) => {

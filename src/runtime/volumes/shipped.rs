@@ -7,6 +7,7 @@
 
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
+use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::ffi::OsStrExt;
@@ -66,15 +67,16 @@ fn attribute(directory: &Path, name: &str) -> io::Result<Option<Vec<u8>>> {
 /// A digest of the names below `directory`.
 pub(super) fn names_in(directory: &Path) -> io::Result<String> {
     let mut hasher = Sha256::new();
-    let mut left = vec![(directory.as_os_str().to_owned(), fs::symlink_metadata(directory)?.is_dir())];
-    while let Some((path, is_directory)) = left.pop() {
-        let path = Path::new(&path);
-        hasher.update(path.strip_prefix(directory).unwrap_or(path).as_os_str().as_bytes());
+    let mut left = vec![(OsString::new(), fs::symlink_metadata(directory)?.is_dir())];
+    while let Some((relative, is_directory)) = left.pop() {
+        hasher.update(relative.as_bytes());
         hasher.update([0]);
         if is_directory {
-            let read = |entry: fs::DirEntry| Ok((entry.path().into_os_string(), entry.file_type()?.is_dir()));
-            let mut entries = fs::read_dir(path)?.map(|entry| read(entry?)).collect::<io::Result<Vec<_>>>()?;
-            entries.sort();
+            let below = |entry: &fs::DirEntry| Path::new(&relative).join(entry.file_name()).into_os_string();
+            let read = |entry: fs::DirEntry| Ok((below(&entry), entry.file_type()?.is_dir()));
+            let entries = fs::read_dir(directory.join(&relative))?;
+            let mut entries = entries.map(|entry| read(entry?)).collect::<io::Result<Vec<_>>>()?;
+            entries.sort_unstable();
             left.extend(entries);
         }
     }

@@ -62,7 +62,8 @@ impl Volumes {
         options: BTreeMap<String, String>,
         current: Option<&CurrentCopy>,
     ) -> Result<Volume> {
-        let found = self.copy(name).await?;
+        check(name)?;
+        let found = self.locked(name, Self::held_at_a_glance).await?;
         self.verdict(name, found.as_ref(), current)?;
         // Placement and access rules know only what the service says.
         let names_no_driver = options.is_empty();
@@ -98,7 +99,7 @@ impl Volumes {
     pub async fn begin_use(&self, name: &str, current: Option<CurrentCopy>) -> Result<()> {
         check(name)?;
         self.locked(name, move |this, name| {
-            let found = this.held(name)?.filter(|copy| copy.content != CopyContent::Removed);
+            let found = this.held_at_a_glance(name)?.filter(|copy| copy.content != CopyContent::Removed);
             let stamp = this.verdict(name, found.as_ref(), current.as_ref())?;
             let has_options = stamp.is_some() && !this.read_or_placeholder(name)?.options.is_empty();
             stamp.filter(|_| !has_options).map_or(Ok(()), |stamp| this.set_stamp(name, &stamp))
@@ -110,7 +111,7 @@ impl Volumes {
     pub async fn begin_other_use(&self, name: &str) -> Result<()> {
         check(name)?;
         self.locked(name, move |this, name| {
-            match this.held(name)?.filter(|copy| copy.stamp.origin == CopyOrigin::Image) {
+            match this.held_at_a_glance(name)?.filter(|copy| copy.stamp.origin == CopyOrigin::Image) {
                 Some(copy) => this.set_stamp(name, &CopyStamp { origin: CopyOrigin::Local, ..copy.stamp }),
                 None => Ok(()),
             }
@@ -122,7 +123,7 @@ impl Volumes {
     pub async fn seal(&self, name: &str, seal: Seal) -> Result<()> {
         check(name)?;
         self.locked(name, move |this, name| {
-            match this.held(name)?.filter(|copy| copy.content != CopyContent::Removed) {
+            match this.held_at_a_glance(name)?.filter(|copy| copy.content != CopyContent::Removed) {
                 Some(copy) if seal.applies_to(&copy.stamp) => this.set_stamp(name, &seal.stamp),
                 Some(_) => Err(VolumeError::UsedMeanwhile(name.to_owned())),
                 None => Err(VolumeError::NotFound(name.to_owned())),
@@ -163,6 +164,17 @@ impl Volumes {
     /// The copy under this name. A volume without a stamp, such as one of an earlier release, gets one. A stamp that
     /// cannot be read is an error: a new one would make the current data an unrelated copy.
     pub(super) fn held(&self, name: &str) -> Result<Option<HeldCopy>> {
+        let mut copy = self.held_at_a_glance(name)?;
+        if let Some(copy) = copy.as_mut().filter(|copy| copy.content == CopyContent::Data)
+            && self.is_unwritten(name)
+        {
+            copy.content = CopyContent::Empty;
+        }
+        Ok(copy)
+    }
+
+    /// As [`Self::held`], except that a project's files count as data. To tell them from data, each must be looked at.
+    fn held_at_a_glance(&self, name: &str) -> Result<Option<HeldCopy>> {
         let held = |stamp: CopyStamp, content: CopyContent| Ok(Some(HeldCopy { stamp, content, disowned: false }));
         let dir = self.dir.join(name);
         let volume = match self.read_or_placeholder(name) {
@@ -184,7 +196,7 @@ impl Volumes {
         let first_entry = if_present(fs::read_dir(&volume.mountpoint).and_then(|mut all| all.next().transpose()));
         let Some(first_entry) = first_entry.map_err(failed("read", &volume.mountpoint))? else { return Ok(None) };
         let is_empty = first_entry.is_none();
-        let content = if is_empty || super::files::is_unwritten(&dir) { CopyContent::Empty } else { CopyContent::Data };
+        let content = if is_empty { CopyContent::Empty } else { CopyContent::Data };
         let root = RootId::of(&volume.mountpoint);
         match read(&dir.join(STAMP))? {
             // The stamp is not about this directory, which may be the mount point of a disk that is not mounted.

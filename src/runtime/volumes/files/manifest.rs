@@ -1,15 +1,17 @@
 //! The manifest, `files.json`: what was last put into a volume, and whether the volume still has only that.
 
-use super::super::{DATA, Result, failed};
+use super::super::{Result, Volumes, failed};
 use super::Source;
 use fsutil::Fsync;
+use nix::sys::stat::FileStat;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::fs::{self, Metadata};
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use swarm_model::model::FILES_DEPTH_MAX;
 
 pub(super) const MANIFEST: &str = "files.json";
@@ -54,7 +56,7 @@ impl Entry {
     }
 }
 
-#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Manifest {
     /// The container whose version the volume has.
     pub holder: String,
@@ -71,9 +73,9 @@ pub(super) struct Manifest {
 
 impl Manifest {
     /// With [`Entry::is_of_base`] meaning the base of this source.
-    pub fn against(mut self, source: &Source) -> Self {
+    pub fn against(mut self: Arc<Self>, source: &Source) -> Arc<Self> {
         if self.base.as_ref() != source.layers.first() {
-            self.entries.values_mut().for_each(|entry| entry.is_of_base = false);
+            Arc::make_mut(&mut self).entries.values_mut().for_each(|entry| entry.is_of_base = false);
         }
         self
     }
@@ -83,28 +85,69 @@ pub(super) fn stat(meta: &Metadata) -> (u64, i64, i64) {
     (meta.len(), meta.mtime(), meta.mtime_nsec())
 }
 
-/// Without one, as after a move or a restore, the files that equal the project's are adopted.
-pub(super) fn read(volume: &Path) -> Result<Option<Manifest>> {
-    let path = volume.join(MANIFEST);
-    let read = fs::read(&path).and_then(|json| Ok(serde_json::from_slice(&json)?));
-    fsutil::if_present(read).map_err(failed("read the list of uploaded files (renaming it is safe)", &path))
+/// As [`stat`].
+pub(super) fn stat_of(found: &FileStat) -> (u64, i64, i64) {
+    (found.st_size.unsigned_abs(), found.st_mtime, found.st_mtime_nsec)
 }
 
-pub(super) fn write(volume: &Path, manifest: &Manifest) -> Result<()> {
-    let path = volume.join(MANIFEST);
-    let temporary = fsutil::temporary_for(&path);
-    let write =
-        |json: Vec<u8>| fsutil::replace(&path, &temporary, &json, fsutil::DEFAULT_MODE, Fsync::FileAndDirectory);
-    serde_json::to_vec(manifest).map_err(io::Error::from).and_then(write).map_err(failed("write", &path))
+/// The parsed manifests, by volume. Every scan needs them, and one of 20,000 files has 3 MB.
+#[derive(Debug, Default)]
+pub(in crate::volumes) struct Manifests(Mutex<BTreeMap<String, (FileVersion, Arc<Manifest>)>>);
+
+/// Differs once the file was replaced, as by a restore that exchanges the volume's whole directory.
+#[derive(Debug, PartialEq, Eq)]
+struct FileVersion {
+    inode: u64,
+    stat: (u64, i64, i64),
 }
 
-/// Whether the volume in this directory has project files and no container has written or deleted anything.
-pub(in crate::volumes) fn is_unwritten(volume: &Path) -> bool {
-    let Ok(Some(Manifest { entries, .. })) = read(volume) else { return false };
-    let is_walked = |key: &&String| !key.is_empty() && !key.split('/').any(|name| name == CACHE);
-    let mut present = 0;
-    has_only(&volume.join(DATA), "", &entries, 0, &mut present).unwrap_or(false)
-        && present >= entries.keys().filter(is_walked).count()
+impl FileVersion {
+    fn of(path: &Path) -> io::Result<Self> {
+        fs::metadata(path).map(|meta| Self { inode: meta.ino(), stat: stat(&meta) })
+    }
+}
+
+impl Manifests {
+    /// Forgets those of all other volumes.
+    pub fn retain(&self, volumes: &BTreeSet<String>) {
+        self.lock().retain(|volume, _| volumes.contains(volume));
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, (FileVersion, Arc<Manifest>)>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn read(&self, volume: &str, path: &Path) -> io::Result<Arc<Manifest>> {
+        let version = FileVersion::of(path)?;
+        if let Some((_, manifest)) = self.lock().get(volume).filter(|(known, _)| *known == version) {
+            return Ok(Arc::clone(manifest));
+        }
+        let manifest: Arc<Manifest> = serde_json::from_slice(&fs::read(path)?)?;
+        self.lock().insert(volume.to_owned(), (version, Arc::clone(&manifest)));
+        Ok(manifest)
+    }
+
+    fn write(&self, volume: &str, path: &Path, manifest: Manifest) -> io::Result<()> {
+        let json = serde_json::to_vec(&manifest)?;
+        fsutil::replace(path, &fsutil::temporary_for(path), &json, fsutil::DEFAULT_MODE, Fsync::FileAndDirectory)?;
+        let version = FileVersion::of(path)?;
+        self.lock().insert(volume.to_owned(), (version, Arc::new(manifest)));
+        Ok(())
+    }
+}
+
+impl Volumes {
+    /// Without one, as after a move or a restore, the files that equal the project's are adopted.
+    pub(super) fn manifest(&self, name: &str) -> Result<Option<Arc<Manifest>>> {
+        let path = self.dir.join(name).join(MANIFEST);
+        fsutil::if_present(self.manifests.read(name, &path))
+            .map_err(failed("read the list of uploaded files (renaming it is safe)", &path))
+    }
+
+    pub(super) fn write_manifest(&self, name: &str, manifest: Manifest) -> Result<()> {
+        let path = self.dir.join(name).join(MANIFEST);
+        self.manifests.write(name, &path, manifest).map_err(failed("write", &path))
+    }
 }
 
 /// Adds the number of `entries` that it finds to `present`.

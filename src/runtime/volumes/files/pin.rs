@@ -29,15 +29,15 @@ impl Volumes {
     pub async fn pin_files(&self, name: &str, reader: Reader) -> Result<()> {
         check(name)?;
         let dir = self.dir.join(name);
-        self.locked(name, move |_, _| {
+        self.locked(name, move |this, name| {
             let data = dir.join(DATA);
-            let entries = manifest::read(&dir)?.unwrap_or_default().against(&reader.source).entries;
+            let manifest = this.manifest(name)?.unwrap_or_default().against(&reader.source);
             let changes = reader.source.changes().map_err(failed("read", reader.source.version()))?;
             let may_differ = |(key, entry): &(&String, &manifest::Entry)| {
                 matches!(entry.content, Content::File(_)) && (!entry.is_of_base || changes.covers(key))
             };
             let pinned = cover::in_process(reader.pid, |mount| {
-                for (key, entry) in entries.iter().filter(may_differ) {
+                for (key, entry) in manifest.entries.iter().filter(may_differ) {
                     if let Some((copy, covered)) = reader.prepare(&data, key, entry)? {
                         mount(&copy, &covered)?;
                     }

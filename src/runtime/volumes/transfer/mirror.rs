@@ -10,7 +10,7 @@ use super::inode::{Attributes, Inode, Special};
 use super::journal::Journal;
 use super::send::{SETTLE, has_settled, stamp, stamps_mapped_writes, track_mapped_writes};
 use super::walk::{Selected, Selection, Step, join, split, walk_selected};
-use super::watcher::{Watcher, is_open_for_writing};
+use super::watcher::{STEPS_PER_DRAIN, Watcher, is_open_for_writing};
 use crate::image::layer::in_root::{create_file, hard_link};
 use crate::image::tree::{self, children, os};
 use nix::sys::stat::{Mode, SFlag, mkdirat};
@@ -28,7 +28,6 @@ const CHURN_BYTES_MAX: u64 = 32 << 20;
 const MAPPED_BYTES_MIN: u64 = 2 * BLOCK_BYTES as u64;
 /// Clones whose comparison waits for the end of a freeze. Each holds a descriptor.
 const DEFERRED_MAX: usize = 256;
-const STEPS_PER_DRAIN: u32 = 1024;
 
 /// What an update is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

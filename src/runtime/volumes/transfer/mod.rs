@@ -31,6 +31,7 @@ mod staging;
 mod standby;
 #[cfg(test)]
 mod tests;
+mod tracker;
 mod trashed_files;
 mod walk;
 mod watcher;
@@ -42,6 +43,7 @@ pub use mirror::Stage as CopyStage;
 pub use restore::{Restored, Scratch};
 pub use shadow::{NewUsers, ShadowId, has_standby_sources};
 pub(super) use staging::write_synced;
+pub(super) use tracker::{Finding, Tracker};
 
 use super::trash::Pinned;
 use super::watch::Watch;

@@ -20,6 +20,7 @@ use std::sync::LazyLock;
 
 /// A user has 128 groups by default, and other programs of root need some.
 const WATCHERS_MAX: usize = 64;
+pub(super) const STEPS_PER_DRAIN: u32 = 1024;
 /// `MAX_HANDLE_SZ`.
 const HANDLE_BYTES_MAX: usize = 128;
 /// The sizes of `fanotify_event_metadata`, and of `fanotify_event_info_fid` without its `file_handle`.
