@@ -37,7 +37,7 @@ all() {
     stage build build || return
     join_stage "tools${1:+-and-lint}"
 
-    start "doctests${1:+-and-clippy}" scripts/low-priority.sh make --keep-going ${1:+lint-rust} test-doc
+    [ $# = 0 ] || start clippy scripts/low-priority.sh make lint-rust
     make test || failed=1
     stage test-plan scripts/check-test-plan.sh "${built[@]}"
     run_profile shared
@@ -57,7 +57,7 @@ esac
 join_all
 report
 if [ "$1" = quick ]; then
-    echo "Left out: the overlay's and the runtime's kernel tests, the other cluster tests, the dashboard's tests, doctests,"
-    echo "200 simulator seeds and the mutation checks (make test-all); upgrades, long scenarios and VMs (make test-release)."
+    echo "Left out: the overlay's and the runtime's kernel tests, the other cluster tests, the dashboard's tests,"
+    echo "the simulator's scenarios, 200 seeds and the mutation checks (make test-all); upgrades, long scenarios and VMs (make test-release)."
 fi
 [ "$failed" = 0 ]

@@ -22,7 +22,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        targets: [check test-all, test-upgrade test-long test-windows]
+        targets: [check test-all, test-long, test-upgrade test-windows]
     env:
       CARGO_INCREMENTAL: 0
     steps:

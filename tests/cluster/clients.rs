@@ -45,17 +45,22 @@ fn testcontainers_maps_ports_waits_for_logs_and_runs_commands() {
     assert_eq!(cluster.swarm(1, &["ps", "--all", "--quiet"]), "");
 }
 
-#[test]
-fn a_second_run_of_an_ansible_playbook_changes_nothing() {
-    prereq::require!("docker");
-    if !is_installed("ansible_collections/community/docker") {
-        return;
-    }
-    let cluster = Cluster::apart("ansible", 1);
-    cluster.load_app(1);
-    let variables = format!("image=app:1 address={} docker={}", cluster.host(1).address, tool("docker").display());
-    for recap in [" changed=9 ", " changed=0 "] {
-        let output = python(&cluster, &["-m", "ansible", "playbook", "playbook.yml", "--diff", "-e", &variables]);
-        assert!(output.contains(recap), "expected{recap}in: {output}");
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "a long scenario"]
+    fn a_second_run_of_an_ansible_playbook_changes_nothing() {
+        prereq::require!("docker");
+        if !is_installed("ansible_collections/community/docker") {
+            return;
+        }
+        let cluster = Cluster::apart("ansible", 1);
+        cluster.load_app(1);
+        let variables = format!("image=app:1 address={} docker={}", cluster.host(1).address, tool("docker").display());
+        for recap in [" changed=9 ", " changed=0 "] {
+            let output = python(&cluster, &["-m", "ansible", "playbook", "playbook.yml", "--diff", "-e", &variables]);
+            assert!(output.contains(recap), "expected{recap}in: {output}");
+        }
     }
 }

@@ -51,30 +51,38 @@ volumes:
     template.replace("@REVISION", &revision.to_string()).replace("@MOUNTS", &etcd_mounts())
 }
 
-#[test]
-fn etcd_forms_a_cluster_by_hostname_and_keeps_its_data_through_an_update() {
-    prereq::require!("etcd");
-    let cluster = Cluster::up("etcd", 3);
-    cluster.load_app(1);
-    let members = || {
-        let running = cluster.tasks(1, "kv_db")?.into_iter().filter(|task| task.state == "running");
-        Some(running.map(|task| task.id).collect::<Vec<_>>()).filter(|ids| ids.len() == 3)
-    };
-    let post = |host: &str, path: &str, body: &str| {
-        let url = format!("http://{host}:2379/v3/kv/{path}");
-        let wget = ["service", "exec", "kv_client", "timeout", "5", "wget", "-q", "-O", "-", "--post-data", body, &url];
-        String::from_utf8_lossy(&cluster.try_swarm(1, &wget).stdout).into_owned()
-    };
-    cluster.deploy(1, "kv", &etcd_stack(1));
-    let old = wait_for("three members run", LIMIT, members);
-    // Keys and values are in base64.
-    let pair = r#"{"key": "a2V5", "value": "a2VwdA=="}"#;
-    wait_until("etcd takes a write", LIMIT, || post("1.db", "put", pair).contains("revision"));
+mod long {
+    use super::*;
 
-    cluster.deploy(1, "kv", &etcd_stack(2));
-    wait_until("all members are new", LIMIT, || members().is_some_and(|new| new.iter().all(|id| !old.contains(id))));
-    for host in ["1.db", "2.kv_db", "member3.kv_default"] {
-        let has_value = || post(host, "range", r#"{"key": "a2V5"}"#).contains("a2VwdA==");
-        wait_until(&format!("{host} has the value"), LIMIT, has_value);
+    #[test]
+    #[ignore = "a long scenario"]
+    fn etcd_forms_a_cluster_by_hostname_and_keeps_its_data_through_an_update() {
+        prereq::require!("etcd");
+        let cluster = Cluster::up("etcd", 3);
+        cluster.load_app(1);
+        let members = || {
+            let running = cluster.tasks(1, "kv_db")?.into_iter().filter(|task| task.state == "running");
+            Some(running.map(|task| task.id).collect::<Vec<_>>()).filter(|ids| ids.len() == 3)
+        };
+        let post = |host: &str, path: &str, body: &str| {
+            let url = format!("http://{host}:2379/v3/kv/{path}");
+            let wget =
+                ["service", "exec", "kv_client", "timeout", "5", "wget", "-q", "-O", "-", "--post-data", body, &url];
+            String::from_utf8_lossy(&cluster.try_swarm(1, &wget).stdout).into_owned()
+        };
+        cluster.deploy(1, "kv", &etcd_stack(1));
+        let old = wait_for("three members run", LIMIT, members);
+        // Keys and values are in base64.
+        let pair = r#"{"key": "a2V5", "value": "a2VwdA=="}"#;
+        wait_until("etcd takes a write", LIMIT, || post("1.db", "put", pair).contains("revision"));
+
+        cluster.deploy(1, "kv", &etcd_stack(2));
+        wait_until("all members are new", LIMIT, || {
+            members().is_some_and(|new| new.iter().all(|id| !old.contains(id)))
+        });
+        for host in ["1.db", "2.kv_db", "member3.kv_default"] {
+            let has_value = || post(host, "range", r#"{"key": "a2V5"}"#).contains("a2VwdA==");
+            wait_until(&format!("{host} has the value"), LIMIT, has_value);
+        }
     }
 }

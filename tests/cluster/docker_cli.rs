@@ -86,37 +86,6 @@ const CASES: [Case; 9] = [
 /// What those two are called with beside the image.
 const ARGUMENTS: [(&str, &[&str]); 1] = [("careful", &["-f", "-p", "8080", "-h", "/www"])];
 
-#[test]
-fn docker_drives_a_cluster_from_init_to_leave() {
-    prereq::require!("docker");
-    let cluster = Cluster::apart("dockercli", 3).witnessed();
-    cluster.load_app(1);
-    cluster.load_app(2);
-    nodes_join_and_are_labelled(&cluster);
-    what_services_use_is_made(&cluster);
-    for case in &CASES {
-        create(&cluster, case);
-    }
-    // A name is published only after the leader has heard that its task runs.
-    wait_until("the alias answers", SOON, || inside(&cluster, "names", "wget -q -O - http://shop:8080/").is_some());
-    for case in &CASES {
-        let mut seen = None;
-        wait_until(&format!("{} has a container", case.name), SOON, || {
-            seen = inside(&cluster, case.name, case.look);
-            seen.is_some()
-        });
-        assert_eq!(seen.as_deref(), Some(case.sees), "{}: {}", case.name, case.look);
-    }
-    docker_tells_what_was_asked(&cluster);
-    jobs_and_failures_end(&cluster);
-    a_service_is_scaled_updated_and_rolled_back(&cluster);
-    a_stack_comes_changes_and_goes(&cluster);
-    what_happened_is_told(&cluster);
-    all_is_removed_and_the_hosts_leave(&cluster);
-    let answers = cluster.verdict();
-    assert!(answers > 300, "all of docker's requests were to be seen, not {answers}");
-}
-
 fn nodes_join_and_are_labelled(cluster: &Cluster) {
     let docker = |host: u8, args: &str| cluster.docker(host, &words(args)).trim().to_owned();
     let address = |host: u8| cluster.host(host).address;
@@ -392,5 +361,41 @@ fn all_is_removed_and_the_hosts_leave(cluster: &Cluster) {
     cluster.docker(1, &["swarm", "leave", "--force"]);
     for host in 1..=3 {
         wait_until("it is in no cluster", SOON, || info(host, "{{.Swarm.LocalNodeState}}") == "inactive");
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "a long scenario"]
+    fn docker_drives_a_cluster_from_init_to_leave() {
+        prereq::require!("docker");
+        let cluster = Cluster::apart("dockercli", 3).witnessed();
+        cluster.load_app(1);
+        cluster.load_app(2);
+        nodes_join_and_are_labelled(&cluster);
+        what_services_use_is_made(&cluster);
+        for case in &CASES {
+            create(&cluster, case);
+        }
+        // A name is published only after the leader has heard that its task runs.
+        wait_until("the alias answers", SOON, || inside(&cluster, "names", "wget -q -O - http://shop:8080/").is_some());
+        for case in &CASES {
+            let mut seen = None;
+            wait_until(&format!("{} has a container", case.name), SOON, || {
+                seen = inside(&cluster, case.name, case.look);
+                seen.is_some()
+            });
+            assert_eq!(seen.as_deref(), Some(case.sees), "{}: {}", case.name, case.look);
+        }
+        docker_tells_what_was_asked(&cluster);
+        jobs_and_failures_end(&cluster);
+        a_service_is_scaled_updated_and_rolled_back(&cluster);
+        a_stack_comes_changes_and_goes(&cluster);
+        what_happened_is_told(&cluster);
+        all_is_removed_and_the_hosts_leave(&cluster);
+        let answers = cluster.verdict();
+        assert!(answers > 300, "all of docker's requests were to be seen, not {answers}");
     }
 }

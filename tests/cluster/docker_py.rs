@@ -23,26 +23,6 @@ pub fn is_installed() -> bool {
     installed
 }
 
-#[test]
-fn docker_py_drives_a_cluster_from_init_to_leave() {
-    if !is_installed() {
-        return;
-    }
-    let cluster = Cluster::apart("dockerpy", 3);
-    let archives = [1, 2].map(|version| cluster.make_app(version, &format!("app {version}\n")));
-    let answers = cluster.dir.path().join("answers");
-    let suite = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/cluster/docker_py/suite.py");
-    let mut command = Command::new("python3");
-    command.env("PYTHONPATH", packages()).env_remove("DOCKER_HOST").arg(suite).arg(&answers).args(archives);
-    for host in &cluster.hosts {
-        command.arg(format!("{}={}", host.socket.display(), host.address));
-    }
-    let output = command.output().expect("python3 runs; `scripts/setup.sh test` installs it and docker-py");
-    println!("{}", String::from_utf8_lossy(&output.stdout));
-    assert_success("docker-py's suite", &output);
-    assert_defined(&std::fs::read_to_string(answers).expect("the suite wrote its answers down"));
-}
-
 /// Each answer is as its published definition has it.
 fn assert_defined(answers: &str) {
     let mut seen = 0;
@@ -54,4 +34,29 @@ fn assert_defined(answers: &str) {
         seen += 1;
     }
     assert!(seen > 300, "all of docker-py's requests were to be seen, not {seen}");
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "a long scenario"]
+    fn docker_py_drives_a_cluster_from_init_to_leave() {
+        if !is_installed() {
+            return;
+        }
+        let cluster = Cluster::apart("dockerpy", 3);
+        let archives = [1, 2].map(|version| cluster.make_app(version, &format!("app {version}\n")));
+        let answers = cluster.dir.path().join("answers");
+        let suite = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/cluster/docker_py/suite.py");
+        let mut command = Command::new("python3");
+        command.env("PYTHONPATH", packages()).env_remove("DOCKER_HOST").arg(suite).arg(&answers).args(archives);
+        for host in &cluster.hosts {
+            command.arg(format!("{}={}", host.socket.display(), host.address));
+        }
+        let output = command.output().expect("python3 runs; `scripts/setup.sh test` installs it and docker-py");
+        println!("{}", String::from_utf8_lossy(&output.stdout));
+        assert_success("docker-py's suite", &output);
+        assert_defined(&std::fs::read_to_string(answers).expect("the suite wrote its answers down"));
+    }
 }

@@ -103,35 +103,40 @@ fn a_shim_that_hangs_holds_up_no_other_container() {
     assert_eq!(pids(), before);
 }
 
-#[test]
-fn a_container_whose_shim_hangs_can_be_stopped_restarted_killed_and_removed() {
-    let cluster = Cluster::apart("hung-own", 1);
-    cluster.load_app(1);
-    let pid = |name: &str| cluster.api(1, &format!("/containers/{name}/json"))["State"]["Pid"].clone();
-    let lines = ["restart -t0 restart", "rm --force rm", "kill kill", "exec exec mkdir /late", "stop stop"];
-    let before = ["restart", "rm", "kill", "exec"].map(|name| {
-        cluster.swarm(1, &["run", "-d", "--network=none", "--name", name, "app:1", "sleep", "999"]);
-        pid(name)
-    });
-    let stopped = before.each_ref().map(StoppedShim::of);
-    let script = "trap 'sleep 1; echo cleanly > /data/ended; exit' TERM; touch /ready; sleep 999 & wait";
-    cluster.swarm(1, &["run", "-d", "--network=none", "--name=stop", "-vdata:/data", "app:1", "sh", "-c", script]);
-    cluster.swarm(1, &["exec", "stop", "sh", "-c", "until [ -e /ready ]; do sleep 0.1; done"]);
-    let _stopped = StoppedShim::of(pid("stop"));
-    assert_eq!(cluster.api(1, "/containers/exec/stats?stream=0&one-shot=1")["name"], "/exec");
-    // Together, because some wait 30 s for the shim.
-    let commands = lines.map(|line| cluster.swarm_command(1).args(line.split(' ')).spawn().unwrap());
-    assert_eq!(commands.map(|mut command| command.wait().unwrap().success()), [true, true, true, false, true]);
-    let ended = cluster.swarm(1, &["run", "--rm", "--network=none", "-vdata:/data", "app:1", "cat", "/data/ended"]);
-    assert_eq!(ended, "cleanly\n");
-    let runs = |pid: &serde_json::Value| std::fs::read_link(format!("/proc/{pid}/exe")).is_ok();
-    assert_eq!(before.each_ref().map(runs), [false, false, false, true]);
-    assert!(runs(&pid("restart")));
-    drop(stopped);
-    // This fails if the exec that timed out has run after all.
-    cluster.swarm(1, &["exec", "exec", "sh", "-c", "sleep 1; mkdir /late"]);
+mod long {
+    use super::*;
 
-    // Both are in that state already.
-    cluster.swarm(1, &["start", "restart"]);
-    cluster.swarm(1, &["stop", "kill"]);
+    #[test]
+    #[ignore = "a long scenario"]
+    fn a_container_whose_shim_hangs_can_be_stopped_restarted_killed_and_removed() {
+        let cluster = Cluster::apart("hung-own", 1);
+        cluster.load_app(1);
+        let pid = |name: &str| cluster.api(1, &format!("/containers/{name}/json"))["State"]["Pid"].clone();
+        let lines = ["restart -t0 restart", "rm --force rm", "kill kill", "exec exec mkdir /late", "stop stop"];
+        let before = ["restart", "rm", "kill", "exec"].map(|name| {
+            cluster.swarm(1, &["run", "-d", "--network=none", "--name", name, "app:1", "sleep", "999"]);
+            pid(name)
+        });
+        let stopped = before.each_ref().map(StoppedShim::of);
+        let script = "trap 'sleep 1; echo cleanly > /data/ended; exit' TERM; touch /ready; sleep 999 & wait";
+        cluster.swarm(1, &["run", "-d", "--network=none", "--name=stop", "-vdata:/data", "app:1", "sh", "-c", script]);
+        cluster.swarm(1, &["exec", "stop", "sh", "-c", "until [ -e /ready ]; do sleep 0.1; done"]);
+        let _stopped = StoppedShim::of(pid("stop"));
+        assert_eq!(cluster.api(1, "/containers/exec/stats?stream=0&one-shot=1")["name"], "/exec");
+        // Together, because some wait 30 s for the shim.
+        let commands = lines.map(|line| cluster.swarm_command(1).args(line.split(' ')).spawn().unwrap());
+        assert_eq!(commands.map(|mut command| command.wait().unwrap().success()), [true, true, true, false, true]);
+        let ended = cluster.swarm(1, &["run", "--rm", "--network=none", "-vdata:/data", "app:1", "cat", "/data/ended"]);
+        assert_eq!(ended, "cleanly\n");
+        let runs = |pid: &serde_json::Value| std::fs::read_link(format!("/proc/{pid}/exe")).is_ok();
+        assert_eq!(before.each_ref().map(runs), [false, false, false, true]);
+        assert!(runs(&pid("restart")));
+        drop(stopped);
+        // This fails if the exec that timed out has run after all.
+        cluster.swarm(1, &["exec", "exec", "sh", "-c", "sleep 1; mkdir /late"]);
+
+        // Both are in that state already.
+        cluster.swarm(1, &["start", "restart"]);
+        cluster.swarm(1, &["stop", "kill"]);
+    }
 }

@@ -71,38 +71,6 @@ fn project<'a>(cluster: &'a Cluster, builder: &Builder) -> Laptop<'a> {
 }
 
 #[test]
-fn the_guides_to_https_migrations_and_pipelines_work() {
-    prereq::require!("buildah", "curl", "git");
-    let (cluster, builder) = (Cluster::up_with("guides", 1, &["-H", "tcp://127.0.0.1:2376"]), Builder::new());
-    let laptop = project(&cluster, &builder);
-    // No public CA can reach this cluster.
-    let own = blocks("../README", &["# swarm"], "yaml").replace("port: 8080", "port: 8080, tls: internal");
-    laptop.write("compose.yaml", &own);
-    let commands = blocks("../README", &["# swarm"], "console");
-    let commands =
-        commands.lines().filter_map(|line| line.strip_prefix("$ ")).filter(|line| !line.contains("machine add"));
-    let curl = "curl() { command curl -fsS --noproxy '*' --resolve shop.example.com:443:127.0.0.1 \
-                --cacert <(swarm route ca) \"$@\"; }";
-    let said = cluster.within(1, || laptop.sh(&[curl].into_iter().chain(commands).collect::<Vec<_>>().join("\n")));
-    assert!(said.contains("shop_web  https://shop.example.com") && said.ends_with("my shop"), "{said}");
-
-    laptop.write("compose.yaml", &blocks("deploy", &["Migrations"], "yaml"));
-    assert!(follow(&laptop, "deploy", &["Migrations"]).ends_with("migrated"));
-    assert!(follow(&laptop, "deploy", &["Previews"]).contains("Stack shop-pr-12 will be removed at"));
-
-    let pipeline = blocks("ci", &["Deploy from a pipeline"], "sh").replace("swarm.example.com", "127.0.0.1");
-    let pipeline = pipeline.replace("swarm token create", "token=$(swarm token create").replace(" ci ", " ci) ");
-    let pipeline = pipeline.replace("export ", "export SWARM_TOKEN=$token ");
-    laptop.write("app/index.html", "from the pipeline");
-    cluster.within(1, || laptop.sh(&pipeline));
-    laptop.write("app/index.html", "pushed");
-    laptop.sh("git add -A; git commit -qm first");
-    follow(&laptop, "ci", &["Deploy with git push"]);
-    assert_eq!(laptop.sh("swarm service exec shop_web cat /app/index.html"), "pushed");
-    assert_eq!(laptop.sh("swarm stack history --format '{{.Caller}}' shop"), "root\ntoken ci\nroot\nroot");
-}
-
-#[test]
 fn the_guides_to_compose_and_debugging_work() {
     prereq::require!("buildah", "git", "script");
     let (cluster, builder) = (Cluster::up("debugging", 1), Builder::new());
@@ -119,4 +87,41 @@ fn the_guides_to_compose_and_debugging_work() {
     assert!(laptop.sh("swarm volume export shop_dir-data | tar -t").contains("orders"));
     assert!(follow(&laptop, "compose-commands", &[""]).contains("PATH="));
     assert_eq!(laptop.sh("swarm service ls -q"), "");
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "a long scenario"]
+    fn the_guides_to_https_migrations_and_pipelines_work() {
+        prereq::require!("buildah", "curl", "git");
+        let (cluster, builder) = (Cluster::up_with("guides", 1, &["-H", "tcp://127.0.0.1:2376"]), Builder::new());
+        let laptop = project(&cluster, &builder);
+        // No public CA can reach this cluster.
+        let own = blocks("../README", &["# swarm"], "yaml").replace("port: 8080", "port: 8080, tls: internal");
+        laptop.write("compose.yaml", &own);
+        let commands = blocks("../README", &["# swarm"], "console");
+        let commands =
+            commands.lines().filter_map(|line| line.strip_prefix("$ ")).filter(|line| !line.contains("machine add"));
+        let curl = "curl() { command curl -fsS --noproxy '*' --resolve shop.example.com:443:127.0.0.1 \
+                    --cacert <(swarm route ca) \"$@\"; }";
+        let said = cluster.within(1, || laptop.sh(&[curl].into_iter().chain(commands).collect::<Vec<_>>().join("\n")));
+        assert!(said.contains("shop_web  https://shop.example.com") && said.ends_with("my shop"), "{said}");
+
+        laptop.write("compose.yaml", &blocks("deploy", &["Migrations"], "yaml"));
+        assert!(follow(&laptop, "deploy", &["Migrations"]).ends_with("migrated"));
+        assert!(follow(&laptop, "deploy", &["Previews"]).contains("Stack shop-pr-12 will be removed at"));
+
+        let pipeline = blocks("ci", &["Deploy from a pipeline"], "sh").replace("swarm.example.com", "127.0.0.1");
+        let pipeline = pipeline.replace("swarm token create", "token=$(swarm token create").replace(" ci ", " ci) ");
+        let pipeline = pipeline.replace("export ", "export SWARM_TOKEN=$token ");
+        laptop.write("app/index.html", "from the pipeline");
+        cluster.within(1, || laptop.sh(&pipeline));
+        laptop.write("app/index.html", "pushed");
+        laptop.sh("git add -A; git commit -qm first");
+        follow(&laptop, "ci", &["Deploy with git push"]);
+        assert_eq!(laptop.sh("swarm service exec shop_web cat /app/index.html"), "pushed");
+        assert_eq!(laptop.sh("swarm stack history --format '{{.Caller}}' shop"), "root\ntoken ci\nroot\nroot");
+    }
 }

@@ -79,48 +79,56 @@ fn config(socket: &Path) -> String {
     format!("global: {{scrape_interval: 1s, scrape_timeout: 1s}}\nscrape_configs:\n{jobs}")
 }
 
-#[test]
-fn prometheus_discovers_tasks_services_and_nodes_and_scrapes_what_it_found() {
-    prereq::require!("prometheus");
-    let cluster = Cluster::up("prom", 3);
-    cluster.load_app(1);
-    cluster.load_app(2);
-    cluster.deploy(
-        1,
-        "shop",
-        "services:\n  web:\n    image: app:1\n    labels: {inside: 'yes'}\n    ports: [{target: 8080, published: 8080, mode: host}]\n    stop_grace_period: 0s\n    deploy: {mode: global, labels: {team: shop}, update_config: {parallelism: 0, monitor: 0s}}\n",
-    );
-    cluster.wait_running(1, "shop_web", 3, SOON);
-    let prometheus = Prometheus::start(cluster.dir.path(), &config(&cluster.host(2).socket));
-    let everywhere = |value: &str| {
-        let hosts = cluster.hosts.iter().map(|host| (format!("{}-{}", cluster.name, host.index), value.to_owned()));
-        hosts.collect::<Vec<_>>()
-    };
-    wait_until("all three tasks are scraped", SOON, || prometheus.scraped() == everywhere("1"));
+mod long {
+    use super::*;
 
-    let tasks = prometheus.found("tasks");
-    assert_eq!(tasks.len(), 3, "{tasks:?}");
-    for task in &tasks {
-        let label = |name: &str| task[format!("__meta_dockerswarm_{name}")].as_str().unwrap_or_default();
-        assert_eq!(label("service_name"), "shop_web");
-        assert_eq!(label("service_mode"), "global");
-        assert_eq!(label("service_label_team"), "shop");
-        assert_eq!(label("service_label_com_docker_stack_namespace"), "shop");
-        assert_eq!(label("container_label_inside"), "yes");
-        assert_eq!((label("task_state"), label("task_desired_state")), ("running", "running"));
-        assert_eq!(label("task_port_publish_mode"), "host");
-        assert_eq!((label("node_status"), label("node_role")), ("ready", "manager"));
-        assert_eq!(label("task_container_id").len(), 64);
+    #[test]
+    #[ignore = "a long scenario"]
+    fn prometheus_discovers_tasks_services_and_nodes_and_scrapes_what_it_found() {
+        prereq::require!("prometheus");
+        let cluster = Cluster::up("prom", 3);
+        cluster.load_app(1);
+        cluster.load_app(2);
+        cluster.deploy(
+            1,
+            "shop",
+            "services:\n  web:\n    image: app:1\n    labels: {inside: 'yes'}\n    ports: [{target: 8080, published: 8080, mode: host}]\n    stop_grace_period: 0s\n    deploy: {mode: global, labels: {team: shop}, update_config: {parallelism: 0, monitor: 0s}}\n",
+        );
+        cluster.wait_running(1, "shop_web", 3, SOON);
+        let prometheus = Prometheus::start(cluster.dir.path(), &config(&cluster.host(2).socket));
+        let everywhere = |value: &str| {
+            let hosts = cluster.hosts.iter().map(|host| (format!("{}-{}", cluster.name, host.index), value.to_owned()));
+            hosts.collect::<Vec<_>>()
+        };
+        wait_until("all three tasks are scraped", SOON, || prometheus.scraped() == everywhere("1"));
+
+        let tasks = prometheus.found("tasks");
+        assert_eq!(tasks.len(), 3, "{tasks:?}");
+        for task in &tasks {
+            let label = |name: &str| task[format!("__meta_dockerswarm_{name}")].as_str().unwrap_or_default();
+            assert_eq!(label("service_name"), "shop_web");
+            assert_eq!(label("service_mode"), "global");
+            assert_eq!(label("service_label_team"), "shop");
+            assert_eq!(label("service_label_com_docker_stack_namespace"), "shop");
+            assert_eq!(label("container_label_inside"), "yes");
+            assert_eq!((label("task_state"), label("task_desired_state")), ("running", "running"));
+            assert_eq!(label("task_port_publish_mode"), "host");
+            assert_eq!((label("node_status"), label("node_role")), ("ready", "manager"));
+            assert_eq!(label("task_container_id").len(), 64);
+        }
+        let nodes = prometheus.found("nodes");
+        let leaders = nodes.iter().filter(|node| node["__meta_dockerswarm_node_manager_leader"] == "true");
+        assert_eq!((nodes.len(), leaders.count()), (3, 1), "{nodes:?}");
+        let services = prometheus.found("services");
+        assert_eq!(
+            services.iter().filter(|s| s["__meta_dockerswarm_service_name"] == "shop_web").count(),
+            services.len()
+        );
+        assert!(!services.is_empty());
+
+        cluster.swarm(3, &["service", "update", "--image", "app:2", "shop_web"]);
+        wait_until("the new version is scraped everywhere", SOON, || prometheus.scraped() == everywhere("2"));
+        cluster.swarm(3, &["service", "rm", "shop_web"]);
+        wait_for("its tasks are forgotten", SOON, || prometheus.found("tasks").is_empty().then_some(()));
     }
-    let nodes = prometheus.found("nodes");
-    let leaders = nodes.iter().filter(|node| node["__meta_dockerswarm_node_manager_leader"] == "true");
-    assert_eq!((nodes.len(), leaders.count()), (3, 1), "{nodes:?}");
-    let services = prometheus.found("services");
-    assert_eq!(services.iter().filter(|s| s["__meta_dockerswarm_service_name"] == "shop_web").count(), services.len());
-    assert!(!services.is_empty());
-
-    cluster.swarm(3, &["service", "update", "--image", "app:2", "shop_web"]);
-    wait_until("the new version is scraped everywhere", SOON, || prometheus.scraped() == everywhere("2"));
-    cluster.swarm(3, &["service", "rm", "shop_web"]);
-    wait_for("its tasks are forgotten", SOON, || prometheus.found("tasks").is_empty().then_some(()));
 }

@@ -87,91 +87,9 @@ fn a_project_goes_back_to_its_backup_in_place_and_as_a_copy_although_its_leader_
     );
 }
 
-#[test]
-fn the_remedy_for_a_backup_that_lacks_a_newer_volume_restores_all_others_to_that_time() {
-    prereq::require!("restic", "git");
-    let cluster = Cluster::up("stack-grown", 1);
-    let laptop = Laptop::new(&cluster);
-    upload_images(&laptop);
-    create_target(&cluster);
-    let release = |mounts: &str, rows: &str| {
-        let common = "image: 'app:1', stop_grace_period: 0s, deploy: {update_config: {monitor: 1ms}}";
-        let services = format!("db: {{{common}, volumes: ['db:/data']}}, web: {{{common}, volumes: [{mounts}]}}");
-        laptop
-            .write("compose.yaml", &format!("services: {{{services}}}\nvolumes: {{db: {{}}, files: {{}}, new: {{}}}}"));
-        laptop.sh(&format!(
-            "swarm deploy; for it in db web; do swarm service exec shop_$it sh -c 'echo {rows} > /data/rows'; done; \
-             swarm stack backup shop; swarm stack snapshots -q shop | tail -n 1 > {rows}"
-        ));
-    };
-    release("'files:/data'", "old");
-    release("'files:/data', 'new:/new'", "later");
-
-    let refusal = laptop.fails("swarm stack restore --at $(cat old) shop", 1);
-    let remedy = refusal.split('"').find(|part| part.starts_with("swarm volume restore")).expect(&refusal);
-    laptop.sh(remedy);
-    cluster.wait_running(1, "shop_web", 1, SOON);
-    cluster.wait_running(1, "shop_db", 1, SOON);
-    assert_eq!(laptop.sh("for it in db web; do swarm service exec shop_$it cat /data/rows; done"), "old\nold");
-}
-
-#[test]
-fn a_new_passphrase_opens_all_backups_and_a_drill_from_them_cannot_connect_to_the_outside() {
-    prereq::require!("restic");
-    let cluster = Cluster::apart("rekey", 2);
-    cluster.form(1, 1);
-    [1, 2].into_iter().for_each(|host| cluster.load_app(host));
-    let target = create_target(&cluster).display().to_string();
-    let stack = "
-services:
-  app: {image: 'app:1', command: [httpd, -f, -p, '8080', -h, /data], ports: ['8080:8080'], volumes: ['data:/data']}
-volumes: {data: {}}
-";
-    cluster.deploy(1, "s", stack);
-    cluster.wait_running(1, "s_app", 1, SOON);
-    cluster.swarm(1, &["service", "exec", "s_app", "sh", "-c", "echo saved > /data/index.html"]);
-    cluster.swarm(1, &["backup", "run", "offsite"]);
-    let before = cluster.swarm(1, &["stack", "snapshots", "-q", "s"]);
-
-    std::thread::sleep(std::time::Duration::from_secs(1));
-    let at = (std::time::UNIX_EPOCH.elapsed().expect("it is after 1970").as_secs() - 1).to_string();
-
-    let key = cluster.dir.path().join("new.key").display().to_string();
-    std::fs::write(&key, "the second passphrase").expect("the directory is writable");
-    let change = ["backup", "target", "update", "--new-passphrase-file", &key, "offsite"];
-    let keys = |repository: &str| std::fs::read_dir(format!("{target}/{repository}/keys")).map_or(0, Iterator::count);
-    // It is interrupted while it adds the new keys.
-    let mut first = cluster.swarm_command(1).args(change).spawn().expect("swarm runs");
-    wait_until("a repository has both keys", SOON * 2, || keys("cluster") > 1);
-    first.kill().and_then(|()| first.wait()).expect("our child");
-    assert_eq!(cluster.swarm(1, &["stack", "snapshots", "-q", "s"]), before);
-    cluster.swarm(1, &change);
-    assert_eq!(["cluster", "volumes/s_data", "stacks/s"].map(keys), [1; 3]);
-
-    cluster.dev(&["kill", "1"]);
-    let address = cluster.host(2).address.to_string();
-    let restore = ["init", "--advertise-addr", &address, "--trial", "--at", &at, "--restore-from", &target];
-    assert!(String::from_utf8_lossy(&cluster.with_keys(2, &restore, &[]).stderr).contains("wrong passphrase"));
-    assert_success("init", &cluster.with_keys(2, &[&restore[..], &["--passphrase-file", &key]].concat(), &[]));
-    let exec = |script: &str| cluster.try_swarm(2, &["service", "exec", "s_app", "sh", "-c", script]);
-    assert_eq!(exec("cat /data/index.html").stdout, b"saved\n");
-    assert_eq!(get(cluster.host(2).address, 8080, "/").expect("the port answers").text().trim(), "saved");
-
-    let outside = cluster.within(1, || std::net::TcpListener::bind("0.0.0.0:8099")).expect("the port is free");
-    outside.set_nonblocking(true).expect("it is a socket");
-    let connects = || {
-        exec(&format!("timeout 2 nc {} 8099", cluster.host(1).address));
-        outside.accept().is_ok()
-    };
-    assert!(!connects());
-    cluster.swarm(2, &["backup", "end-drill"]);
-    wait_until("the cluster reaches the outside", SOON, connects);
-}
-
 mod long {
-    use super::create_target;
+    use super::*;
     use crate::harness::images::script;
-    use crate::harness::{Cluster, Probe as _, SOON, wait_until};
     use std::process::Stdio;
     use std::time::{Duration, Instant};
 
@@ -243,5 +161,91 @@ volumes: {data: {}, wal: {}}
             println!("{step}: {}", cluster.swarm(1, &["backup", "restore"]));
             assert_eq!(in_db(&["psql", "-Atc", BALANCED]), "t\n", "after {step:?}");
         }
+    }
+
+    #[test]
+    #[ignore = "a long scenario"]
+    fn a_new_passphrase_opens_all_backups_and_a_drill_from_them_cannot_connect_to_the_outside() {
+        prereq::require!("restic");
+        let cluster = Cluster::apart("rekey", 2);
+        cluster.form(1, 1);
+        [1, 2].into_iter().for_each(|host| cluster.load_app(host));
+        let target = create_target(&cluster).display().to_string();
+        let stack = "
+services:
+  app: {image: 'app:1', command: [httpd, -f, -p, '8080', -h, /data], ports: ['8080:8080'], volumes: ['data:/data']}
+volumes: {data: {}}
+";
+        cluster.deploy(1, "s", stack);
+        cluster.wait_running(1, "s_app", 1, SOON);
+        cluster.swarm(1, &["service", "exec", "s_app", "sh", "-c", "echo saved > /data/index.html"]);
+        cluster.swarm(1, &["backup", "run", "offsite"]);
+        let before = cluster.swarm(1, &["stack", "snapshots", "-q", "s"]);
+
+        std::thread::sleep(std::time::Duration::from_secs(1));
+        let at = (std::time::UNIX_EPOCH.elapsed().expect("it is after 1970").as_secs() - 1).to_string();
+
+        let key = cluster.dir.path().join("new.key").display().to_string();
+        std::fs::write(&key, "the second passphrase").expect("the directory is writable");
+        let change = ["backup", "target", "update", "--new-passphrase-file", &key, "offsite"];
+        let keys =
+            |repository: &str| std::fs::read_dir(format!("{target}/{repository}/keys")).map_or(0, Iterator::count);
+        // It is interrupted while it adds the new keys.
+        let mut first = cluster.swarm_command(1).args(change).spawn().expect("swarm runs");
+        wait_until("a repository has both keys", SOON * 2, || keys("cluster") > 1);
+        first.kill().and_then(|()| first.wait()).expect("our child");
+        assert_eq!(cluster.swarm(1, &["stack", "snapshots", "-q", "s"]), before);
+        cluster.swarm(1, &change);
+        assert_eq!(["cluster", "volumes/s_data", "stacks/s"].map(keys), [1; 3]);
+
+        cluster.dev(&["kill", "1"]);
+        let address = cluster.host(2).address.to_string();
+        let restore = ["init", "--advertise-addr", &address, "--trial", "--at", &at, "--restore-from", &target];
+        assert!(String::from_utf8_lossy(&cluster.with_keys(2, &restore, &[]).stderr).contains("wrong passphrase"));
+        assert_success("init", &cluster.with_keys(2, &[&restore[..], &["--passphrase-file", &key]].concat(), &[]));
+        let exec = |script: &str| cluster.try_swarm(2, &["service", "exec", "s_app", "sh", "-c", script]);
+        assert_eq!(exec("cat /data/index.html").stdout, b"saved\n");
+        assert_eq!(get(cluster.host(2).address, 8080, "/").expect("the port answers").text().trim(), "saved");
+
+        let outside = cluster.within(1, || std::net::TcpListener::bind("0.0.0.0:8099")).expect("the port is free");
+        outside.set_nonblocking(true).expect("it is a socket");
+        let connects = || {
+            exec(&format!("timeout 2 nc {} 8099", cluster.host(1).address));
+            outside.accept().is_ok()
+        };
+        assert!(!connects());
+        cluster.swarm(2, &["backup", "end-drill"]);
+        wait_until("the cluster reaches the outside", SOON, connects);
+    }
+
+    #[test]
+    #[ignore = "a long scenario"]
+    fn the_remedy_for_a_backup_that_lacks_a_newer_volume_restores_all_others_to_that_time() {
+        prereq::require!("restic", "git");
+        let cluster = Cluster::up("stack-grown", 1);
+        let laptop = Laptop::new(&cluster);
+        upload_images(&laptop);
+        create_target(&cluster);
+        let release = |mounts: &str, rows: &str| {
+            let common = "image: 'app:1', stop_grace_period: 0s, deploy: {update_config: {monitor: 1ms}}";
+            let services = format!("db: {{{common}, volumes: ['db:/data']}}, web: {{{common}, volumes: [{mounts}]}}");
+            laptop.write(
+                "compose.yaml",
+                &format!("services: {{{services}}}\nvolumes: {{db: {{}}, files: {{}}, new: {{}}}}"),
+            );
+            laptop.sh(&format!(
+                "swarm deploy; for it in db web; do swarm service exec shop_$it sh -c 'echo {rows} > /data/rows'; done; \
+                 swarm stack backup shop; swarm stack snapshots -q shop | tail -n 1 > {rows}"
+            ));
+        };
+        release("'files:/data'", "old");
+        release("'files:/data', 'new:/new'", "later");
+
+        let refusal = laptop.fails("swarm stack restore --at $(cat old) shop", 1);
+        let remedy = refusal.split('"').find(|part| part.starts_with("swarm volume restore")).expect(&refusal);
+        laptop.sh(remedy);
+        cluster.wait_running(1, "shop_web", 1, SOON);
+        cluster.wait_running(1, "shop_db", 1, SOON);
+        assert_eq!(laptop.sh("for it in db web; do swarm service exec shop_$it cat /data/rows; done"), "old\nold");
     }
 }

@@ -51,36 +51,41 @@ const SHOP: &str = "services:
 networks: {proxy: {name: proxy, external: true}}
 ";
 
-#[test]
-fn traefik_routes_to_labelled_services_and_follows_what_changes() {
-    prereq::require!("docker", "traefik");
-    let cluster = Cluster::up("traefik", 3).witnessed();
-    cluster.load_app(1);
-    cluster.load_app(2);
-    cluster.docker(1, &["network", "create", "--driver", "overlay", "--attachable", "proxy"]);
-    let program = std::fs::canonicalize(tool("traefik")).expect("traefik is here; `scripts/setup.sh test` gets it");
-    let socket = cluster.dir.path().join("1.sock");
-    cluster.deploy(1, "edge", &proxy(&program.display().to_string(), &socket.display().to_string()));
-    cluster.deploy(2, "shop", SHOP);
+mod long {
+    use super::*;
 
-    let ask = |host: u8, path: &str| {
-        let address = cluster.host(host).address;
-        cluster.within(host, || http::get(address, 80, path)).map(|answer| (answer.status, answer.text())).ok()
-    };
-    let answers = |text: &str| ask(3, "/").is_some_and(|answer| answer == (200, text.to_owned()));
-    wait_until("the service is reached through the proxy", SOON, || answers("app 1\n"));
-    // It takes them neither strictly in turn nor all at once.
-    let mut who = BTreeSet::new();
-    wait_until("all its tasks are reached, each on a host of its own", SOON, || {
-        who.extend(ask(2, "/cgi-bin/who"));
-        who.len() == 3
-    });
-    assert!(who.iter().all(|(status, _)| *status == 200), "{who:?}");
+    #[test]
+    #[ignore = "a long scenario"]
+    fn traefik_routes_to_labelled_services_and_follows_what_changes() {
+        prereq::require!("docker", "traefik");
+        let cluster = Cluster::up("traefik", 3).witnessed();
+        cluster.load_app(1);
+        cluster.load_app(2);
+        cluster.docker(1, &["network", "create", "--driver", "overlay", "--attachable", "proxy"]);
+        let program = std::fs::canonicalize(tool("traefik")).expect("traefik is here; `scripts/setup.sh test` gets it");
+        let socket = cluster.dir.path().join("1.sock");
+        cluster.deploy(1, "edge", &proxy(&program.display().to_string(), &socket.display().to_string()));
+        cluster.deploy(2, "shop", SHOP);
 
-    cluster.swarm(3, &["service", "update", "--image", "app:2", "shop_web"]);
-    wait_until("the new version answers", SOON, || answers("app 2\n"));
-    cluster.swarm(3, &["service", "rm", "shop_web"]);
-    wait_until("what is gone is not found", SOON, || ask(1, "/").is_some_and(|(status, _)| status == 404));
-    cluster.swarm(1, &["stack", "rm", "edge"]);
-    assert!(cluster.verdict() > 0);
+        let ask = |host: u8, path: &str| {
+            let address = cluster.host(host).address;
+            cluster.within(host, || http::get(address, 80, path)).map(|answer| (answer.status, answer.text())).ok()
+        };
+        let answers = |text: &str| ask(3, "/").is_some_and(|answer| answer == (200, text.to_owned()));
+        wait_until("the service is reached through the proxy", SOON, || answers("app 1\n"));
+        // It takes them neither strictly in turn nor all at once.
+        let mut who = BTreeSet::new();
+        wait_until("all its tasks are reached, each on a host of its own", SOON, || {
+            who.extend(ask(2, "/cgi-bin/who"));
+            who.len() == 3
+        });
+        assert!(who.iter().all(|(status, _)| *status == 200), "{who:?}");
+
+        cluster.swarm(3, &["service", "update", "--image", "app:2", "shop_web"]);
+        wait_until("the new version answers", SOON, || answers("app 2\n"));
+        cluster.swarm(3, &["service", "rm", "shop_web"]);
+        wait_until("what is gone is not found", SOON, || ask(1, "/").is_some_and(|(status, _)| status == 404));
+        cluster.swarm(1, &["stack", "rm", "edge"]);
+        assert!(cluster.verdict() > 0);
+    }
 }

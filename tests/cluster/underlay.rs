@@ -33,56 +33,6 @@ fn answers(namespace: &str, address: Ipv4Addr) -> bool {
 }
 
 #[test]
-fn a_routed_network_leaves_the_tunnel_only_where_the_wire_carries_it_and_bird_announces_it() {
-    prereq::require!("bird");
-    let cluster = Cluster::up("routed", 2);
-    cluster.load_app(1);
-    let own = format!("--subnet={}/24", Ipv4Addr::from(u32::from(cluster.host(1).address) & !0xff));
-    let clash = cluster.try_swarm(1, &["network", "create", "--opt=routed=true", &own, "clash"]);
-    assert!(String::from_utf8_lossy(&clash.stderr).contains("contains the address of node"), "{clash:?}");
-    swarm(&cluster, "network create -d overlay --opt routed=true --subnet 10.77.0.0/24 fast");
-    let ((client, _), (_, address)) = (serve(&cluster, "client", "fast", 1), serve(&cluster, "web", "fast", 2));
-    let is_readable = || {
-        let capture = Capture::start(&cluster);
-        wait_until("the virtual IP answers", SOON, || fetches(&cluster, &client, "web"));
-        capture.stop().iter().any(|packet| packet.contains("app 1"))
-    };
-    let both_are = |kind: &str| {
-        wait_until(kind, SOON, || [(1, 2), (2, 1)].iter().all(|(from, to)| cluster.path(*from, *to)["Path"] == kind));
-    };
-    both_are("routed");
-    assert!(is_readable());
-
-    let (host, switch) = (cluster.host(2), cluster.switch());
-    let peer = Ipv4Addr::from(u32::from(host.address) & !0xff | 253);
-    shell(&switch, &format!("ip address add {peer}/24 dev br0"));
-    let manual = include_str!("../../docs/network-reference.md").lines().filter(|line| line.starts_with("protocol "));
-    let of_host = manual.collect::<String>().replace("192.0.2.254", &peer.to_string());
-    let of_router = format!(
-        "protocol device {{}} protocol kernel {{ ipv4 {{ export all; }}; }}
-        protocol bgp {{ local {peer} as 65000; neighbor {} as 65001; connect delay time 1;
-            ipv4 {{ import all; export none; }}; }}",
-        host.address
-    );
-    let bird = |namespace: &str, own: Ipv4Addr, config: &str| {
-        std::fs::write(cluster.dir.path().join(format!("{own}.conf")), config).expect("the directory is writable");
-        Server::start(&cluster, namespace, &format!("bird -f -c {own}.conf -s {own}.ctl"))
-    };
-    let _birds = [bird(&host.namespace, host.address, &of_host), bird(&switch, peer, &of_router)];
-    wait_until("the peer reaches the task", SOON, || answers(&switch, address));
-
-    // As a cloud does that checks source addresses.
-    let chain = "{ type filter hook prerouting priority -300; iifname eth0 ip saddr 10.77.0.0/24 drop; }";
-    for host in &cluster.hosts {
-        shell(&host.namespace, &format!("nft 'add table ip cloud; add chain ip cloud check {chain}'"));
-    }
-    both_are("direct");
-    assert!(!is_readable());
-    swarm(&cluster, "service rm web");
-    wait_until("the route is withdrawn", SOON, || !shell(&switch, "ip route").contains(&address.to_string()));
-}
-
-#[test]
 fn cni_plugins_attach_tasks_and_release_their_addresses_after_a_power_cut() {
     prereq::require!("/usr/lib/cni/bridge");
     let cluster = Cluster::up("cni", 1);
@@ -162,4 +112,62 @@ fn a_macvlan_reaches_a_port_of_open_vswitch_and_a_container_is_on_a_bridge_and_a
     swarm(&cluster, "network disconnect front proxy");
     assert!(fetches(&cluster, "proxy", "db") && !fetches(&cluster, "proxy", "web"));
     swarm(&cluster, "rm -f proxy db");
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "a long scenario"]
+    fn a_routed_network_leaves_the_tunnel_only_where_the_wire_carries_it_and_bird_announces_it() {
+        prereq::require!("bird");
+        let cluster = Cluster::up("routed", 2);
+        cluster.load_app(1);
+        let own = format!("--subnet={}/24", Ipv4Addr::from(u32::from(cluster.host(1).address) & !0xff));
+        let clash = cluster.try_swarm(1, &["network", "create", "--opt=routed=true", &own, "clash"]);
+        assert!(String::from_utf8_lossy(&clash.stderr).contains("contains the address of node"), "{clash:?}");
+        swarm(&cluster, "network create -d overlay --opt routed=true --subnet 10.77.0.0/24 fast");
+        let ((client, _), (_, address)) = (serve(&cluster, "client", "fast", 1), serve(&cluster, "web", "fast", 2));
+        let is_readable = || {
+            let capture = Capture::start(&cluster);
+            wait_until("the virtual IP answers", SOON, || fetches(&cluster, &client, "web"));
+            capture.stop().iter().any(|packet| packet.contains("app 1"))
+        };
+        let both_are = |kind: &str| {
+            wait_until(kind, SOON, || {
+                [(1, 2), (2, 1)].iter().all(|(from, to)| cluster.path(*from, *to)["Path"] == kind)
+            });
+        };
+        both_are("routed");
+        assert!(is_readable());
+
+        let (host, switch) = (cluster.host(2), cluster.switch());
+        let peer = Ipv4Addr::from(u32::from(host.address) & !0xff | 253);
+        shell(&switch, &format!("ip address add {peer}/24 dev br0"));
+        let manual =
+            include_str!("../../docs/network-reference.md").lines().filter(|line| line.starts_with("protocol "));
+        let of_host = manual.collect::<String>().replace("192.0.2.254", &peer.to_string());
+        let of_router = format!(
+            "protocol device {{}} protocol kernel {{ ipv4 {{ export all; }}; }}
+        protocol bgp {{ local {peer} as 65000; neighbor {} as 65001; connect delay time 1;
+            ipv4 {{ import all; export none; }}; }}",
+            host.address
+        );
+        let bird = |namespace: &str, own: Ipv4Addr, config: &str| {
+            std::fs::write(cluster.dir.path().join(format!("{own}.conf")), config).expect("the directory is writable");
+            Server::start(&cluster, namespace, &format!("bird -f -c {own}.conf -s {own}.ctl"))
+        };
+        let _birds = [bird(&host.namespace, host.address, &of_host), bird(&switch, peer, &of_router)];
+        wait_until("the peer reaches the task", SOON, || answers(&switch, address));
+
+        // As a cloud does that checks source addresses.
+        let chain = "{ type filter hook prerouting priority -300; iifname eth0 ip saddr 10.77.0.0/24 drop; }";
+        for host in &cluster.hosts {
+            shell(&host.namespace, &format!("nft 'add table ip cloud; add chain ip cloud check {chain}'"));
+        }
+        both_are("direct");
+        assert!(!is_readable());
+        swarm(&cluster, "service rm web");
+        wait_until("the route is withdrawn", SOON, || !shell(&switch, "ip route").contains(&address.to_string()));
+    }
 }

@@ -71,60 +71,6 @@ fn query(cluster: &Cluster, sql: &str) -> Vec<String> {
     wait_for("PostgreSQL accepts a connection", SOON, connect).query(sql).expect(sql)
 }
 
-#[test]
-fn postgresql_and_nginx_run_as_unprivileged_users_of_the_host() {
-    prereq::require!("postgres", "nginx");
-    let cluster = Cluster::up("userns", 2);
-    for name in ["postgres", "nginx"] {
-        let archive = cluster.dir.path().join(name).display().to_string();
-        script("demo-images.sh", &[name, &prereq::tool(name).display().to_string(), &archive]);
-        for host in [1, 2] {
-            cluster.swarm(host, &["image", "load", "-i", &archive]);
-        }
-    }
-    fs::write(cluster.dir.path().join("password.txt"), "s3cret").unwrap();
-    cluster.deploy(1, "shop", STACK);
-
-    let web = cluster.wait_running(1, "shop_web", 2, SOON);
-    let page = || cluster.within(1, || http::get(cluster.host(1).address, 8080, "/").ok());
-    assert_eq!(wait_for("nginx responds", SOON, page).text(), "hello");
-    assert_eq!(query(&cluster, "SELECT pg_read_file('/run/secrets/password')"), ["s3cret"]);
-    query(&cluster, "CREATE TABLE kept AS SELECT 42");
-    let database = || cluster.wait_running(1, "shop_db", 1, SOON).remove(0);
-    let db = database();
-    let firsts = [db.pid, web[0].pid, web[1].pid].map(first_id);
-    println!("ranges start at {firsts:?}; PostgreSQL is {:?}, nginx {:?}", host_ids(db.pid), host_ids(web[0].pid));
-    assert_eq!(BTreeSet::from(firsts.map(|first| first / RANGE_SIZE)).len(), 3, "{firsts:?}");
-    assert_eq!(host_ids(db.pid), [firsts[0] + NOBODY].into());
-    assert_eq!(host_ids(web[0].pid), [firsts[1]].into());
-
-    let source = if db.node == cluster.node_id(1) { 1 } else { 2 };
-    let target = 3 - source;
-    assert_eq!(cluster.swarm(source, &["exec", &db.container, "wget", "-qO-", "http://web"]), "hello");
-    for host in [1, 2] {
-        let images = owners(&cluster.host(host).data.join("images/layers"));
-        assert_eq!(images, [0].into(), "layers of host {host}");
-    }
-
-    // The same data under another range, on another host, and without a user namespace.
-    let target_id = cluster.node_id(target);
-    let mut previous = (db.id, firsts[0]);
-    for (change, host) in [
-        (&["service", "update", "--no-resolve-image", "--force", "shop_db"][..], source),
-        (&["volume", "move", "shop_pgdata", &target_id], target),
-        (&["service", "update", "--no-resolve-image", "--userns", "host", "shop_db"], target),
-    ] {
-        cluster.swarm(1, change);
-        let db = wait_for("a new task runs", SOON, || Some(database()).filter(|task| task.id != previous.0));
-        assert_eq!(query(&cluster, "SELECT * FROM kept"), ["42"], "after {change:?}");
-        let first = if change.contains(&"--userns") { 0 } else { first_id(db.pid) };
-        assert_eq!(host_ids(db.pid), [first + NOBODY].into(), "after {change:?}");
-        assert!(host != source || first != previous.1, "the old container still holds its range");
-        assert_eq!(owners(&volume(&cluster, host, "shop_pgdata")), [0, NOBODY].into(), "after {change:?}");
-        previous = (db.id, first);
-    }
-}
-
 /// Room for two containers.
 const POOL_FIRST: u32 = 1_900_000_000;
 /// `cap_net_raw=ep`, as `setcap` stores it.
@@ -246,4 +192,63 @@ fn a_container_behaves_as_without_a_user_namespace_and_its_range_is_accounted_fo
         refused(&format!("create --userns auto {option} app:1"), "UsernsMode: auto cannot be combined");
     }
     refused("service create -d --no-resolve-image --userns auto --network host app:1", "the host's network");
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "a long scenario"]
+    fn postgresql_and_nginx_run_as_unprivileged_users_of_the_host() {
+        prereq::require!("postgres", "nginx");
+        let cluster = Cluster::up("userns", 2);
+        for name in ["postgres", "nginx"] {
+            let archive = cluster.dir.path().join(name).display().to_string();
+            script("demo-images.sh", &[name, &prereq::tool(name).display().to_string(), &archive]);
+            for host in [1, 2] {
+                cluster.swarm(host, &["image", "load", "-i", &archive]);
+            }
+        }
+        fs::write(cluster.dir.path().join("password.txt"), "s3cret").unwrap();
+        cluster.deploy(1, "shop", STACK);
+
+        let web = cluster.wait_running(1, "shop_web", 2, SOON);
+        let page = || cluster.within(1, || http::get(cluster.host(1).address, 8080, "/").ok());
+        assert_eq!(wait_for("nginx responds", SOON, page).text(), "hello");
+        assert_eq!(query(&cluster, "SELECT pg_read_file('/run/secrets/password')"), ["s3cret"]);
+        query(&cluster, "CREATE TABLE kept AS SELECT 42");
+        let database = || cluster.wait_running(1, "shop_db", 1, SOON).remove(0);
+        let db = database();
+        let firsts = [db.pid, web[0].pid, web[1].pid].map(first_id);
+        println!("ranges start at {firsts:?}; PostgreSQL is {:?}, nginx {:?}", host_ids(db.pid), host_ids(web[0].pid));
+        assert_eq!(BTreeSet::from(firsts.map(|first| first / RANGE_SIZE)).len(), 3, "{firsts:?}");
+        assert_eq!(host_ids(db.pid), [firsts[0] + NOBODY].into());
+        assert_eq!(host_ids(web[0].pid), [firsts[1]].into());
+
+        let source = if db.node == cluster.node_id(1) { 1 } else { 2 };
+        let target = 3 - source;
+        assert_eq!(cluster.swarm(source, &["exec", &db.container, "wget", "-qO-", "http://web"]), "hello");
+        for host in [1, 2] {
+            let images = owners(&cluster.host(host).data.join("images/layers"));
+            assert_eq!(images, [0].into(), "layers of host {host}");
+        }
+
+        // The same data under another range, on another host, and without a user namespace.
+        let target_id = cluster.node_id(target);
+        let mut previous = (db.id, firsts[0]);
+        for (change, host) in [
+            (&["service", "update", "--no-resolve-image", "--force", "shop_db"][..], source),
+            (&["volume", "move", "shop_pgdata", &target_id], target),
+            (&["service", "update", "--no-resolve-image", "--userns", "host", "shop_db"], target),
+        ] {
+            cluster.swarm(1, change);
+            let db = wait_for("a new task runs", SOON, || Some(database()).filter(|task| task.id != previous.0));
+            assert_eq!(query(&cluster, "SELECT * FROM kept"), ["42"], "after {change:?}");
+            let first = if change.contains(&"--userns") { 0 } else { first_id(db.pid) };
+            assert_eq!(host_ids(db.pid), [first + NOBODY].into(), "after {change:?}");
+            assert!(host != source || first != previous.1, "the old container still holds its range");
+            assert_eq!(owners(&volume(&cluster, host, "shop_pgdata")), [0, NOBODY].into(), "after {change:?}");
+            previous = (db.id, first);
+        }
+    }
 }

@@ -166,25 +166,6 @@ fn a_failed_backup_says_why_and_leaves_no_snapshot_and_the_service_running() {
 }
 
 #[test]
-fn scheduled_backups_expire_with_their_manifests() {
-    prereq::require!("restic");
-    let cluster = Cluster::up("expiry", 1);
-    cluster.load_app(1);
-    cluster.load_restic();
-    let target = cluster.dir.path().display().to_string();
-    assert_success("target create", &cluster.with_keys(1, &["backup", "target", "create", "offsite", &target], &[]));
-    cluster.deploy(1, "s", &stack("schedule: '*/5 * * * * *', keep: {last: 1}"));
-    cluster.wait_running(1, "s_app", 1, SOON);
-    // The schedule begins after the first backup, which stays for a day because it is a manual one.
-    cluster.swarm(1, &["stack", "backup", "s"]);
-    let manual = snapshots(&cluster).remove(0);
-    let scheduled = wait_for("a scheduled snapshot", SOON, || snapshots(&cluster).into_iter().nth(1));
-    wait_until("it has expired", SOON * 2, || !snapshots(&cluster).contains(&scheduled));
-    let manifests = cluster.swarm(1, &["stack", "snapshots", "-q", "s"]).lines().count();
-    assert!(snapshots(&cluster).contains(&manual) && (2..=3).contains(&manifests), "{manifests} manifests");
-}
-
-#[test]
 fn the_shim_thaws_a_container_at_the_deadline_while_the_daemon_hangs() {
     prereq::require!("restic");
     let cluster = Cluster::up("thaw", 1);
@@ -276,5 +257,28 @@ mod long {
         wait_until("the lock is reported", SOON * 4, || status().contains("is locked by another restic"));
         assert!(foreign.exists());
         restic.kill().and_then(|()| restic.wait()).expect("our child");
+    }
+
+    #[test]
+    #[ignore = "a long scenario"]
+    fn scheduled_backups_expire_with_their_manifests() {
+        prereq::require!("restic");
+        let cluster = Cluster::up("expiry", 1);
+        cluster.load_app(1);
+        cluster.load_restic();
+        let target = cluster.dir.path().display().to_string();
+        assert_success(
+            "target create",
+            &cluster.with_keys(1, &["backup", "target", "create", "offsite", &target], &[]),
+        );
+        cluster.deploy(1, "s", &stack("schedule: '*/5 * * * * *', keep: {last: 1}"));
+        cluster.wait_running(1, "s_app", 1, SOON);
+        // The schedule begins after the first backup, which stays for a day because it is a manual one.
+        cluster.swarm(1, &["stack", "backup", "s"]);
+        let manual = snapshots(&cluster).remove(0);
+        let scheduled = wait_for("a scheduled snapshot", SOON, || snapshots(&cluster).into_iter().nth(1));
+        wait_until("it has expired", SOON * 2, || !snapshots(&cluster).contains(&scheduled));
+        let manifests = cluster.swarm(1, &["stack", "snapshots", "-q", "s"]).lines().count();
+        assert!(snapshots(&cluster).contains(&manual) && (2..=3).contains(&manifests), "{manifests} manifests");
     }
 }

@@ -696,6 +696,23 @@ fn no_source_file_is_longer_than_the_limit() {
     assert_none(&format!("files over {FILE_LINES_MAX} lines: split them by idea"), &found);
 }
 
+/// Looking for doctests would cost a pass of rustdoc over every crate, so no target does.
+#[test]
+fn no_comment_has_a_doctest() {
+    let mut found = Vec::new();
+    for source in read_sources().iter().filter(|source| source.is_rust()) {
+        let comments = source.text.lines().filter_map(|line| {
+            let line = line.trim_start();
+            line.strip_prefix("///").or_else(|| line.strip_prefix("//!"))
+        });
+        let fences = comments.filter_map(|comment| comment.trim().strip_prefix("```"));
+        if fences.step_by(2).any(|language| !["text", "yaml", "json", "sh"].contains(&language)) {
+            found.push(source.path.clone());
+        }
+    }
+    assert_none("no target runs doctests: write a unit test, or mark the block as text", &found);
+}
+
 #[test]
 fn unsafe_code_is_forbidden_where_nothing_needs_it() {
     let mut found = Vec::new();

@@ -84,35 +84,3 @@ pub const ALL: &[Scenario] = &[
     streams::LOSSES,
     disks::UNREADABLE_DISK,
 ];
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::run::run;
-    use crate::settings::Settings;
-
-    #[test]
-    fn what_was_found_once_stays_mended() {
-        let has_own_test = |scenario: &Scenario| failover::ALL.contains(scenario) || *scenario == streams::LOSSES;
-        assert_good(ALL.iter().filter(|scenario| !has_own_test(scenario)));
-    }
-
-    // These play many minutes each, which one test has no time for.
-    #[test]
-    fn a_project_returns_after_each_loss_of_a_host() {
-        assert_good(ALL.iter().filter(|scenario| failover::ALL.contains(scenario)));
-    }
-
-    #[test]
-    fn a_stream_loses_no_commit_in_any_state() {
-        assert_good([&streams::LOSSES]);
-    }
-
-    fn assert_good(scenarios: impl IntoIterator<Item = &'static Scenario>) {
-        for scenario in scenarios {
-            let outcome = run(Settings::scripted(scenario), None);
-            let said = outcome.violations.iter().map(ToString::to_string).collect::<Vec<_>>();
-            assert!(outcome.is_good(), "{}: {said:?}\n{}", scenario.name, outcome.tail.join("\n"));
-        }
-    }
-}

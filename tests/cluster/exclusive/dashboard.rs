@@ -22,13 +22,20 @@ fn the_dashboard_operates_a_cluster_and_survives_its_faults() {
     }
 }
 
-#[test]
-fn a_stack_s_page_agrees_with_the_status_through_releases_restores_and_outages() {
-    prereq::require!("node", "chromium", "restic", "docker-registry");
-    if browser::is_built() {
-        let cluster = cluster("application");
-        let registry = Registry::start(&cluster);
-        cluster
-            .browse("application/main.ts", &json!({ "registry": registry.name, "user": LOGIN.0, "password": LOGIN.1 }));
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "a long scenario"]
+    fn a_stack_s_page_agrees_with_the_status_through_releases_restores_and_outages() {
+        prereq::require!("node", "chromium", "restic", "docker-registry");
+        if browser::is_built() {
+            let cluster = cluster("application");
+            let registry = Registry::start(&cluster);
+            cluster.browse(
+                "application/main.ts",
+                &json!({ "registry": registry.name, "user": LOGIN.0, "password": LOGIN.1 }),
+            );
+        }
     }
 }
