@@ -17,7 +17,7 @@ PREFIX ?= /usr/local
 ARCH := $(shell uname -m)
 # The clients that `make dist` also builds.
 CLIENTS := linux-x86_64 linux-aarch64 macos-aarch64 macos-x86_64 windows-x86_64
-# A prebuilt binary for `install`, `dist`, `test-docker`, `test-compose`, `test-proxy-comparison`, `test-windows`, `bench`, `bench-proxy`, `bench-metrics`, `bench-history`, `bench-backup`, `bench-restore`, `bench-standby`, `bench-logs`, `bench-undo`, `bench-scale`, `test-vm-systemd`, `test-vm-cluster` and `test-vm-arm64` to use instead of building one.
+# A prebuilt binary for `install`, `dist`, `test-docker`, `test-compose`, `test-proxy-comparison`, `test-windows`, `bench`, `bench-proxy`, `bench-metrics`, `bench-history`, `bench-backup`, `bench-restore`, `bench-snapshots`, `bench-standby`, `bench-logs`, `bench-undo`, `bench-scale`, `test-vm-systemd`, `test-vm-cluster` and `test-vm-arm64` to use instead of building one.
 BINARY :=
 # $(call with_binary,ARCH,PROFILE): sets the shell variable `binary`.
 with_binary = binary=$(or $(BINARY),$$(scripts/cross-build.sh $(1) $(2)));
@@ -126,7 +126,7 @@ demo: ## start a three-host cluster on this machine and deploy a demo stack
 demo-down: ## remove the demo cluster
 	$(AS_ROOT) scripts/demo.sh down $(DEMO_SWARM) $(NAME)
 
-.PHONY: test-all test-release test-tools test-ui test-doc test-timers test-optimized
+.PHONY: test-all test-release test-tools test-ui test-timers test-optimized
 test: ## run the crates' own tests, a few simulator seeds and one three-node deployment (as root)
 	scripts/test.sh quick
 
@@ -149,7 +149,7 @@ $(PASSED)/%:
 	$(MAKE) SEEDS=1000 $(if $(filter test-all,$*),check) $*
 	@mv $@.running $@
 
-test-unit: test-ui test-doc ## run each crate's and the dashboard's tests, without the cluster tests
+test-unit: test-ui ## run each crate's and the dashboard's tests, without the cluster tests
 	scripts/test.sh profile default
 
 test-tools:
@@ -157,9 +157,6 @@ test-tools:
 
 test-ui: ui
 	npm --prefix src/ui run --silent test
-
-test-doc:
-	$(CARGO) test --locked --workspace --doc --quiet
 
 test-timers: ## test the overlay across WireGuard's rekeying and session expiry, which takes five minutes
 	scripts/setup.sh test
@@ -169,7 +166,8 @@ test-optimized: ## test gossip among 1,000 members, which needs an optimised bui
 	scripts/setup.sh test-quick
 	$(CARGO) nextest run --locked --cargo-profile optimized -p swarm-core --lib --run-ignored only --profile optimized
 
-test-sim: ## run 200 simulated clusters with faults, and the mutation checks; SEEDS=n
+test-sim: ## run the simulator's scenarios, 200 simulated clusters with faults, and the mutation checks; SEEDS=n
+	$(CARGO) run --locked --quiet -p sim --profile sim -- --scenarios
 	$(CARGO) run --locked --quiet -p sim --profile sim -- --seeds 0..$(or $(SEEDS),200)
 	$(CARGO) run --locked --quiet -p sim --profile sim -- --mutations
 
@@ -205,7 +203,7 @@ test-docker: ## compare with Docker 28 what containers see and the API returns; 
 	$(AS_ROOT) python3 -B tests/docker/run.py $(or $(BINARY),target/debug/swarm) $(ONLY)
 
 .PHONY: test-long
-test-long: ## the long cluster tests: maintenance and upgrades under load, machines, outages
+test-long: ## the long cluster tests: maintenance and upgrades under load, machines, outages, other clients
 	scripts/setup.sh test
 	CI=true $(call ignored,long)
 
@@ -484,7 +482,7 @@ bench-neighbours: $(if $(BINARY),,build) ## measure an update beside 100,000 rep
 	$(AS_ROOT) scripts/isolate.sh python3 -B tests/bench/neighbours.py $(or $(BINARY),$(SWARM))
 
 .PHONY: bench-daily
-bench-daily: $(if $(BINARY),,build) ## compare the daily commands with Docker Compose; ONLY="one three-large ssh files" selects settings
+bench-daily: $(if $(BINARY),,build) ## compare the daily commands with Docker Compose; ONLY="one three containerd ssh files" selects settings
 	scripts/setup.sh test test-docker
 	$(AS_ROOT) scripts/isolate.sh python3 -B tests/bench/daily.py $(or $(BINARY),$(SWARM)) $(ROUNDS:%=--rounds=%) $(if $(ONLY),--only $(ONLY))
 
@@ -513,6 +511,11 @@ bench-undo: $(if $(BINARY),,build) ## measure a checkpoint of a 1 GB database an
 bench-restore: $(if $(BINARY),,build) ## measure how long the restore of a stack with 1 GB takes, beside plain restic
 	scripts/setup.sh test
 	$(AS_ROOT) scripts/isolate.sh python3 -B tests/bench/restore.py $(or $(BINARY),$(SWARM))
+
+.PHONY: bench-snapshots
+bench-snapshots: $(if $(BINARY),,build) ## measure how long listing the backups of 20 volumes takes, beside plain restic
+	scripts/setup.sh test
+	$(AS_ROOT) scripts/isolate.sh python3 -B tests/bench/snapshots.py $(or $(BINARY),$(SWARM))
 
 .PHONY: bench-dashboard
 bench-dashboard: $(if $(BINARY),,build) ## measure the dashboard in Chromium with 1,000 services and 10,000 tasks

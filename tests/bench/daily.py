@@ -4,6 +4,7 @@ Run it with `make bench-daily`; docs/internals/benchmarks.md has the method.
 """
 
 import argparse
+import itertools
 import os
 import statistics
 import sys
@@ -25,6 +26,7 @@ ROUND_TRIP_MS = 50
 # A release is watched for 5 s, and only then are the replaced containers' files removed.
 SETTLE_SECONDS = 6
 MOUNTED_FILES = 2000
+IMAGE_MEGABYTES = (20, 1000)
 # With its directory, the larger number is the limit of one mount.
 FILE_COUNTS = (200, 19_999)
 UP = ("up", "--detach", "--wait")
@@ -58,26 +60,24 @@ DOCKER_PORTS = 'services: {web: {ports: ["8080:80"]}}'
 class Setting:
     title: str
     hosts: int
-    image_megabytes: int
+    image_megabytes: tuple[int, ...] = IMAGE_MEGABYTES
     has_containerd_store: bool = False
     is_remote: bool = False
 
 
 SETTINGS = {
-    "one": Setting("One host, an image of 20 MB", 1, 20),
-    "one-large": Setting("One host, an image of 1 GB", 1, 1000),
-    "three": Setting("Three hosts, an image of 20 MB", 3, 20),
-    "three-large": Setting("Three hosts, an image of 1 GB", 3, 1000),
-    "containerd": Setting("One host, 20 MB, built in the containerd store", 1, 20, has_containerd_store=True),
-    "containerd-large": Setting("One host, 1 GB, built in the containerd store", 1, 1000, has_containerd_store=True),
-    "ssh": Setting(f"Three hosts over SSH with a round trip of {ROUND_TRIP_MS} ms", 3, 20, is_remote=True),
+    "one": Setting("One host", 1),
+    "three": Setting("Three hosts", 3),
+    "containerd": Setting("One host, built in the containerd store", 1, has_containerd_store=True),
+    "ssh": Setting(f"Three hosts over SSH with a round trip of {ROUND_TRIP_MS} ms", 3, (20,), is_remote=True),
 }
 
 
 @dataclass
 class Side:
-    """One system, and what has been measured of it."""
+    """One system with one project, and what has been measured of it."""
 
+    project: Path
     program: tuple[str | Path, ...]
     address: str
     port: int
@@ -136,6 +136,7 @@ def edit_under_requests(side: Side, text: str) -> Iterator[None]:
 
 
 def one_round(side: Side, label: str, has_deploy: bool) -> None:
+    os.chdir(side.project)
     os.environ["MODE"] = "a"
     Path("web/index.html").write_text(label)
     side.step("`up`, from nothing", *UP, "--build")
@@ -157,6 +158,8 @@ def one_round(side: Side, label: str, has_deploy: bool) -> None:
         side.seconds[DEPLOY].append(time.monotonic() - start)
     for command in ("stop", "start", "down"):
         side.step(f"`{command}`", command)
+    Path("web/index.html").write_text(f"{label}, built")
+    side.step("`build`, one line of source changed", "build")
 
 
 def write_files(directory: Path, count: int) -> None:
@@ -169,8 +172,16 @@ def spread(samples: list[float]) -> str:
     return f"{statistics.median(samples):.3f} s ({min(samples):.3f} to {max(samples):.3f})"
 
 
-def report(setting: Setting, ours: Side, theirs: Side, undelayed: Side | None) -> None:
-    print(f"\n{setting.title}\n")
+def write_project(directory: Path, base_image: str) -> None:
+    write_files(directory / "static", MOUNTED_FILES)
+    (directory / "web").mkdir()
+    (directory / "web/Dockerfile").write_text(f"FROM {base_image}\nCOPY index.html /www/\n")
+    (directory / "compose.yaml").write_text(COMPOSE_FILE)
+    (directory / "ports.yaml").write_text(DOCKER_PORTS)
+
+
+def report(title: str, ours: Side, theirs: Side, undelayed: Side | None = None) -> None:
+    print(f"\n{title}\n")
     titles = ["Step", "swarm", "Docker Compose", "Ratio", *(["swarm's round trips"] if undelayed else [])]
     print_row(titles)
     print("|---" * len(titles) + "|")
@@ -187,62 +198,89 @@ def report(setting: Setting, ours: Side, theirs: Side, undelayed: Side | None) -
 
 def compare(setting: Setting, machine: Machine, rounds: int, cleanup: ExitStack) -> None:
     docker = Docker(machine, setting.has_containerd_store, cleanup)
-    cluster = Cluster(machine, setting.hosts, cleanup)
-    docker.import_images(setting.image_megabytes)
-    os.chdir(machine.work / "app")
-    write_files(Path("static"), MOUNTED_FILES)
-    Path("web").mkdir()
-    Path("web/Dockerfile").write_text("FROM base:bench\nCOPY index.html /www/\n")
-    Path("compose.yaml").write_text(COMPOSE_FILE)
-    Path("ports.yaml").write_text(DOCKER_PORTS)
-
+    cluster = Cluster(machine, "daily", setting.hosts, cleanup)
     remote = machine.ssh_address(cluster, docker) if setting.is_remote else None
     swarm = (machine.binary, "-H", remote or cluster.socket)
-    ours = Side(swarm, cluster.address, 80)
-    theirs = Side(("docker", "-H", remote or docker.socket), "127.0.0.1", 8080, ("-fcompose.yaml", "-fports.yaml"))
-    undelayed = Side(swarm, cluster.address, 80, delay_ms=0) if remote else None
-    sides = [ours, theirs, *([undelayed] if undelayed else [])]
+    compose = ("docker", "-H", remote or docker.socket)
+    sides_by_size: dict[int, list[Side]] = {}
+    for megabytes in setting.image_megabytes:
+        project = machine.work / f"app{megabytes}"
+        write_project(project, docker.import_base(megabytes))
+        sides_by_size[megabytes] = [
+            Side(project, swarm, cluster.address, 80),
+            Side(project, compose, "127.0.0.1", 8080, ("-fcompose.yaml", "-fports.yaml")),
+            *([Side(project, swarm, cluster.address, 80, delay_ms=0)] if remote else []),
+        ]
+    # The sizes take turns too, because the machine's speed drifts.
+    sides = [side for group in sides_by_size.values() for side in group]
     for number, side in enumerate(sides):
+        os.chdir(side.project)
         # Docker has the base image from the start, and the cluster gets it here.
         Path("web/index.html").write_text(f"first, side {number}")
         side.step("The first `up` of all", *UP, "--build")
         side.compose("down")
+    os.sync()
     for turn in range(rounds):
         for number, side in list(enumerate(sides))[:: 1 if turn % 2 == 0 else -1]:
-            one_round(side, f"round {turn}, side {number}", has_deploy=side is not theirs)
-    report(setting, ours, theirs, undelayed)
+            one_round(side, f"round {turn}, side {number}", has_deploy=side.program == swarm)
+    for megabytes, group in sides_by_size.items():
+        report(f"{setting.title}, an image of {megabytes:,} MB", *group)
+    if setting.image_megabytes == IMAGE_MEGABYTES:
+        small, large = (statistics.median(ours.seconds[LIVE]) for ours, *_ in sides_by_size.values())
+        print(f"\nWith the large image, a saved file takes {large / small:.2f} times as long to go live.")
+
+
+@dataclass
+class Mounted:
+    """A project that mounts a directory. It has a cluster to itself, so that it is not charged for the others."""
+
+    binary: Path
+    project: Path
+    cluster: Cluster
+    deploy_seconds: list[float] = field(default_factory=list)
+    idle_seconds: list[float] = field(default_factory=list)
+
+    def compose(self, *words: str) -> str:
+        return run(self.binary, "-H", self.cluster.socket, "compose", "--file", self.project / "compose.yaml", *words)
+
+    def change_two_files(self, turn: int) -> None:
+        for name in (turn, 100 + turn):
+            (self.project / "static" / str(name)).write_text("edited")
+        before = self.cluster.cpu_seconds()
+        self.compose(*UP)
+        time.sleep(SETTLE_SECONDS)
+        self.deploy_seconds.append(self.cluster.cpu_seconds() - before)
+        if self.compose("exec", "-T", "web", "cat", f"/static/{turn}") != "edited":
+            sys.exit("the edit is not in the container")
 
 
 def measure_files(machine: Machine, rounds: int, cleanup: ExitStack) -> None:
-    cluster = Cluster(machine, 1, cleanup)
-    projects = {(mode, count): machine.work / f"{mode}-{count}" for mode in ("ro", "rw") for count in FILE_COUNTS}
-
-    def swarm(project: Path, *words: str) -> str:
-        return run(machine.binary, "-H", cluster.socket, "compose", "--file", project / "compose.yaml", *words)
-
-    for (mode, count), project in projects.items():
-        write_files(project / "static", count)
+    cases: dict[tuple[str, int], Mounted] = {}
+    for mode, count in itertools.product(("ro", "rw"), FILE_COUNTS):
+        name = f"{mode}-{count}"
+        case = cases[mode, count] = Mounted(machine.binary, machine.work / name, Cluster(machine, name, 1, cleanup))
+        write_files(case.project / "static", count)
         service = f'image: "busybox:bench", init: true, command: sleep 9999, volumes: ["./static:/static:{mode}"]'
-        (project / "compose.yaml").write_text(f"services: {{web: {{{service}, pull_policy: never}}}}")
-        swarm(project, *UP)
+        (case.project / "compose.yaml").write_text(f"services: {{web: {{{service}, pull_policy: never}}}}")
+        case.compose(*UP)
     time.sleep(SETTLE_SECONDS)
-    seconds: dict[tuple[str, int], list[float]] = defaultdict(list)
     for turn in range(rounds):
-        for key, project in projects.items():
-            for name in (turn, 100 + turn):
-                (project / "static" / str(name)).write_text("edited")
-            before = cluster.cpu_seconds()
-            swarm(project, *UP)
-            time.sleep(SETTLE_SECONDS)
-            seconds[key].append(cluster.cpu_seconds() - before)
-            if swarm(project, "exec", "-T", "web", "cat", f"/static/{turn}") != "edited":
-                sys.exit("the edit is not in the container")
-    print("\nThe daemon's CPU time for two changed files\n")
-    print_row(["Mount", *(f"Among {count:,}" for count in FILE_COUNTS), "Ratio"])
-    print("|---|---|---|---|")
+        for case in cases.values():
+            case.change_two_files(turn)
+        before = [case.cluster.cpu_seconds() for case in cases.values()]
+        time.sleep(SETTLE_SECONDS)
+        for case, seconds in zip(cases.values(), before, strict=True):
+            case.idle_seconds.append(case.cluster.cpu_seconds() - seconds)
+    print("\nThe daemon's CPU time for two changed files, and for as long without a change\n")
+    print_row(
+        ["Mount", *(f"Among {count:,}" for count in FILE_COUNTS), "Ratio", *(f"Idle, {n:,}" for n in FILE_COUNTS)]
+    )
+    print("|---" * 6 + "|")
     for mode, title in (("ro", "Read-only"), ("rw", "Writable")):
-        few, many = (seconds[mode, count] for count in FILE_COUNTS)
-        print_row([title, spread(few), spread(many), f"{statistics.median(many) / statistics.median(few):.2f}"])
+        few, many = (cases[mode, count] for count in FILE_COUNTS)
+        ratio = statistics.median(many.deploy_seconds) / statistics.median(few.deploy_seconds)
+        deploys = [spread(case.deploy_seconds) for case in (few, many)]
+        print_row([title, *deploys, f"{ratio:.2f}", *(spread(case.idle_seconds) for case in (few, many))])
 
 
 def main() -> None:

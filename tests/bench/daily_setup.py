@@ -16,7 +16,6 @@ from pathlib import Path
 
 from proxy import TOOLS, run, wait_until
 
-CLUSTER = "daily"
 FILE_BYTES = 100_000
 INITIAL_PATH = os.environ["PATH"]
 
@@ -33,7 +32,7 @@ class Machine:
         self.binary = binary
         self.work = work
         work.chmod(0o755)
-        for name in ("app", "bin", "remote", ".docker/cli-plugins"):
+        for name in ("bin", "remote", ".docker/cli-plugins"):
             (work / name).mkdir(parents=True)
         for plugin in ("docker-buildx", "docker-compose"):
             (work / ".docker/cli-plugins" / plugin).symlink_to(TOOLS / plugin)
@@ -88,10 +87,11 @@ class Docker:
         cleanup.callback(daemon.terminate)
         os.environ["DOCKER_HOST"] = self.socket
         wait_until("dockerd responds", lambda: subprocess.run(["docker", "info"], capture_output=True).returncode == 0)
+        run("docker", "import", machine.busybox, "busybox:bench")
 
-    def import_images(self, megabytes: int) -> None:
-        """`base:bench` is busybox and files that compress to about half, as programs do."""
-        run("docker", "import", self.machine.busybox, "busybox:bench")
+    def import_base(self, megabytes: int) -> str:
+        """Returns the name of an image with busybox and files that compress to about half, as programs do."""
+        name = f"base:{megabytes}"
         base = self.machine.work / "base.tar"
         shutil.copy(self.machine.busybox, base)
         generator = random.Random(1)
@@ -100,19 +100,21 @@ class Docker:
                 entry = tarfile.TarInfo(f"opt/{number // 100}/{number}")
                 entry.size = FILE_BYTES
                 archive.addfile(entry, BytesIO(generator.randbytes(FILE_BYTES // 2).ljust(FILE_BYTES)))
-        run("docker", "import", base, "base:bench")
+        run("docker", "import", base, name)
         base.unlink()
+        return name
 
 
 class Cluster:
     """All its hosts are managers, and have the image `busybox:bench`."""
 
-    def __init__(self, machine: Machine, hosts: int, cleanup: ExitStack) -> None:
+    def __init__(self, machine: Machine, name: str, hosts: int, cleanup: ExitStack) -> None:
+        self.name = name
         binary = machine.binary
         sizes = ("--nodes", str(hosts), "--managers", str(hosts))
-        run(binary, "dev", "up", "--name", CLUSTER, *sizes, "--data-root", machine.work / "swarm")
-        cleanup.callback(run, binary, "dev", "down", "--name", CLUSTER)
-        sockets = [f"unix:///run/swarm-dev/{CLUSTER}/{number}/swarm.sock" for number in range(1, hosts + 1)]
+        run(binary, "dev", "up", "--name", name, *sizes, "--data-root", machine.work / f"swarm-{name}")
+        cleanup.callback(run, binary, "dev", "down", "--name", name)
+        sockets = [f"unix:///run/swarm-dev/{name}/{number}/swarm.sock" for number in range(1, hosts + 1)]
         for socket in sockets:
             run(binary, "-H", socket, "image", "import", machine.busybox, "busybox:bench")
         self.socket = sockets[0]
@@ -120,6 +122,6 @@ class Cluster:
 
     def cpu_seconds(self) -> float:
         """Of the daemons."""
-        hosts = json.loads(Path(f"/run/swarm-dev/{CLUSTER}/state.json").read_text())["hosts"]
+        hosts = json.loads(Path(f"/run/swarm-dev/{self.name}/state.json").read_text())["hosts"]
         # The clock that clock_getcpuclockid(3) returns.
         return sum(time.clock_gettime((~host["daemon"]["pid"] << 3) | 2) for host in hosts)
