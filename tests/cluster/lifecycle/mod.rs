@@ -29,7 +29,7 @@ use traits::TRAITS;
 
 /// Together they have every trait. Traits with known failures are apart, so that those hide few other pairs.
 const PROJECTS: [&str; 4] = [
-    "volume data-directory lockstep backups file read-only-file source-tree secret secret-variable replicas health-check password token dotenv",
+    "volume data-directory lockstep backups file read-only-file source-tree large-source-tree secret secret-variable replicas health-check password token dotenv",
     "backups project-backup image-volume file migration worker scheduled-job env-file private-image published-port own-name dotenv database",
     "image-volume shared-volume large-directory tracked-ignored-file sidecar init-container allow-list route-check standby",
     "shared-directory",

@@ -88,6 +88,10 @@ pub const TRAITS: &[Trait] = &[
     of("file", None, |it, _| it.mount("db", "./init.sql:/init.sql", "init.sql")),
     of("read-only-file", None, |it, _| it.mount("web", "./web.conf:/web.conf:ro", "web.conf")),
     of("source-tree", None, |it, _| it.mount("web", "./src:/src", "src/lib/main.py")),
+    // Large enough for its node to watch it for writes.
+    of("large-source-tree", Some("source-tree"), |it, _| {
+        (0..2000).for_each(|number| it.file(&format!("src/vendor/{number}.py"), "pass"));
+    }),
     // Large enough for a change to be sent as a layer of its own.
     of("large-directory", None, |it, _| {
         (0..200).for_each(|number| it.file(&format!("assets/{number}.css"), "p {}"));
