@@ -29,6 +29,12 @@ MOUNTED_FILES = 2000
 IMAGE_MEGABYTES = (20, 1000)
 # With its directory, the larger number is the limit of one mount.
 FILE_COUNTS = (200, 19_999)
+# The mode of each mount, and the command of its container.
+MOUNTS = {
+    "Read-only": ("ro", "sleep 9999"),
+    "Writable": ("rw", "sleep 9999"),
+    "Writable, with a container's file": ("rw", "sh -c 'date > /static/log; exec sleep 9999'"),
+}
 UP = ("up", "--detach", "--wait")
 LIVE = "Save a file, until the first new response"
 DEPLOY = "`swarm deploy`, one line changed, with its watch"
@@ -256,11 +262,11 @@ class Mounted:
 
 def measure_files(machine: Machine, rounds: int, cleanup: ExitStack) -> None:
     cases: dict[tuple[str, int], Mounted] = {}
-    for mode, count in itertools.product(("ro", "rw"), FILE_COUNTS):
-        name = f"{mode}-{count}"
-        case = cases[mode, count] = Mounted(machine.binary, machine.work / name, Cluster(machine, name, 1, cleanup))
+    for (title, (mode, command)), count in itertools.product(MOUNTS.items(), FILE_COUNTS):
+        name = f"files{len(cases)}"
+        case = cases[title, count] = Mounted(machine.binary, machine.work / name, Cluster(machine, name, 1, cleanup))
         write_files(case.project / "static", count)
-        service = f'image: "busybox:bench", init: true, command: sleep 9999, volumes: ["./static:/static:{mode}"]'
+        service = f'image: "busybox:bench", init: true, command: "{command}", volumes: ["./static:/static:{mode}"]'
         (case.project / "compose.yaml").write_text(f"services: {{web: {{{service}, pull_policy: never}}}}")
         case.compose(*UP)
     time.sleep(SETTLE_SECONDS)
@@ -276,8 +282,8 @@ def measure_files(machine: Machine, rounds: int, cleanup: ExitStack) -> None:
         ["Mount", *(f"Among {count:,}" for count in FILE_COUNTS), "Ratio", *(f"Idle, {n:,}" for n in FILE_COUNTS)]
     )
     print("|---" * 6 + "|")
-    for mode, title in (("ro", "Read-only"), ("rw", "Writable")):
-        few, many = (cases[mode, count] for count in FILE_COUNTS)
+    for title in MOUNTS:
+        few, many = (cases[title, count] for count in FILE_COUNTS)
         ratio = statistics.median(many.deploy_seconds) / statistics.median(few.deploy_seconds)
         deploys = [spread(case.deploy_seconds) for case in (few, many)]
         print_row([title, *deploys, f"{ratio:.2f}", *(spread(case.idle_seconds) for case in (few, many))])

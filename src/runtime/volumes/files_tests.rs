@@ -1,6 +1,8 @@
 use super::manifest::{CACHE, MANIFEST};
+use super::pass::TEMPORARY;
 use super::*;
-use std::os::unix::fs::symlink;
+use std::fs::Permissions;
+use std::os::unix::fs::{MetadataExt, PermissionsExt, lchown, symlink};
 use swarm_model::model::CopyContent;
 
 struct Fixture {
@@ -65,6 +67,24 @@ async fn changes_to_a_base_and_the_way_back_give_what_whole_versions_give() {
     assert_eq!(all(), ["2", "container", "container", "", "", "1", "2"]);
     assert_eq!(it.start(&base).await, [""; 0]);
     assert_eq!(all(), ["1", "container", "container", "", "1", "1", ""]);
+}
+
+#[tokio::test]
+async fn a_file_of_the_base_that_a_container_has_kept_out_is_still_the_project_s() {
+    let it = Fixture::new().await;
+    fs::write(it.data.join("taken"), "container").unwrap();
+    let base = it.version(&[("taken", "1"), ("dir/code", "1")]);
+    let whole = it.version(&[("taken", "1"), ("dir/code", "1"), ("dir/new/file", "2")]);
+    let upper = it.version(&[("dir/new/file", "2")]);
+    let changed = Source { layers: vec![base.directory.clone(), upper.directory], ..whole };
+    for (source, added) in [(&base, None), (&changed, Some("2")), (&changed, Some("2")), (&base, None)] {
+        assert_eq!(it.volumes.sync_files("v", source.clone(), "task", Occasion::Prepare).await.unwrap(), ["/taken"]);
+        assert_eq!(it.start(source).await, ["/taken"]);
+        assert_eq!(it.read("dir/new/file").as_deref(), added);
+    }
+    fs::remove_file(it.data.join("taken")).unwrap();
+    it.start(&base).await;
+    assert_eq!(it.read("taken").unwrap(), "1");
 }
 
 #[tokio::test]
@@ -154,6 +174,8 @@ async fn a_copy_counts_as_empty_until_a_container_writes_data() {
         fs::write(it.data.join(written), "data").unwrap();
         it.start(&it.version(&[("code", "1")])).await;
         assert_eq!(it.content().await, CopyContent::Data, "{written}");
+        fs::write(it.data.join(written), "").unwrap();
+        assert_eq!(it.content().await, CopyContent::Empty, "{written}");
     }
 }
 

@@ -33,6 +33,18 @@ impl Changes {
         Ok(())
     }
 
+    /// The names that may differ in the directory with this key of the manifest. `None` if any may.
+    pub fn names_in(&self, key: &str) -> Option<Vec<&OsString>> {
+        let mut node = self;
+        for name in key.split('/').skip(1) {
+            match node.below.get(OsStr::new(name)) {
+                Some(below) => node = below,
+                None => return (!self.covers(key)).then(Vec::new),
+            }
+        }
+        (!node.is_replaced).then(|| node.below.keys().collect())
+    }
+
     /// Whether the entry with this key of the manifest may differ.
     pub fn covers(&self, key: &str) -> bool {
         let mut node = self;

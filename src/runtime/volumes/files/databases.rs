@@ -69,5 +69,5 @@ pub(super) fn is_written_directory(
     shipped: &BTreeMap<String, Entry>,
 ) -> io::Result<bool> {
     let is_database = names.iter().filter_map(|name| name.to_str()).any(database_files::marks_directory);
-    Ok(is_database && !has_only(to, key, shipped, 0, &mut 0)?)
+    Ok(is_database && !has_only(to, key, shipped, 0)?)
 }

@@ -44,7 +44,8 @@ pub(super) struct Entry {
     pub mode: u32,
     /// Size and modification time when it was put there.
     pub stat: (u64, i64, i64),
-    /// It is a file with the content and the mode that it has in [`Manifest::base`].
+    /// It is a file with the content and the mode that it has in [`Manifest::base`], or a directory that has an entry for
+    /// each name that it has there.
     #[serde(default)]
     pub is_of_base: bool,
 }
@@ -150,26 +151,43 @@ impl Volumes {
     }
 }
 
-/// Adds the number of `entries` that it finds to `present`.
+/// Whether a container has written nothing in the directory with this key.
 pub(super) fn has_only(
     directory: &Path,
     key: &str,
     entries: &BTreeMap<String, Entry>,
     depth: usize,
-    present: &mut usize,
 ) -> io::Result<bool> {
+    Ok(find_written(directory, key, entries, depth, &mut 0)?.is_none())
+}
+
+/// The key of something that a container has written. Adds the number of `entries` that it passes to `present`.
+pub(super) fn find_written(
+    directory: &Path,
+    key: &str,
+    entries: &BTreeMap<String, Entry>,
+    depth: usize,
+    present: &mut usize,
+) -> io::Result<Option<String>> {
     for entry in fs::read_dir(directory)? {
         let entry = entry?;
         let (meta, key) = (entry.metadata()?, format!("{key}/{}", entry.file_name().to_string_lossy()));
-        let is_unwritten = match meta.is_dir() {
+        let known = entries.get(&key);
+        let written = match meta.is_dir() {
             true if entry.file_name() == OsStr::new(CACHE) => continue,
-            true => depth < FILES_DEPTH_MAX && has_only(&entry.path(), &key, entries, depth + 1, present)?,
-            false => meta.len() == 0 || entries.get(&key).is_some_and(|known| known.stat == stat(&meta)),
+            true if depth < FILES_DEPTH_MAX => find_written(&entry.path(), &key, entries, depth + 1, present)?,
+            true => Some(key),
+            false => is_written_file(&meta, known).then_some(key),
         };
-        if !is_unwritten {
-            return Ok(false);
+        if written.is_some() {
+            return Ok(written);
         }
-        *present += usize::from(entries.contains_key(&key));
+        *present += usize::from(known.is_some());
     }
-    Ok(true)
+    Ok(None)
+}
+
+/// An empty file may be a mount point.
+pub(super) fn is_written_file(meta: &Metadata, known: Option<&Entry>) -> bool {
+    !meta.is_dir() && meta.len() > 0 && known.is_none_or(|known| known.stat != stat(meta))
 }

@@ -1,8 +1,9 @@
 //! Tells whether a volume still has only the project's files. The node asks every few seconds, so large ones are watched.
 
 use super::super::transfer::{Finding, Tracker};
-use super::manifest::{CACHE, Manifest, has_only, stat_of};
+use super::manifest::{CACHE, Manifest, find_written, is_written_file, stat_of};
 use super::{DATA, Volumes};
+use crate::shim::open;
 use nix::sys::stat::FileStat;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -18,6 +19,8 @@ const RESTART_DELAY: Duration = Duration::from_secs(600);
 enum Tracking {
     On(Box<Tracker>),
     EndedAt(Instant),
+    /// The key of a file that a container has written.
+    Written(String),
 }
 
 /// By volume.
@@ -57,12 +60,24 @@ impl Volumes {
     }
 }
 
+fn start(data: &Path) -> Tracking {
+    match Tracker::start(data) {
+        Ok(tracker) => Tracking::On(Box::new(tracker)),
+        Err(error) => {
+            tracing::debug!(%error, "cannot watch a volume");
+            Tracking::EndedAt(Instant::now())
+        }
+    }
+}
+
 impl Manifest {
     /// Whether `data` is unwritten, and how it is tracked from now on. A tracker is kept only while it is, so a check need
     /// not look at what has had no event.
     fn examine(&self, data: &Path, earlier: Option<Tracking>) -> (bool, Option<Tracking>) {
-        let ended = || Some(Tracking::EndedAt(Instant::now()));
-        let tracker = match earlier {
+        let tracking = match earlier {
+            Some(Tracking::Written(key)) if self.is_still_written(data, &key) => {
+                return (false, Some(Tracking::Written(key)));
+            }
             Some(Tracking::On(mut tracker)) => {
                 let finding = tracker.check(data, |path, found| self.expects(path, found));
                 // It takes longer for each file than a walk does.
@@ -70,32 +85,39 @@ impl Manifest {
                 if is_useful && finding == Finding::AsExpected {
                     return (true, Some(Tracking::On(tracker)));
                 }
-                is_useful.then_some(tracker)
+                if is_useful { Tracking::On(tracker) } else { Tracking::EndedAt(Instant::now()) }
             }
-            Some(Tracking::EndedAt(at)) if at.elapsed() < RESTART_DELAY => return (self.is_all_of(data), earlier),
-            Some(Tracking::EndedAt(_)) | None => {
-                let is_unwritten = self.is_all_of(data);
-                if !is_unwritten || self.entries.len() < TRACKED_ENTRIES_MIN {
-                    return (is_unwritten, None);
-                }
+            Some(Tracking::EndedAt(at)) if at.elapsed() < RESTART_DELAY => Tracking::EndedAt(at),
+            Some(Tracking::EndedAt(_) | Tracking::Written(_)) | None => match self.walk(data) {
+                Err(written) => return (false, written.map(Tracking::Written)),
+                Ok(()) if self.entries.len() < TRACKED_ENTRIES_MIN => return (true, None),
                 // The walk below finds what is written until it watches.
-                let started =
-                    Tracker::start(data).inspect_err(|error| tracing::debug!(%error, "cannot watch a volume"));
-                started.ok().map(Box::new)
-            }
+                Ok(()) => start(data),
+            },
         };
-        let is_unwritten = self.is_all_of(data);
-        (is_unwritten, tracker.filter(|_| is_unwritten).map(Tracking::On).or_else(ended))
+        match self.walk(data) {
+            Ok(()) => (true, Some(tracking)),
+            Err(written) => (false, written.map(Tracking::Written)),
+        }
     }
 
-    fn is_all_of(&self, data: &Path) -> bool {
+    /// Fails unless `data` is unwritten, with the key of a written file if it has found one.
+    fn walk(&self, data: &Path) -> Result<(), Option<String>> {
         let is_walked = |key: &&String| !key.is_empty() && !key.split('/').any(|name| name == CACHE);
         let mut present = 0;
-        has_only(data, "", &self.entries, 0, &mut present).unwrap_or(false)
-            && present >= self.entries.keys().filter(is_walked).count()
+        match find_written(data, "", &self.entries, 0, &mut present) {
+            Ok(None) if present >= self.entries.keys().filter(is_walked).count() => Ok(()),
+            Ok(written) => Err(written),
+            Err(_) => Err(None),
+        }
     }
 
-    /// True only where [`Self::is_all_of`] would have no objection.
+    fn is_still_written(&self, data: &Path, key: &str) -> bool {
+        let file = open::beneath(data, Path::new(key.trim_start_matches('/')), libc::O_PATH | libc::O_NOFOLLOW);
+        file.and_then(|file| file.metadata()).is_ok_and(|meta| is_written_file(&meta, self.entries.get(key)))
+    }
+
+    /// True only where [`Self::walk`] would have no objection.
     fn expects(&self, path: &[u8], found: Option<&FileStat>) -> bool {
         let key = format!("/{}", String::from_utf8_lossy(path));
         let is_in_cache = key.split('/').rev().skip(1).any(|directory| directory == CACHE);
