@@ -88,6 +88,20 @@ async fn a_file_of_the_base_that_a_container_has_kept_out_is_still_the_project_s
 }
 
 #[tokio::test]
+async fn a_directory_that_was_a_container_s_file_for_a_while_gets_its_files_again() {
+    let it = Fixture::new().await;
+    let source = it.version(&[("dir/code", "1")]);
+    it.start(&source).await;
+    fs::remove_dir_all(it.data.join("dir")).unwrap();
+    fs::write(it.data.join("dir"), "container").unwrap();
+    it.start(&source).await;
+    fs::remove_file(it.data.join("dir")).unwrap();
+    fs::create_dir(it.data.join("dir")).unwrap();
+    it.start(&source).await;
+    assert_eq!(it.read("dir/code").unwrap(), "1");
+}
+
+#[tokio::test]
 async fn a_new_version_replaces_what_is_unchanged_and_keeps_what_a_container_wrote() {
     let it = Fixture::new().await;
     let names = ["code", "both", "edited", "gone", "gone-edited", "dir/gone", "uploads/sample"];
@@ -222,6 +236,17 @@ async fn a_large_copy_is_tracked_through_versions_and_harmless_changes_until_any
         }
         sh(&it.data, "rm -rf dir ../../moved __pycache__/link; mv ../../saved dir");
     }
+}
+
+#[tokio::test]
+async fn a_removed_volume_gives_its_watcher_back() {
+    let it = Fixture::new().await;
+    it.start(&large(&it, "1")).await;
+    it.volumes.scan().await.unwrap();
+    assert!(it.volumes.trackers.is_on("v"));
+    it.volumes.remove("v").await.unwrap();
+    it.volumes.scan().await.unwrap();
+    assert!(!it.volumes.trackers.is_on("v"));
 }
 
 #[tokio::test]

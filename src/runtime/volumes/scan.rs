@@ -81,8 +81,6 @@ impl Volumes {
         let mut names = names.await.map_err(failed("read", &self.dir))??;
         // In the middle of its removal a volume is in no directory, and must not be reported as lost.
         names.extend(last.into_iter().flat_map(|last| last.copies.keys().cloned()));
-        self.manifests.retain(&names);
-        self.trackers.retain(&names);
         for name in names {
             let read = match last {
                 Some(last) => {
@@ -95,6 +93,10 @@ impl Volumes {
                 Err(error) => failures.push((name, error)),
             }
         }
+        let present = copies.iter().filter(|(_, copy)| copy.content != CopyContent::Removed);
+        let present = present.map(|(name, _)| name.clone()).collect();
+        self.manifests.retain(&present);
+        self.trackers.retain(&present);
         copies.sort_by_key(|(_, copy)| (copy.content == CopyContent::Removed, u64::MAX - copy.stamp.generation));
         Ok((copies.into_iter().take(COPIES_MAX).collect(), failures))
     }

@@ -179,7 +179,12 @@ impl<'a> Pass<'a> {
                 if !is_present && is_edited && !is_given_up || has_log {
                     let is_data = has_log || databases::is_database(to)?;
                     self.conflicts.extend((is_changed && !is_data).then(|| key.to_owned()));
-                    self.new.extend(old.filter(|_| wanted.is_some()).map(|old| (key.to_owned(), old.clone())));
+                    // If it was a directory, the entries below it are no longer recorded.
+                    let kept = |old: &Entry| Entry {
+                        is_of_base: old.is_of_base && old.content != Content::Directory,
+                        ..old.clone()
+                    };
+                    self.new.extend(old.filter(|_| wanted.is_some()).map(|old| (key.to_owned(), kept(old))));
                     return Ok(());
                 }
             }
