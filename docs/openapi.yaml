@@ -773,7 +773,7 @@ paths:
   /services/{id}/promote:
     post:
       operationId: ServicePromote
-      summary: Continues an update that is waiting at its [canaries](canaries.md).
+      summary: Continues an update that is waiting at its [canaries](deploy-reference.md#release-to-canaries-first).
       x-access: stack write
       parameters: [{$ref: "#/parameters/id"}, {$ref: "#/parameters/dryRun"}]
       responses:
@@ -809,7 +809,7 @@ paths:
   /services/{id}/stop:
     post:
       operationId: ServiceStop
-      summary: "[Stops](compose-commands.md#stop-and-start) all tasks of a service until it is started or deployed."
+      summary: "[Stops](from-compose.md#stop-and-start) all tasks of a service until it is started or deployed."
       x-access: stack write
       parameters: [{$ref: "#/parameters/id"}, {$ref: "#/parameters/dryRun"}]
       responses:
@@ -827,7 +827,7 @@ paths:
   /services/{id}/release:
     post:
       operationId: ServiceRelease
-      summary: "[Gives up](volumes.md#releasing) a service's host directories on a node that is down or removed."
+      summary: "[Gives up](volume-reference.md#releasing) a service's host directories on a node that is down or removed."
       x-access: full
       parameters: [{$ref: "#/parameters/id"}]
       responses:
@@ -1089,7 +1089,7 @@ paths:
   /stacks/{id}/fetch-images:
     post:
       operationId: StackFetchImages
-      summary: Waits until nodes have fetched the stack's [private images](failover-reference.md#private-images).
+      summary: Waits until nodes have fetched the stack's [private images](images.md#private-images).
       x-access: stack write
       parameters: [{$ref: "#/parameters/id"}]
       responses:
@@ -1369,7 +1369,7 @@ paths:
   /routes/ca:
     get:
       operationId: RouteCA
-      summary: Returns the root certificate of the [CA for private names](certificates.md#private-names).
+      summary: Returns the root certificate of the [CA for private names](https.md#private-names).
       x-access: stack read
       responses:
         "200":
@@ -1643,7 +1643,7 @@ paths:
   /cluster-volumes:
     get:
       operationId: ClusterVolumeList
-      summary: Lists [which node holds each volume](data.md#moving-a-volume). `?copies=1` queries every node.
+      summary: Lists [which node holds each volume](volumes.md#moving-a-volume). `?copies=1` queries every node.
       x-access: cluster read
       parameters:
         - {name: copies, in: query, type: boolean}

@@ -3,7 +3,7 @@
 #   swarm update --proxy-ready-path /.swarm-ready
 #   ADDRESS=192.0.2.100 swarm deploy -f compose/floating-address/compose.yml
 #
-# docs/failover-reference.md describes the variables, and the hook for clouds.
+# docs/failover.md describes the variables, and the hook for clouds.
 
 name: floating-address
 

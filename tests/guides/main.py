@@ -39,7 +39,7 @@ def checklist(reader: Reader) -> None:
 
 def daily_work(reader: Reader) -> None:
     reader.follow("deploy", "Dry runs", "Rolling back")
-    reader.follow("data", "Running a database")
+    reader.follow("volumes", "Running a database")
     reader.follow("monitoring", "Top")
     point_dns_at(reader, "192.0.2.1", "swarm.example.com")
     deploy_from_both(reader)
@@ -76,7 +76,7 @@ def lost_host(reader: Reader) -> None:
 
 def standby(reader: Reader) -> None:
     # This also takes the database back to where the next guide expects it.
-    reader.follow("data", "Moving a volume")
+    reader.follow("volumes", "Moving a volume")
     reader.follow("failover", "Keep the data on a second host")
     reader.wait_for("swarm volume standbys", "automatic +ok")
     reader.follow("failover", "Check the forecast again")

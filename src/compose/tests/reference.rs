@@ -51,21 +51,21 @@ const EXTENSIONS: &[(&str, &str)] = &[
     ),
     (
         "deploy.x-placement",
-        "`pinned` (default), `any` or [`replaceable`](volumes.md#replaceable-volumes): whether [volumes bind a task](volumes.md#which-volumes-bind-a-task) to a node.",
+        "`pinned` (default), `any` or [`replaceable`](volume-reference.md#replaceable-volumes): whether [volumes bind a task](volume-reference.md#which-volumes-bind-a-task) to a node.",
     ),
     (
         "deploy.x-replace-after",
         "A duration or `never`: the delay before replacing a task whose [node is \
-         down](volumes.md#when-a-node-is-down).",
+         down](volume-reference.md#when-a-node-is-down).",
     ),
     ("deploy.restart_policy.x-backoff-max", "Doubles the [restart delay](services.md#restarts) up to this duration."),
-    ("deploy.update_config.x-canary", "Updates this many [canary tasks](canaries.md), then waits for promotion."),
+    ("deploy.update_config.x-canary", "Updates this many [canary tasks](deploy-reference.md#release-to-canaries-first), then waits for promotion."),
     (
         "deploy.update_config.x-canary-analysis",
-        "[Promotes the canaries or rolls them back](canaries.md#canary-analysis) by their requests.",
+        "[Promotes the canaries or rolls them back](deploy-reference.md#canary-analysis) by their requests.",
     ),
     ("deploy.update_config.x-canary-promote-after", "Promotes the canaries once they have been up for this duration."),
-    ("deploy.update_config.x-canary-weight", "The percentage of [routed requests](canaries.md) that the canaries get."),
+    ("deploy.update_config.x-canary-weight", "The percentage of [routed requests](deploy-reference.md#release-to-canaries-first) that the canaries get."),
     (
         "x-routes",
         "[HTTP routes](https.md): the host names and paths at which every node serves the service, and their [options](routes.md).",
