@@ -313,7 +313,7 @@ paths:
   /swarm/doctor:
     post:
       operationId: SwarmDoctor
-      summary: "[Checks this host](internals/packaging.md#the-doctor-route) and its ports to other nodes."
+      summary: "Checks this host and its ports to other nodes, as [`swarm doctor`](cli.md#swarm-doctor) does."
       x-access: full
       parameters:
         - {name: quick, in: query, type: boolean, description: Only the checks that init and join run}
@@ -1118,7 +1118,7 @@ paths:
   /stacks/{id}/plan:
     post:
       operationId: StackFilePlan
-      summary: Returns the errors, warnings and dry run of a [pasted stack file](internals/api-server.md#pasted-stack-files).
+      summary: Returns the errors, warnings and dry run of a [pasted stack file](api.md#pasted-stack-files).
       x-access: stack write
       parameters:
         - {$ref: "#/parameters/accept"}
@@ -1325,7 +1325,7 @@ paths:
         default: {$ref: "#/responses/error"}
     post:
       operationId: SessionCreate
-      summary: Exchanges the bearer token for a [dashboard session](internals/api-server.md#sessions).
+      summary: Exchanges the bearer token for a [dashboard session](api.md#sessions).
       x-access: stack read
       responses:
         "200":
@@ -1342,7 +1342,7 @@ paths:
   /exec/{id}/ws:
     get:
       operationId: ExecWebSocket
-      summary: Starts an exec with its streams over a [WebSocket](internals/api-server.md#exec-over-a-websocket).
+      summary: Starts an exec with its streams over a [WebSocket](api.md#exec-over-a-websocket).
       x-access: stack write
       parameters:
         - {$ref: "#/parameters/id"}
@@ -1354,7 +1354,7 @@ paths:
   /routes/logs:
     get:
       operationId: RouteLogs
-      summary: Returns the newest entries of all nodes' [access logs](internals/proxy.md#access-log).
+      summary: Returns the newest entries of all nodes' [access logs](api.md#access-log-entries).
       x-access: stack read
       parameters:
         - {name: service, in: query, type: string, description: "Repeatable"}
@@ -1449,7 +1449,7 @@ paths:
   /nodes/{id}/usage:
     get:
       operationId: NodeUsageHistory
-      summary: Returns the [last hour of usage](internals/logs.md#usage-history) of a node.
+      summary: Returns the [last hour of usage](api.md#usage-history) of a node.
       x-access: cluster read
       parameters: [{$ref: "#/parameters/id"}]
       responses:
@@ -1458,7 +1458,7 @@ paths:
   /services/{id}/usage:
     get:
       operationId: ServiceUsageHistory
-      summary: Returns the [last hour of usage](internals/logs.md#usage-history) of a service, summed over its tasks.
+      summary: Returns the [last hour of usage](api.md#usage-history) of a service, summed over its tasks.
       x-access: stack read
       parameters: [{$ref: "#/parameters/id"}]
       responses:
@@ -1477,7 +1477,7 @@ paths:
   /tasks/{id}/usage:
     get:
       operationId: TaskUsageHistory
-      summary: Returns the [last hour of usage](internals/logs.md#usage-history) of a task.
+      summary: Returns the [last hour of usage](api.md#usage-history) of a task.
       x-access: stack read
       parameters: [{$ref: "#/parameters/id"}]
       responses:
@@ -1486,7 +1486,7 @@ paths:
   /containers/{id}/usage:
     get:
       operationId: ContainerUsageHistory
-      summary: Returns the [last hour of usage](internals/logs.md#usage-history) of a container.
+      summary: Returns the [last hour of usage](api.md#usage-history) of a container.
       x-access: stack read
       parameters: [{$ref: "#/parameters/id"}]
       responses:
