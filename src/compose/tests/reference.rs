@@ -1,151 +1,278 @@
 //! Generates `docs/compose.md` from the schema, and fails when the page is stale.
+//!
+//! Paths are relative to a service, unless they start with `<file>`, `<network>`, `<volume>`, `<secret>` or `<config>`.
 
 use crate::schema::{self, Key, Kind, Standing};
+use Verdict::{Differs, Ignored, No, Yes};
 use std::collections::BTreeSet;
 
 const HEAD: &str = "\
-# Compose file reference
+# Will my compose file work?
 <!-- Generated from src/compose/schema.rs: REGENERATE=1 cargo test -p compose reference -->
 
-Every key that `swarm deploy` and the `swarm stack` commands know. See [the guide](deploy-reference.md#compose-files) for merging,
-variables and examples. An unknown key is an error, unless its name starts with `x-`. Those are ignored, with a
-warning if they resemble one of the extensions below or are at the wrong level.
+Look up a key below, or run `swarm deploy --dry-run` in your project, which names the line of each key that it rejects.
 
-An editor can complete and check these keys with [compose.schema.json](compose.schema.json). Copy that file into your
-project, and begin a compose file with `# yaml-language-server: $schema=compose.schema.json`.
+- **Yes:** the key works as under Docker Compose.
+- **Differs:** it works, with the difference in the note.
+- **Ignored:** the deploy goes on without it.
+- **No:** the deploy is rejected, and nothing changes. The same happens with an unknown key, unless it starts with `x-`.
+
+## Compose's keys
+A key belongs to a service unless it is marked as top level. `[]` is a list item in the long syntax.
+
 ";
 
-/// Paths are relative to a service, unless they start with `<volume>` or `<network>`.
+const EXTENSIONS_HEAD: &str = "
+## Extensions
+These keys are swarm's own, and most projects need only `x-routes` and `x-standby`. Docker Compose ignores them, and
+`docker stack deploy` drops them. swarm ignores any other `x-` key, with a warning if it resembles one of these or is
+at the wrong level.
+
+";
+
+const MISPLACED_HEAD: &str = "
+In these places, an extension is an error:
+
+";
+
+const COMPOSE_ONLY_HEAD: &str = "
+## Only with swarm deploy
+The `swarm stack` commands read a file [as Docker Swarm does](deploy-reference.md#deploy-and-stack-deploy). They reject
+a periodic `pull_policy`, warn of a network with the driver `bridge`, and ignore or reject these keys:
+
+";
+
+const EDITORS: &str = "
+## Completion in an editor
+Copy [compose.schema.json](compose.schema.json) into your project, and begin the compose file with
+`# yaml-language-server: $schema=compose.schema.json`.
+";
+
+/// Each key of these mappings has a row. A deeper key that just works is listed in the row of an ancestor.
+const WITH_ROWS: &[&str] = &["<file>", "<service>", "build", "deploy", "<network>", "<volume>", "<secret>", "<config>"];
+
+/// What `swarm deploy` does with a key. The page shows the variant's name.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Verdict {
+    Yes,
+    Differs,
+    Ignored,
+    No,
+}
+
+/// In the order of the page.
 const EXTENSIONS: &[(&str, &str)] = &[
+    ("x-routes", "Gives the service [a host name with HTTPS](https.md). A route has further [options](routes.md)."),
+    ("<file>.x-standby", "Keeps a [standby](standby.md) of all the project's volumes on another node."),
+    ("<volume>.x-standby", "Keeps a [standby](standby.md) of this volume."),
     (
-        "deploy.x-readiness",
-        "[Readiness probe](services.md#health-checks-and-probes): a task gets no traffic while it fails.",
+        "<file>.x-backup",
+        "Sets the [backups](backups.md#choose-the-volumes) of every volume that has no `x-backup` of its own. \
+         With `false`, those have none.",
     ),
-    ("deploy.x-liveness", "[Liveness probe](services.md#health-checks-and-probes): a task that fails it is replaced."),
+    (
+        "<volume>.x-backup",
+        "Sets the [backups](backups.md#choose-the-volumes) of this volume. It is a target's name, a mapping, or \
+         `false` for no backup.",
+    ),
+    (
+        "<file>.x-mounts",
+        "Chooses what a [mount from the project](from-compose.md#mounts) becomes: `files`, `volume` or `host`.",
+    ),
+    ("x-policy", "Limits [which connections](networking.md#policies) the service accepts."),
+    ("<network>.x-policy", "Sets that [policy](networking.md#policies) for every service on the network."),
+    ("secrets[].x-env", "Also delivers the secret [as this variable](secrets.md#a-secret-as-a-variable)."),
+    ("<secret>.x-command", "Takes the secret [from a program](secrets.md#a-secret-from-a-program)."),
+    (
+        "ports[].x-proxy-protocol",
+        "With `true`, sends the client's address in a [PROXY header](network-reference.md#proxy-protocol).",
+    ),
+    (
+        "deploy.x-at-most-one",
+        "With `true` or the length of a lease, [keeps a replica from running \
+         twice](services.md#at-most-one-task).",
+    ),
+    ("deploy.x-autonomous", "With `true`, the service [keeps running on a node that is cut off](nat.md#edge-nodes)."),
     (
         "deploy.x-autoscale",
         "[Scales](scheduling.md#autoscaling) the replicas by CPU, memory or request rate, down to zero.",
     ),
-    ("deploy.x-schedule", "Runs a job on a [schedule](jobs.md#schedules): a cron expression, or a mapping."),
-    ("deploy.x-scheduler", "The name of an [external scheduler](extend.md#external-schedulers)."),
-    ("<volume>.x-scratch", "`true`: a volume that the tasks of a [pod](pods.md#pods) share, and that ends with it."),
-    ("deploy.x-role", "`server` or `one-shot`: [whether it is meant to exit](from-compose.md#servers-and-one-shots)."),
+    (
+        "deploy.x-balance",
+        "Chooses the [balancing](networking.md#load-balancing): `round-robin` (default), `source-hash`, \
+         `least-connections` or `nearest`.",
+    ),
     ("deploy.x-deadline", "[Cancels a job or a one-shot](deploy.md#a-migration-that-hangs) that runs for longer."),
-    ("deploy.x-autonomous", "`true`: [keeps running on a node that is cut off](nat.md#edge-nodes)."),
-    ("deploy.x-at-most-one", "`true` or a lease duration: [never runs two copies](services.md#at-most-one-task)."),
+    (
+        "deploy.x-endpoints",
+        "Adds [further names](network-reference.md#named-endpoints), each for the replicas that pass a probe.",
+    ),
+    ("deploy.x-liveness", "A replica that fails this [probe](services.md#health-checks-and-probes) is replaced."),
     (
         "deploy.x-min-available",
         "Updates, drains and maintenance [leave this many replicas up](deploy.md#keeping-replicas-available).",
     ),
     (
-        "deploy.x-endpoints",
-        "[Further names](network-reference.md#named-endpoints), each for the tasks that pass a probe.",
-    ),
-    (
-        "deploy.x-priority",
-        "An integer: tasks may [preempt](scheduling.md#priority-and-preemption) those of a lower priority.",
-    ),
-    (
-        "deploy.x-balance",
-        "[Balancing](networking.md#load-balancing): `round-robin` (default), `source-hash`, `least-connections` or `nearest`.",
-    ),
-    (
         "deploy.x-placement",
-        "`pinned` (default), `any` or [`replaceable`](volume-reference.md#replaceable-volumes): whether [volumes bind a task](volume-reference.md#which-volumes-bind-a-task) to a node.",
+        "Says whether [volumes bind a replica](volume-reference.md#which-volumes-bind-a-task) to a node: `pinned` \
+         (default), `any` or [`replaceable`](volume-reference.md#replaceable-volumes).",
+    ),
+    ("<volume>.x-placement", "Says the same for one volume."),
+    ("deploy.x-priority", "A service may [preempt](scheduling.md#priority-and-preemption) those with a lower number."),
+    (
+        "deploy.x-readiness",
+        "A replica gets no traffic while it fails this [probe](services.md#health-checks-and-probes).",
     ),
     (
         "deploy.x-replace-after",
-        "A duration or `never`: the delay before replacing a task whose [node is \
-         down](volume-reference.md#when-a-node-is-down).",
+        "Says how long to wait for a node that is down, as a duration or `never`. It has [three \
+         meanings](volume-reference.md#when-a-node-is-down), which depend on the service's volumes. With \
+         `auto_promote_within` it is also a lease, whose end stops the service.",
     ),
+    (
+        "deploy.x-role",
+        "Says [whether the service is meant to exit](from-compose.md#servers-and-one-shots): `server` or \
+         `one-shot`.",
+    ),
+    ("deploy.x-schedule", "Runs a job on a [schedule](jobs.md#schedules). It is a cron expression or a mapping."),
+    ("deploy.x-scheduler", "Names an [external scheduler](extend.md#external-schedulers)."),
     ("deploy.restart_policy.x-backoff-max", "Doubles the [restart delay](services.md#restarts) up to this duration."),
-    ("deploy.update_config.x-canary", "Updates this many [canary tasks](deploy-reference.md#release-to-canaries-first), then waits for promotion."),
+    (
+        "deploy.update_config.x-canary",
+        "Updates this many [canaries](deploy-reference.md#release-to-canaries-first), and then waits for their \
+         promotion.",
+    ),
     (
         "deploy.update_config.x-canary-analysis",
         "[Promotes the canaries or rolls them back](deploy-reference.md#canary-analysis) by their requests.",
     ),
     ("deploy.update_config.x-canary-promote-after", "Promotes the canaries once they have been up for this duration."),
-    ("deploy.update_config.x-canary-weight", "The percentage of [routed requests](deploy-reference.md#release-to-canaries-first) that the canaries get."),
+    ("deploy.update_config.x-canary-weight", "Gives the canaries this percentage of the routed requests."),
     (
-        "x-routes",
-        "[HTTP routes](https.md): the host names and paths at which every node serves the service, and their [options](routes.md).",
+        "<volume>.x-scratch",
+        "With `true`, the containers of a [pod](pods.md#pods) share the volume, and it ends with the pod.",
     ),
-    (
-        "ports[].x-proxy-protocol",
-        "`true`: sends the client's address in a [PROXY header](network-reference.md#proxy-protocol).",
-    ),
-    ("secrets[].x-env", "Also delivers the secret [as this variable](secrets.md#a-secret-as-a-variable)."),
-    ("<secret>.x-command", "Takes the secret [from a program](secrets.md#a-secret-from-a-program)."),
-    ("x-policy", "[Network policy](networking.md#policies): which connections the service accepts."),
-    (
-        "<file>.x-backup",
-        "[Backs up](backups.md#choose-the-volumes) every volume that has no `x-backup` of its own; `false` backs up none of those.",
-    ),
-    (
-        "<file>.x-mounts",
-        "Overrides what a [mount from the project](from-compose.md#mounts) becomes: `files`, `volume` or `host`.",
-    ),
-    ("<file>.x-standby", "Keeps a [standby](standby.md) of all the project's volumes."),
-    ("<network>.x-policy", "[Network policy](networking.md#policies) for every service on the network."),
-    (
-        "<volume>.x-backup",
-        "[Backs the volume up](backups.md#choose-the-volumes) on a schedule: a target's name, a mapping, or `false` for no backup.",
-    ),
-    ("<volume>.x-placement", "Like `deploy.x-placement`, for one volume."),
-    ("<volume>.x-standby", "Keeps a [recent copy](standby.md) of the volume on another node."),
 ];
 
-/// Keys that the schema accepts, but of which later stages reject some or all values.
-const RESTRICTED: &[(&str, &str)] = &[
-    ("external_links", "Rejected at deployment. Use an external network and `aliases`."),
-    ("network_mode", "Only `bridge`, `default`, `host`, `none` and `service:NAME`."),
-    ("container_name", "A DNS alias on each of the service's networks. Containers are named after their tasks."),
-    ("ipc", "`service:NAME` only [in a pod](pods.md#pods). Not `container:NAME`."),
-    ("pid", "`service:NAME` only [in a pod](pods.md#pods). Not `container:NAME`."),
+/// What later stages do with a key that the schema honours. Any other key has the schema's verdict.
+const NOTES: &[(&str, Verdict, &str)] = &[
+    ("annotations", Differs, "They become labels of the container, and `labels` overrides them."),
+    ("attach", Ignored, NO_EFFECT),
+    ("build", Differs, "The image is [built on your computer](images.md#building) and uploaded."),
+    ("build.cache_from", Yes, BY_BUILDER),
+    ("build.cache_to", Yes, BY_BUILDER),
+    ("build.entitlements", Yes, BY_BUILDER),
+    ("build.no_cache_filter", Yes, BY_BUILDER),
+    ("build.privileged", Yes, BY_BUILDER),
+    ("build.secrets[].gid", Ignored, IN_DOCKERFILE),
+    ("build.secrets[].mode", Ignored, IN_DOCKERFILE),
+    ("build.secrets[].uid", Ignored, IN_DOCKERFILE),
+    ("configs", Differs, OWNED_BY_ROOT),
     (
-        "pull_policy",
-        "`daily`, `weekly` and `every_*` mean `always` for `swarm deploy`; `stack deploy` rejects them. `build` [builds](images.md#building) at every deploy.",
+        "container_name",
+        Differs,
+        "It works in DNS and in commands, but [lists show another name](compose-differences.md#names).",
     ),
+    ("cpu_count", Differs, CPU_LIMIT),
+    ("cpu_period", Differs, CPU_LIMIT),
+    ("cpu_quota", Differs, CPU_LIMIT),
     (
-        "security_opt",
-        "[Seccomp and AppArmor profiles](security.md#container-isolation), and `writable-cgroups=true` for systemd, but no SELinux labels.",
+        "depends_on",
+        Differs,
+        "It orders [the first start and deploys](services.md#start-order), and the old container serves while it \
+         waits.",
     ),
-    ("logging.driver", "One of the [log drivers](daemon.md#log-drivers)."),
-    ("volumes[].type", "Only `volume`, `bind` and `tmpfs`."),
-    ("depends_on.<name>.restart", "`true` is ignored with a warning."),
+    ("depends_on.<name>.restart", Ignored, "A service is not restarted with its dependency."),
+    ("deploy.mode", Yes, "It can also make the service a [job](jobs.md)."),
+    ("deploy.placement", Differs, "Compose ignores it, and swarm [applies it](scheduling.md#placement)."),
+    ("deploy.replicas", Yes, "Replicas that share a volume [stay on its node](from-compose.md#where-services-run)."),
+    ("deploy.resources.reservations.devices[].options", No, UNLESS_EMPTY),
+    ("deploy.rollback_config", Differs, ROLLING),
+    ("deploy.update_config", Differs, ROLLING),
+    ("develop", Ignored, NO_EFFECT),
+    ("entrypoint", Differs, "An empty one needs a `command`."),
+    ("environment", Yes, "[Templates](secrets.md#templates) such as `{{.Task.Slot}}` are expanded."),
+    ("extends", Differs, LOCAL_FILES),
+    ("external_links", No, "Use an external network and `aliases`."),
+    ("gpus", Differs, "It [needs a count](scheduling.md#gpus-and-other-resources), so `all` is rejected."),
+    ("gpus[].options", No, UNLESS_EMPTY),
+    ("healthcheck", Differs, "A container that turns unhealthy is [replaced](from-compose.md#health-checks)."),
+    ("hostname", Yes, "Without it, each replica has a fixed hostname."),
+    ("image", Differs, "A tag [keeps its deployed image](from-compose.md#update-images) until you pull."),
+    ("ipc", Differs, IN_A_POD),
+    ("links", Differs, "An alias resolves in the other services of the network too."),
+    ("logging.driver", Differs, "It must be one of swarm's [log drivers](daemon.md#log-drivers)."),
+    ("mac_address", Yes, "It applies to the service's first network by name."),
+    ("mem_reservation", Differs, "It reserves that memory on a node."),
+    (
+        "network_mode",
+        Differs,
+        "Only `bridge`, `default`, `host`, `none` and `service:NAME` work, [with \
+         differences](compose-differences.md#networks-and-ports).",
+    ),
+    ("networks", Differs, "A service's name resolves to [one virtual IP](compose-differences.md#names)."),
+    ("networks.<name>.ipv4_address", Yes, "The service must have a single replica."),
     (
         "networks.<name>.driver_opts",
-        "[Three options](network-reference.md#interface-settings) have an effect; others yield a warning.",
+        Differs,
+        "Only [three options](network-reference.md#interface-settings) have an effect.",
     ),
-    ("gpus[].options", "Rejected unless empty."),
-    ("deploy.resources.reservations.devices[].options", "Rejected unless empty."),
+    ("pid", Differs, IN_A_POD),
     (
-        "<network>.driver",
-        "Only `overlay`, `macvlan`, `ipvlan` and `cni`. `bridge` creates an overlay network, and `stack deploy` warns of that.",
+        "ports",
+        Differs,
+        "A port [opens on every node](compose-differences.md#networks-and-ports), but that of a database stays on \
+         loopback unless it has an address.",
     ),
-    ("<volume>.driver", "`local`, or the name of a [volume plugin](extend.md#volume-plugins)."),
-    ("<secret>.driver", "Rejected unless empty."),
-    ("<secret>.driver_opts", "Rejected unless empty."),
-];
-
-/// Keys that only the Compose dialect takes.
-const COMPOSE_ONLY: &[(&str, &str)] = &[
-    ("annotations", "Become container labels. `labels` overrides them."),
-    ("attach", NO_EFFECT),
-    ("develop", NO_EFFECT),
-    ("cpu_quota", CPU_LIMIT),
-    ("cpu_period", CPU_LIMIT),
-    ("cpu_count", CPU_LIMIT),
-    ("mac_address", "Applies to the service's first network by name."),
-    ("use_api_socket", "Only `false`."),
+    ("post_start", Yes, "It runs again after each restart."),
+    ("pre_start", Differs, "It runs [before every container](pods.md#init-containers) of the service."),
+    ("pull_policy", Differs, "`daily`, `weekly` and `every_*` mean `always`. `build` builds at every deploy."),
+    (
+        "restart",
+        Differs,
+        "A restart creates a new container. Without this key, [a service is restarted \
+         too](from-compose.md#servers-and-one-shots).",
+    ),
+    ("runtime", Yes, "The nodes must [have that runtime](extend.md#other-runtimes)."),
+    ("secrets", Differs, OWNED_BY_ROOT),
+    (
+        "security_opt",
+        Differs,
+        "It takes [seccomp and AppArmor profiles](security.md#container-isolation), and `writable-cgroups=true` \
+         for systemd, but no SELinux labels.",
+    ),
+    ("userns_mode", Differs, "Only [`auto`](security.md#user-namespaces) and `host` have an effect."),
+    ("volumes", Differs, "A path in the project is [uploaded or becomes a volume](from-compose.md#mounts)."),
+    ("volumes[].type", Differs, "Only `volume`, `bind` and `tmpfs` work."),
     (
         "volumes_from",
-        "Mounts the volumes that the file lists for another service, but not those that its image declares. An \
-         anonymous one becomes the volume `SERVICE-TARGET`.",
+        Differs,
+        "It shares the volumes that the file lists, but [not those of the \
+         image](compose-differences.md#files-and-volumes).",
     ),
+    ("<file>.include", Differs, LOCAL_FILES),
+    ("<file>.version", Ignored, "Compose ignores it too."),
+    ("<file>.volumes", Differs, "A volume is [on one node](volumes.md), and its services run there."),
+    ("<network>.attachable", Differs, "`docker run --network` needs it."),
+    (
+        "<network>.driver",
+        Differs,
+        "`bridge` creates an overlay network. The other drivers are `overlay`, `macvlan`, `ipvlan` and `cni`.",
+    ),
+    ("<network>.driver_opts", Differs, "Of a bridge's options, only the MTU has an effect on an overlay network."),
+    ("<secret>.driver", No, UNLESS_EMPTY),
+    ("<secret>.driver_opts", No, UNLESS_EMPTY),
+    ("<volume>.driver", Differs, "It is `local`, or the name of a [volume plugin](extend.md#volume-plugins)."),
 ];
-const NO_EFFECT: &str = "No effect, as with `docker compose up -d`.";
-const CPU_LIMIT: &str = "Set the CPU limit, unless `cpus` does: the quota divided by the period, or else the count.";
+const BY_BUILDER: &str = "Podman and Buildah have [limits](limits.md#builds-and-images).";
+const CPU_LIMIT: &str = "Without `cpus`, the limit is `cpu_quota` divided by `cpu_period`, or else `cpu_count`.";
+const IN_A_POD: &str = "`service:NAME` works only [in a pod](pods.md#pods), and `container:NAME` is rejected.";
+const IN_DOCKERFILE: &str = "Set it in the Dockerfile's `RUN --mount`.";
+const LOCAL_FILES: &str = "It reads only local files.";
+const NO_EFFECT: &str = "It has no effect with `docker compose up -d` either.";
+const OWNED_BY_ROOT: &str = "The file belongs to root and has mode 0444, unless you set `uid`, `gid` or `mode`.";
+const ROLLING: &str = "Compose ignores it, and swarm [applies it](deploy-reference.md#update-settings).";
+const UNLESS_EMPTY: &str = "Remove it, or leave it empty.";
 
 /// The keys of the mappings inside a value, and what their path adds to the value's.
 pub(super) fn nested(kind: &Kind) -> Option<(String, &'static [Key])> {
@@ -214,81 +341,181 @@ fn join(path: &str, name: &str) -> String {
     if path == "<service>" { name.to_owned() } else { format!("{path}.{name}") }
 }
 
+/// A key at one place of the schema.
+struct Entry {
+    path: String,
+    parent: String,
+    key: &'static Key,
+}
+
+impl Entry {
+    /// Under `swarm deploy`.
+    fn standing(&self) -> Standing {
+        self.key.in_compose.unwrap_or(self.key.standing)
+    }
+
+    fn is_honoured(&self) -> bool {
+        matches!(self.standing(), Standing::Honoured)
+    }
+
+    fn is_extension(&self) -> bool {
+        self.key.name.starts_with("x-") && self.is_honoured()
+    }
+
+    fn is_misplaced_extension(&self) -> bool {
+        self.key.name.starts_with("x-") && matches!(self.standing(), Standing::Refused(_))
+    }
+
+    fn note(&self) -> Option<(Verdict, &'static str)> {
+        NOTES.iter().find(|(path, ..)| *path == self.path).map(|(_, verdict, note)| (*verdict, *note))
+    }
+
+    fn has_row(&self) -> bool {
+        WITH_ROWS.contains(&self.parent.as_str()) || self.is_extension() || !self.is_honoured() || self.note().is_some()
+    }
+
+    fn verdict(&self) -> Verdict {
+        match self.standing() {
+            Standing::Honoured => self.note().map_or(Yes, |(verdict, _)| verdict),
+            Standing::Ignored(..) => Ignored,
+            Standing::Refused(_) => No,
+        }
+    }
+
+    fn explanation(&self) -> String {
+        let (Standing::Ignored(_, message) | Standing::Refused(message)) = self.standing() else {
+            return self.note().map_or("", |(_, note)| note).to_owned();
+        };
+        match self.key.fine {
+            [] => sentence(message),
+            fine => format!("{} The value {} is fine.", sentence(message), code(fine)),
+        }
+    }
+
+    /// The path as a file has it, and whether that starts at the top level.
+    fn written(&self) -> (String, bool) {
+        match self.path.strip_prefix('<').and_then(|path| path.split_once(">.")) {
+            Some(("file", rest)) => (rest.to_owned(), true),
+            Some((object, rest)) => (format!("{object}s.<name>.{rest}"), true),
+            None => (self.path.clone(), false),
+        }
+    }
+
+    fn title(&self) -> String {
+        let (path, is_top_level) = self.written();
+        if is_top_level { format!("`{path}` (top level)") } else { format!("`{path}`") }
+    }
+
+    /// Alphabetical, but a service's `volumes` and all its keys come before the top-level ones.
+    fn order(&self) -> (String, bool, String) {
+        let (path, is_top_level) = self.written();
+        let first = path.split(['.', '[']).next().unwrap_or_default();
+        (first.to_owned(), is_top_level, path)
+    }
+
+    /// The rest of this path below that of `ancestor`, without the marks for items and members.
+    fn below(&self, ancestor: &Self) -> Option<String> {
+        let rest = self.path.strip_prefix(&ancestor.path).filter(|rest| rest.starts_with(['.', '[']))?;
+        let names = rest.replace("[]", "").replace(".<name>", "");
+        Some(names.trim_start_matches('.').to_owned())
+    }
+}
+
+fn entries() -> Vec<Entry> {
+    let mut all = Vec::new();
+    mappings("<file>", schema::TOP, &mut all);
+    let mut entries = Vec::new();
+    for (parent, keys) in all {
+        // References to configs and to the secrets of a build share their table with those to secrets.
+        for key in keys.iter().filter(|key| key.name != "x-env" || parent == "secrets[]") {
+            entries.push(Entry { path: join(&parent, key.name), parent: parent.clone(), key });
+        }
+    }
+    entries.sort_by_key(Entry::order);
+    entries
+}
+
+/// Fails if the lists above disagree with the schema.
+fn check_lists(entries: &[Entry]) {
+    let extensions: BTreeSet<&str> =
+        entries.iter().filter(|entry| entry.is_extension()).map(|entry| entry.path.as_str()).collect();
+    let described: BTreeSet<&str> = EXTENSIONS.iter().map(|(path, _)| *path).collect();
+    assert_eq!(extensions, described, "EXTENSIONS must describe exactly the schema's x- keys");
+    for (path, ..) in NOTES {
+        let is_honoured = entries.iter().any(|entry| entry.path == *path && entry.is_honoured());
+        assert!(is_honoured, "{path} is in NOTES, but the schema does not honour it");
+    }
+    for entry in entries.iter().filter(|entry| entry.key.in_compose.is_some() && entry.is_honoured()) {
+        assert!(entry.note().is_some(), "only the Compose dialect takes {}, so it must be in NOTES", entry.path);
+    }
+}
+
+/// `text`, followed by the keys that have no row and whose nearest ancestor with a row is `row`.
+fn with_inner_keys(text: &str, row: &Entry, entries: &[Entry]) -> String {
+    let mut names = Vec::new();
+    for entry in entries.iter().filter(|entry| !entry.has_row()) {
+        let Some(name) = entry.below(row) else { continue };
+        let ancestors = entries.iter().filter(|other| other.has_row() && entry.below(other).is_some());
+        let nearest = ancestors.max_by_key(|ancestor| ancestor.path.len());
+        if nearest.is_some_and(|nearest| nearest.path == row.path) {
+            names.push(name);
+        }
+    }
+    if names.is_empty() { text.to_owned() } else { format!("{text} Keys: {}.", code(names)).trim_start().to_owned() }
+}
+
+/// One of the schema's messages, which continue a line, as a sentence.
+fn sentence(message: &str) -> String {
+    let message = message.trim_start_matches("ignored; ").trim_end_matches(':');
+    let (initial, rest) = message.split_at(1);
+    format!("{}{rest}.", initial.to_uppercase())
+}
+
 fn code(names: impl IntoIterator<Item = impl AsRef<str>>) -> String {
     names.into_iter().map(|name| format!("`{}`", name.as_ref())).collect::<Vec<_>>().join(", ")
 }
 
-fn table(head: &str, rows: impl IntoIterator<Item = (String, String)>) -> String {
-    let rows: String = rows.into_iter().map(|(left, right)| format!("| {left} | {right} |\n")).collect();
-    format!("| {head} |\n|---|---|\n{rows}")
+fn table<const N: usize>(head: [&str; N], rows: impl Iterator<Item = [String; N]>) -> String {
+    let rows: String = rows.map(|cells| format!("| {} |\n", cells.join(" | "))).collect();
+    format!("| {} |\n|{}\n{rows}", head.join(" | "), "---|".repeat(N))
 }
 
-/// One row per message, with all keys that share it.
-fn by_message(keys: Vec<(String, &str)>) -> Vec<(String, String)> {
-    let mut seen = BTreeSet::new();
-    let messages = keys.iter().map(|(_, message)| *message).filter(|message| seen.insert(*message));
-    let paths = |message| keys.iter().filter(move |(_, own)| *own == message).map(|(path, _)| path);
-    messages.map(|message| (code(paths(message)), message.replace('*', "\\*"))).collect()
+fn compose_table(entries: &[Entry]) -> String {
+    let shown = entries.iter().filter(|it| it.has_row() && !it.is_extension() && !it.is_misplaced_extension());
+    let rows = shown.map(|entry| {
+        let note = with_inner_keys(&entry.explanation(), entry, entries);
+        [entry.title(), format!("{:?}", entry.verdict()), note]
+    });
+    table(["Key", "Works", "Note"], rows)
+}
+
+fn extension_table(entries: &[Entry]) -> String {
+    let rows = EXTENSIONS.iter().map(|(path, effect)| {
+        let entry = entries.iter().find(|entry| entry.path == *path).expect("the schema has the key");
+        [entry.title(), with_inner_keys(effect, entry, entries)]
+    });
+    table(["Key", "Effect"], rows)
+}
+
+fn misplaced_table(entries: &[Entry]) -> String {
+    let misplaced = entries.iter().filter(|entry| entry.is_misplaced_extension());
+    table(["Key", "What to do"], misplaced.map(|entry| [entry.title(), entry.explanation()]))
 }
 
 fn page() -> String {
-    let mut all = Vec::new();
-    mappings("<file>", schema::TOP, &mut all);
-    let (mut supported, mut ignored, mut rejected) = (Vec::new(), Vec::new(), Vec::new());
-    let (mut known, mut extensions, mut harmless) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
-    let mut compose_only = Vec::new();
-    for (parent, keys) in all {
-        let mut names = Vec::new();
-        // References to configs and to the secrets of a build share their table with those to secrets.
-        for key in keys.iter().filter(|key| key.name != "x-env" || parent == "secrets[]") {
-            let path = join(&parent, key.name);
-            match key.in_compose {
-                None => harmless.extend(key.fine.iter().map(|value| format!("{path}: {value}"))),
-                Some(Standing::Ignored(_, message)) => compose_only.push((path.clone(), message)),
-                Some(Standing::Honoured | Standing::Refused(_)) => {
-                    let described = COMPOSE_ONLY.iter().find(|(described, _)| *described == path);
-                    compose_only.push((path.clone(), described.expect("the key is in COMPOSE_ONLY").1));
-                }
-            }
-            match key.standing {
-                Standing::Ignored(..) | Standing::Refused(_) if key.in_compose.is_some() => {}
-                Standing::Ignored(_, message) => ignored.push((path, message.trim_start_matches("ignored; "))),
-                Standing::Refused(message) => rejected.push((path, message)),
-                Standing::Honoured => {
-                    let is_restricted = RESTRICTED.iter().any(|(restricted, _)| *restricted == path);
-                    names.push(format!("`{}`{}", key.name, if is_restricted { "†" } else { "" }));
-                    extensions.extend(key.name.starts_with("x-").then(|| path.clone()));
-                    known.insert(path);
-                }
-            }
-        }
-        names.sort();
-        supported.push((code([parent]), names.join(", ")));
-    }
-    let described: BTreeSet<String> = EXTENSIONS.iter().map(|(path, _)| (*path).to_owned()).collect();
-    assert_eq!(extensions, described, "EXTENSIONS must describe exactly the schema's x- keys");
-    for (path, _) in RESTRICTED {
-        assert!(known.contains(*path), "{path} is in RESTRICTED but not in the schema");
-    }
-    let rows = |list: &[(&str, &str)]| -> Vec<_> {
-        list.iter().map(|(path, text)| (code([path]), (*text).to_owned())).collect()
-    };
+    let entries = entries();
+    check_lists(&entries);
+    let compose_only = entries.iter().filter(|entry| entry.key.in_compose.is_some()).map(|entry| &entry.path);
     [
         HEAD,
-        "\nPaths are relative to a service, unless they start with `<file>` (the top level) or with a top-level \
-         `<network>`,\n`<volume>`, `<secret>` or `<config>`. `[]` is a list item in the long syntax.\n",
-        "\n## Extensions\n`docker stack deploy` drops these keys, so deploy files that use them with `swarm`.\n\n",
-        &table("Key | Effect", rows(EXTENSIONS)),
-        "\n## Supported keys\nKeys marked † are [restricted](#restricted-keys).\n\n",
-        &table("Under | Keys", supported),
-        "\n## Restricted keys\n",
-        &table("Key | Restriction", rows(RESTRICTED)),
-        "\n## Only with swarm deploy\nThe `swarm stack` commands ignore or reject these keys.\n\n",
-        &table("Key | With `swarm deploy`", by_message(compose_only)),
-        &format!("\n## Ignored with a warning\nThese values cause no warning: {}.\n\n", code(harmless)),
-        &table("Key | Reason", by_message(ignored)),
-        "\n## Rejected\n",
-        &table("Key | What to do", by_message(rejected)),
+        &compose_table(&entries),
+        EXTENSIONS_HEAD,
+        &extension_table(&entries),
+        MISPLACED_HEAD,
+        &misplaced_table(&entries),
+        COMPOSE_ONLY_HEAD,
+        &format!("{}.\n", code(compose_only)),
+        EDITORS,
     ]
     .concat()
 }
