@@ -7,6 +7,7 @@ crate::codes! {
     /// What a user passes to `--accept`. No code stands for all hazards, so a script cannot accept a loss that its author
     /// has never seen.
     enum Code {
+        DatabasePassword = "database-password",
         DatabaseVersion = "database-version",
         DataLeftBehind = "data-left-behind",
         DataReplaced = "data-replaced",

@@ -62,6 +62,7 @@ pub const EVENTS: &[(&str, Act)] = &[
     ("renamed-directory", Act::Project(mistakes::deploy_from_a_renamed_directory)),
     ("second-stack", Act::Project(mistakes::deploy_a_second_stack)),
     ("other-repository", Act::Project(mistakes::take_down_from_another_repository)),
+    ("database-password", Act::Project(mistakes::edit_the_database_password)),
     ("scale-data", Act::Project(mistakes::scale_the_data)),
     ("clean-up", Act::Project(mistakes::clean_up)),
     ("rollback-twice", Act::Project(mistakes::roll_back_twice)),

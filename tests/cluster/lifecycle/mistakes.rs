@@ -2,7 +2,7 @@
 //!
 //! Each event ends by putting the project back as its repository has it, so that the checks after every event apply.
 
-use super::checker::{Protection, succeeds, waits};
+use super::checker::{Protection, keeps_tasks, succeeds, waits};
 use super::events::deploy_as_administrator;
 use super::project::Project;
 use super::site::{Caller, HOSTS, Site, write};
@@ -89,6 +89,16 @@ pub fn take_down_from_another_repository(site: &Site, project: &mut Project, _: 
     if tries(site, project, &caller, "compose down") {
         deploy_as_administrator(site, project);
     }
+}
+
+/// The database would keep the password that is in its data, so the application could not log in.
+pub fn edit_the_database_password(site: &Site, project: &mut Project, _: u64) {
+    if !project.has("database") {
+        return;
+    }
+    let before = project.tasks(site);
+    deploy_edited_clone(site, project, "sed -i s/first-password/second-password/ compose.yaml", "");
+    keeps_tasks(site, project, &before, "a deploy with another password");
 }
 
 /// Gives the service with the data a second replica, first by hand and then in the file.

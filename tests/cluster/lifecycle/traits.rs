@@ -44,6 +44,7 @@ pub const TRAITS: &[Trait] = &[
     of("database", Some("volume"), |it, _| {
         it.compose["services"]["db"]["entrypoint"] = json!([AS_POSTGRESQL]);
         it.compose["services"]["db"]["command"] = json!(["serve"]);
+        it.append("db", "POSTGRES_PASSWORD", "first-password");
         it.compose["volumes"]["postgres"] = json!({});
         it.push("db", "volumes", "postgres:/var/lib/postgresql/data");
         it.store("/var/lib/postgresql/data", Some("postgres"), true);

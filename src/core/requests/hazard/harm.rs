@@ -123,6 +123,10 @@ pub enum Harm {
     SecretReverted {
         secret: String,
     },
+    /// A database with data would get another value of this variable, which only a new database reads.
+    DatabasePassword {
+        variable: &'static str,
+    },
     /// As `SecretReverted`, by an undo, whose data may need the earlier value.
     SecretOfCheckpoint {
         secret: String,
@@ -162,6 +166,7 @@ impl Harm {
             | Self::StackRenamed { .. }
             | Self::StackLeftBehind { .. } => Code::DataLeftBehind,
             Self::DatabaseVersion { .. } | Self::DataDirectoryNotMounted { .. } => Code::DatabaseVersion,
+            Self::DatabasePassword { .. } => Code::DatabasePassword,
             Self::DataReplaced { .. } => Code::DataReplaced,
             Self::DataShared { .. } => Code::DataShared,
             Self::FileMissing { .. } | Self::OtherVariableFiles { .. } => Code::FileMissing,
@@ -211,6 +216,10 @@ impl Harm {
                 format!(
                     "mount it at {target} and keep the server's data directory, or dump the database and load it again"
                 )
+            }
+            Self::DatabasePassword { .. } => {
+                "keep the deployed password, unless you have set the other one in the database with \"swarm db shell\""
+                    .to_owned()
             }
             Self::DatabaseVersion { fit: Fit::NeedsUpgrade, key, .. } => {
                 format!("run \"swarm deploy --upgrade-data {key}\"")
@@ -320,6 +329,9 @@ impl fmt::Display for Harm {
             }
             Self::DatabaseMoved { engine, data, .. } => {
                 write!(f, "{engine} would no longer find its data in {data}, and would start empty")
+            }
+            Self::DatabasePassword { variable } => {
+                write!(f, "{variable} would change, but the database keeps its password, so clients could not log in")
             }
             Self::DatabaseVersion { data, image, .. } => {
                 write!(f, "it has the data of {data}, which {image} cannot open")

@@ -18,7 +18,7 @@ fn volume_of(container: &ContainerSpec, mount: &Mount) -> Option<String> {
 }
 
 /// What the container has written, or may have, through this mount.
-fn written_data(view: &View, container: &ContainerSpec, mount: &Mount) -> Option<Data> {
+pub(super) fn written_data(view: &View, container: &ContainerSpec, mount: &Mount) -> Option<Data> {
     if mount.read_only {
         return None;
     }

@@ -9,6 +9,7 @@ mod data;
 mod databases;
 mod harm;
 mod left_behind;
+mod passwords;
 mod secrets;
 mod source;
 mod standing;
@@ -163,6 +164,12 @@ pub fn added(before: &View, txns: &[Txn], evidence: &Evidence) -> Vec<Hazard> {
     }));
     found.extend(left_behind::hazards(&proposal, deploy, &evidence.host_paths.empty));
     found.retain(|hazard| !databases::explains(&evidence.versions, hazard));
+    if evidence.is_undo {
+        // It brings the data back too, with the layout and the passwords that fit its services.
+        found.retain(|hazard| !matches!(hazard.harm, Harm::DatabaseMoved { .. }));
+    } else {
+        found.extend(passwords::hazards(&proposal));
+    }
     found.extend(databases::hazards(&proposal, &evidence.versions, evidence.upgraded.as_deref()));
     found.extend(data::missing_volumes(&proposal, &evidence.absent_volumes));
     found.extend(evidence.host_paths.hazards.iter().cloned());

@@ -119,6 +119,8 @@ struct Entry {
     stop_signal: &'static str,
     /// How the options end that leave the server without a TCP port.
     socket_only: &'static [&'static str],
+    /// For each account, the variables that may have its first password, in the order in which the image reads them.
+    passwords: &'static [&'static [&'static str]],
     dump_marks: DumpMarks,
 }
 
@@ -138,6 +140,7 @@ impl Recipe {
                 script: concat!(include_str!("common.sh"), include_str!("postgresql.sh")),
                 stop_signal: "SIGINT",
                 socket_only: &["listen_addresses=", "listen_addresses=''"],
+                passwords: &[&["POSTGRES_PASSWORD"]],
                 dump_marks: DumpMarks {
                     starts: &["-- PostgreSQL database dump"],
                     end: "-- PostgreSQL database dump complete",
@@ -147,6 +150,10 @@ impl Recipe {
                 script: concat!(include_str!("common.sh"), include_str!("mysql.sh")),
                 stop_signal: "SIGTERM",
                 socket_only: &["skip-networking", "skip_networking"],
+                passwords: &[
+                    &["MARIADB_PASSWORD", "MYSQL_PASSWORD"],
+                    &["MARIADB_ROOT_PASSWORD", "MYSQL_ROOT_PASSWORD"],
+                ],
                 dump_marks: DumpMarks { starts: &["-- MariaDB dump", "-- MySQL dump"], end: "-- Dump completed" },
             },
         }
@@ -154,6 +161,11 @@ impl Recipe {
 
     pub fn stop_signal(self) -> &'static str {
         self.entry().stop_signal
+    }
+
+    /// For each account, the variables with its password. The image reads them only when it creates the database.
+    pub fn password_variables(self) -> &'static [&'static [&'static str]] {
+        self.entry().passwords
     }
 
     pub fn dump_marks(self) -> DumpMarks {

@@ -1,6 +1,7 @@
 //! The hazards for which a change is refused, and what a deploy or a rollback keeps so that none arises.
 
 mod edits;
+mod passwords;
 mod restarts;
 
 use super::compose::service;

@@ -445,6 +445,12 @@ impl Deployment {
         };
         self.check_own("service", &name, &old.spec.labels)?;
         keep(old, &mut spec);
+        if old.is_rolling_back() {
+            // It would take new contents only after its rollback, and that would count as a change since this deploy.
+            for (content, version) in spec.task.container.contents_mut().filter(|(_, version)| **version == 0) {
+                *version = view.newest_content(content).unwrap_or(0);
+            }
+        }
         // The write would be denied, although the files are those that an earlier release has deployed.
         if self.is_by_token && crate::group::gains_manager(&old.spec, &spec) {
             spec.compose = None;
