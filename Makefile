@@ -114,6 +114,8 @@ check-workflow: ## run the set-up of each job of the GitHub workflow in a bare D
 publish: ## upload target/dist as a draft GitHub release; TAG=vVERSION
 	@[ -f target/dist/swarm-$(TAG:v%=%)-linux-$(ARCH).tar.gz ] || \
 	  { echo "publish: target/dist has no packages for TAG='$(TAG)'; check the version in Cargo.toml and run: make dist" >&2; exit 1; }
+	@grep -q '^release_url=https://.*/$(TAG)$$' target/dist/install.sh || \
+	  { echo "publish: target/dist does not know its address; set SWARM_RELEASE_URL to this tag's downloads and run: make dist" >&2; exit 1; }
 	scripts/setup.sh publish
 	gh release create $(TAG) --draft --title $(TAG) --notes "See CHANGELOG.md." target/dist/*
 
@@ -204,7 +206,8 @@ test-docker: ## compare with Docker 28 what containers see and the API returns; 
 
 .PHONY: test-long
 test-long: ## the long cluster tests: maintenance and upgrades under load, machines, outages, other clients
-	scripts/setup.sh test
+	scripts/setup.sh test dist
+	$(CARGO) build --locked --workspace --bins --tests
 	CI=true $(call ignored,long)
 
 .PHONY: test-lifecycle
@@ -325,9 +328,9 @@ test-windows: ## build the Windows client, and use it under Wine against a daemo
 	client=$$(scripts/build-client.sh windows-x86_64 dev); \
 	  $(AS_ROOT) scripts/isolate.sh scripts/test-windows.sh $(or $(BINARY),target/debug/swarm) "$$client"
 
-test-upgrade: ## upgrade a cluster from the last release under load, host by host and with `swarm upgrade`
-	scripts/setup.sh test test-upgrade
-	scripts/build-release.sh $(LAST_RELEASE)
+test-upgrade: ## upgrade a cluster from the last release in each way, and go back
+	scripts/setup.sh test test-upgrade dist
+	scripts/build-release.sh $(LAST_RELEASE) dist
 	$(call ignored,upgrade) --no-capture
 
 release-fixture: ## write the data directory and the backups of the last release, which `make test-all` opens
@@ -354,11 +357,13 @@ test-vm-systemd: ## install, upgrade, reboot and purge the .deb in a Debian VM; 
 	$(AS_ROOT) env VM_ACCEL=$(VM_ACCEL) scripts/vm-debian.sh systemd target/vm-dist $(ONLY)
 
 .PHONY: test-vm-cluster
-test-vm-cluster: $(if $(BINARY),,build-optimized) ## follow the guides on three Debian VMs: install, deploy, back up, lose hosts and recover
-	scripts/setup.sh test test-docker vm-cluster
+test-vm-cluster: $(if $(BINARY),,build-optimized) ## follow the guides on three Debian VMs: install, deploy, lose hosts, recover and upgrade; ONLY=guides or ONLY=upgrade
+	scripts/setup.sh test test-docker vm-cluster dist
+	scripts/build-release.sh $(LAST_RELEASE) dist
 	rm -rf target/vm-cluster && mkdir -p target/vm
 	scripts/dist.sh deb $(or $(BINARY),target/optimized/swarm) target/vm-cluster
-	$(AS_ROOT) env VM_ACCEL=$(VM_ACCEL) scripts/vm-debian.sh cluster target/vm-cluster/*.deb /usr/bin/python3 -B $(CURDIR)/tests/guides/main.py
+	$(AS_ROOT) env VM_ACCEL=$(VM_ACCEL) scripts/vm-debian.sh cluster target/vm-cluster \
+	  /usr/bin/python3 -B $(CURDIR)/tests/guides/main.py $(CURDIR)/target/releases/$(LAST_RELEASE)/dist $(ONLY)
 
 test-vm-arm64: ## cross-build for arm64 and run a node in an emulated VM
 	scripts/setup.sh vm-arm64 $(call cross,aarch64)
@@ -472,9 +477,9 @@ bench-growth: $(if $(BINARY),,build) ## measure each read route with 20 and with
 	$(AS_ROOT) scripts/isolate.sh python3 -B tests/bench/growth.py $(or $(BINARY),$(SWARM))
 
 .PHONY: bench-checks
-bench-checks: $(if $(BINARY),,build) ## measure the CPU and the writes of a node's checks; EARLIER=PATH is a binary without them, built alike
+bench-checks: $(if $(BINARY),,build) ## measure the CPU and the writes of a node's checks
 	scripts/setup.sh bench-metrics
-	$(AS_ROOT) scripts/isolate.sh python3 -B tests/bench/checks.py $(or $(BINARY),$(SWARM)) $(EARLIER)
+	$(AS_ROOT) scripts/isolate.sh python3 -B tests/bench/checks.py $(or $(BINARY),$(SWARM))
 
 .PHONY: bench-neighbours
 bench-neighbours: $(if $(BINARY),,build) ## measure an update beside 100,000 replicas, and the cost of large dry runs

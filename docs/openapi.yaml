@@ -1007,7 +1007,7 @@ paths:
                   Untouched: {type: array, items: {type: string}, description: "Services of the files that this deploy leaves out. `Prune` keeps them."}
                   Recreate: {type: array, items: {type: string}, description: Services whose tasks are replaced even if nothing has changed}
                   DataFrom: {type: string, description: "The stack whose [data it gets](real-data.md#fill-a-staging-stack-or-a-preview)"}
-                  UpgradeData: {type: string, description: "The service whose [data is converted](databases.md#upgrade-to-a-new-major-version), if its new image needs that"}
+                  UpgradeData: {type: string, description: "The service whose [data is converted](upgrade-database.md#a-new-major-version), if its new image needs that"}
                   Hostnames: {type: object, description: "The default hostnames of new services, by service name and slot"}
                   Source: {type: object, description: "What a project is deployed from: its repository, and the names of its files and variables. It is required once the project has been deployed with it."}
                   RegistryAuth:
@@ -2337,6 +2337,7 @@ definitions:
     required: [Healthy, Managers, Nodes, Services, Store, Problems]
     properties:
       ClusterID: {type: string}
+      FeatureLevel: {type: integer, description: "The cluster's feature level, below which no binary can join"}
       Healthy: {type: boolean}
       Backups: {type: array, items: {$ref: "#/definitions/Backup"}}
       Managers:

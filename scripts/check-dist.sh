@@ -46,7 +46,7 @@ rejects() {
     [ "$(files)" = "$before" ] || die "install.sh ${*:2} changed files"
 }
 
-rejects "usage:"
+rejects "usage:" --uninstall "$tarball"
 rejects "absolute path" --prefix relative "$tarball"
 rejects "cannot read $url/missing.tar.gz" "$url/missing.tar.gz"
 ./install.sh "$url/$tarball"
@@ -77,8 +77,30 @@ grep -q '^ExecStart=/opt/swarm/bin/swarm daemon' "$DESTDIR/etc/systemd/system/sw
 ./install.sh --uninstall
 [ -z "$(files)" ] || die "left after --uninstall: $(files)"
 
+say "install.sh without a tarball"
+mkdir "$work/bin" "$work/mac"
+# A Mac has shasum in place of sha256sum.
+for tool in awk cat curl cut grep gzip install mkdir mktemp mv rm sh shasum tar tr; do ln -s "$(command -v "$tool")" "$work/mac/"; done
+# shellcheck disable=SC2016 # for the mock to expand
+printf '#!/bin/sh\nif [ "$1" = -s ]; then echo "${SYSTEM-Darwin}"; else echo arm64; fi\n' > "$work/mac/uname"; chmod +x "$work/mac/uname"
+client=${tarball%-linux-*}-macos-aarch64
+install -D /bin/true "$work/$client/swarm"
+tar -C "$work" -czf "$work/www/$client.tar.gz" "$client"
+(cd "$work/www" && sha256sum "$client.tar.gz" > SHA256SUMS)
+on_mac() { PATH=$work/mac SWARM_RELEASE_URL=$url/ sh; }
+head -c -20 install.sh | on_mac 2>/dev/null || true
+[ -z "$(files)" ] || die "a script that was cut off has installed $(files)"
+[[ $(SYSTEM=MINGW64_NT on_mac < install.sh 2>&1) = *"on Windows, unpack $url"* ]] || die "an unknown system was not refused"
+on_mac < install.sh
+cmp /bin/true "$DESTDIR/usr/local/bin/swarm"
+echo damage >> "$work/www/$client.tar.gz"
+[[ $(on_mac < install.sh 2>&1) = *"checksum mismatch"* ]] || die "a damaged client was not refused"
+rm "$DESTDIR/usr/local/bin/swarm"
+./install.sh "$tarball"
+SWARM_RELEASE_URL=$url rejects "with the daemon, and was not changed"
+./install.sh --uninstall
+
 say "package-hook"
-mkdir "$work/bin"
 printf '#!/bin/sh\necho "systemctl $*"\n' > "$work/bin/systemctl"; printf '#!/bin/sh\n' > "$work/bin/getent"; chmod +x "$work"/bin/*
 unit=$DESTDIR/etc/systemd/system/swarm.service
 mkdir -p "$DESTDIR/run/systemd/system" "${unit%/*}/multi-user.target.wants"

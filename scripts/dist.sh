@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
 # Packages a swarm binary. Its architecture and glibc requirement are read from the file.
 # usage: scripts/dist.sh packages BINARY DIR    a .deb, an .rpm, a tarball, install.sh and SHA256SUMS
-#        scripts/dist.sh deb BINARY DIR         only the .deb
+#        scripts/dist.sh deb BINARY DIR         only the .deb and SHA256SUMS
 #        scripts/dist.sh tree BINARY DIR        the content of the tarball, in DIR/tree
-#        scripts/dist.sh client BINARY DIR      an archive of a client, and SHA256SUMS
+#        scripts/dist.sh client BINARY DIR      an archive of a client, install.sh and SHA256SUMS
+# SWARM_RELEASE_URL, the address at which DIR will be published, goes into install.sh. The binaries get it when they are built.
 # REVISION (1) and MAINTAINER (the author of the last commit) go into the packages. The man pages are written by
 # the binary itself, so a foreign one needs a native build too; NATIVE_BINARY supplies one.
 set -euo pipefail
@@ -125,6 +126,12 @@ build_client() {
     fi
 }
 
+write_installer() {
+    [[ ${SWARM_RELEASE_URL-} =~ ^(https?://[A-Za-z0-9._~:/@%+=-]+)?$ ]] || die "SWARM_RELEASE_URL must be a plain http or https URL"
+    sed "s|^version=\$|&$version|; s|^release_url=\$|&${SWARM_RELEASE_URL-}|" scripts/install.sh > "$out/install.sh"
+    chmod 755 "$out/install.sh"
+}
+
 write_checksums() {
     cd "$out"; shopt -s nullglob
     sha256sum -- *.deb *.rpm *.tar.gz *.zip *.sh > SHA256SUMS
@@ -132,16 +139,16 @@ write_checksums() {
 }
 
 case $what in
-    client) build_client; write_checksums ;;
+    client) build_client; write_installer; write_checksums ;;
     tree) stage; rm -rf "$out/tree"; mv "$tree" "$out/tree" ;;
-    deb) stage; build_deb ;;
+    deb) stage; build_deb; write_checksums ;;
     packages)
         stage
         # The other architecture's files stay, so that SHA256SUMS covers both.
         rm -f "$out/${package}_"*"_$debian_arch.deb" "$out/$package-"*".$arch.rpm" "$out/swarm-"*"-linux-$arch.tar.gz"
         build_deb; build_rpm
         install scripts/install.sh "$tree/"; build_tarball
-        install scripts/install.sh "$out/"
+        write_installer
         write_checksums ;;
     *) die "unknown format '$what'; known: packages deb tree client" ;;
 esac

@@ -426,7 +426,7 @@ for part in "$@"; do
             take_postgres || die "cannot get PostgreSQL"
             take_conda restic restic=0.18 || die "cannot get restic: install it, or micromamba" ;;
         vm-cluster) packages qemu-system-x86_64=qemu-system-x86 mmdebstrap=mmdebstrap mke2fs=e2fsprogs ssh=openssh-client wget=wget \
-                /usr/bin/python3=python3 /usr/lib/python3/dist-packages/yaml=python3-yaml
+                apt-ftparchive=apt-utils /usr/bin/python3=python3 /usr/lib/python3/dist-packages/yaml=python3-yaml
             take_qemu || say "cannot get QEMU from bookworm-backports: the emulated hosts may be too slow" ;;
         vm-arm64) packages qemu-system-aarch64=qemu-system-arm mmdebstrap=mmdebstrap mke2fs=e2fsprogs cpio=cpio depmod=kmod xz=xz-utils ;;
         cross) case $(uname -m) in

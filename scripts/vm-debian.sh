@@ -2,7 +2,7 @@
 # Runs a scenario in virtual machines with Debian 13, which cannot reach any outside network.
 # usage: scripts/vm-debian.sh systemd DIST [PART]...   DIST: output of dist.sh
 #        scripts/vm-debian.sh arm64 BINARY
-#        scripts/vm-debian.sh cluster DEB COMMAND...           runs COMMAND under tests/guides/world.sh
+#        scripts/vm-debian.sh cluster DIST COMMAND...  runs COMMAND under tests/guides/world.sh
 # Needs root, to build the root file systems. They are cached in target/vm; delete them to get newer packages.
 # The processor is emulated unless VM_ACCEL=kvm is set.
 set -euo pipefail
@@ -102,14 +102,21 @@ arm64() {
 
 cluster() {
     local etc=$work/root/etc host
+    # As on a new server, nftables is not installed. apt's only source is a directory with its packages.
+    # shellcheck disable=SC2016 # for mmdebstrap to expand
+    local download_nftables='mkdir -p "$1/srv/apt/partial" && APT_CONFIG=$MMDEBSTRAP_APT_CONFIG \
+        apt-get --yes --download-only -o "Dir::Cache::Archives=$1/srv/apt" install nftables'
     [ "$(uname -m)" = x86_64 ] || die "this scenario needs an x86_64 machine"
     bootstrap --variant=apt --include=systemd-sysv,udev,dbus,linux-image-cloud-amd64,initramfs-tools,kmod,iproute2,procps,netbase \
-        --include=apparmor,nftables,ca-certificates,openssh-server
+        --include=apparmor,ca-certificates,openssh-server --customize-hook="$download_nftables"
     cp -a "$root" "$work/root"
-    cp "$1" "$root"/boot/{vmlinuz,initrd.img}-* "$work/"; shift
+    cp -r "$1" "$work/release"; shift
+    cp "$root"/boot/{vmlinuz,initrd.img}-* "$work/"
     # One key is both the reader's and every server's.
     ssh-keygen -q -t ed25519 -N '' -f "$work/key"
-    rm -f "$etc"/ssh/ssh_host_* "$etc"/{hostname,resolv.conf,apt/sources.list}
+    rm -f "$etc"/ssh/ssh_host_* "$etc"/{hostname,resolv.conf}
+    (cd "$work/root/srv/apt" && apt-ftparchive packages . > Packages)
+    echo 'deb [trusted=yes] file:/srv/apt ./' > "$etc/apt/sources.list"
     cp "$work/key" "$etc/ssh/ssh_host_ed25519_key"
     install -Dm 600 "$work/key.pub" "$work/root/root/.ssh/authorized_keys"
     openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=ca -keyout "$work/ca.key" -out "$work/ca.crt" 2>/dev/null

@@ -79,6 +79,9 @@ jobs:
     timeout-minutes: 120
     permissions:
       contents: write
+    env:
+      # install.sh and "swarm machine" download from there.
+      SWARM_RELEASE_URL: ${{ github.server_url }}/${{ github.repository }}/releases/download/${{ github.ref_name }}
     steps:
       - uses: actions/checkout@v6
         with:

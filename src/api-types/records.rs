@@ -108,3 +108,11 @@ pub struct BinaryOffer {
     /// As `uname -m`.
     pub architecture: String,
 }
+
+/// What `swarm daemon --self-check` prints. Older versions read it, so fields may only be added.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct SelfCheck {
+    pub version: String,
+    pub feature_level: u32,
+}

@@ -1,6 +1,6 @@
 //! The daemon's own executable on one node, for `swarm upgrade`.
 
-use super::{Answer, Archive, BinaryOffer, Upload};
+use super::{Answer, Archive, BinaryOffer, SelfCheck, Upload};
 use serde::{Deserialize, Serialize};
 
 /// A node's response to a [`BinaryOffer`].
@@ -11,14 +11,6 @@ pub enum BinaryVerdict {
     Accepts,
     /// With the reason and the remedy.
     Declines(String),
-}
-
-/// What `swarm daemon --self-check` prints. Older versions read it, so fields may only be added.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct SelfCheck {
-    pub version: String,
-    pub feature_level: u32,
 }
 
 /// Stages binaries on a node. Only an upgrade run in the store makes the node install one.

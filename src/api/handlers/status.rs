@@ -38,6 +38,7 @@ pub async fn show(call: Call) -> Outcome {
     let stacks = stacks.into_iter().map(|(name, status)| StackStatus { name: name.to_owned(), status });
     let mut status = json!({
         "ClusterID": view.cluster().map(|it| it.id.to_string()).unwrap_or_default(),
+        "FeatureLevel": swarm_core::feature::level(&view),
         "Healthy": confirmed && health.problems.is_empty(),
         "Managers": {
             "Quorum": confirmed,

@@ -25,7 +25,7 @@ pub enum Command {
     /// Manage nodes
     #[command(subcommand)]
     Node(node::NodeCommand),
-    /// Add hosts to the cluster or remove them, over SSH
+    /// Add, upgrade or remove hosts, over SSH
     #[command(subcommand)]
     Machine(crate::commands::machine::MachineCommand),
     /// Manage services
@@ -103,7 +103,7 @@ pub enum Command {
     Ui(ui::UiArgs),
     /// Show who did what and when
     Audit(crate::commands::audit::AuditArgs),
-    /// Install a new swarm binary on all nodes, one at a time
+    /// Install a new swarm binary on all nodes, without SSH; see also "machine upgrade"
     Upgrade(crate::commands::upgrade::UpgradeArgs),
     /// Show information about this host and its cluster
     Info(info::InfoArgs),

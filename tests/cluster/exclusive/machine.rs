@@ -5,7 +5,8 @@ use crate::harness::{SOON, assert_success, wait_until};
 use std::time::{Duration, Instant};
 
 const ADD: &str = "swarm machine add --managers 3 --allow-upgrade host1 operator1@host2 root@host3";
-const INSTALLED: &str = "find /usr/local /etc/systemd/system /etc/swarm /var/lib/swarm /var/tmp ! -type d";
+const INSTALLED: &str =
+    "find /usr/local /etc/systemd/system /etc/swarm /var/lib/swarm /var/cache/swarm /var/tmp ! -type d";
 
 fn nodes(hosts: &BareHosts) -> String {
     hosts.sh(0, "swarm node ls --format '{{.Hostname}} {{.Status}} {{.Availability}}'").replace('\n', ", ")
@@ -76,18 +77,22 @@ fn three_bare_hosts_become_a_cluster_by_one_command_and_one_leaves_again() {
 
 mod long {
     use super::*;
+    use crate::harness::SWARM;
     use crate::harness::images::script;
     use crate::harness::terminal::Terminal;
+    use std::path::Path;
+
+    const VERSION: &str = env!("CARGO_PKG_VERSION");
 
     #[test]
     #[ignore = "long"]
     fn a_host_that_fails_is_left_alone_and_does_not_spoil_the_others() {
         let Some(hosts) = BareHosts::boot(4) else { return };
-        hosts.sh(1, "mv /usr/sbin/nft /usr/sbin/nft.away");
+        hosts.sh(1, "mv /usr/sbin/nft /usr/sbin/nft.away && ln -s /bin/false /usr/sbin/nft");
         hosts.sh(0, "sed -i '/^host3 /d' ~/.ssh/known_hosts");
         let add = "swarm machine add host1 host2 host3 guest1@host4 host2:22 host2:1";
         let texts = [
-            "host1: the host failed its checks and was not changed\n  nftables:",
+            "host1: the host failed its checks and was not added\n  nftables:",
             "host2: created the cluster",
             "host3: Host key verification failed",
             "guest1@host4: sudo: a password is required",
@@ -142,6 +147,84 @@ mod long {
         hosts.fails(0, "swarm --context other machine add host4", &["cannot use the cluster", "--new NAME"]);
         assert_eq!(files(&hosts, 4), "");
         assert_eq!(nodes(&hosts), "host1 Ready Active, host2 Ready Active");
+    }
+
+    const MIRROR: &str = "http://127.0.0.1:8000";
+
+    /// Replaces host 0's binary with a release on a web server there, whose files are in `/root/mirror`.
+    fn publish(hosts: &BareHosts, client: &Path) {
+        let work = tempfile::tempdir().unwrap();
+        script("dist.sh", &["packages", SWARM, &work.path().display().to_string()]);
+        hosts.copy(work.path(), 0, "/root/mirror");
+        // A real client's archive needs a cross-build. This one is linked dynamically, and is otherwise the same.
+        hosts.copy(client, 0, "/root/client");
+        let archive = format!("swarm-{VERSION}-linux-client-{}", std::env::consts::ARCH);
+        hosts.sh(0, &format!("cd; install -Ds client {archive}/swarm && tar -czf mirror/{archive}.tar.gz {archive}"));
+        hosts.sh(0, &format!("cd ~/mirror && sha256sum {archive}.tar.gz >> SHA256SUMS && rm /usr/local/bin/swarm"));
+        hosts.sh(0, "busybox httpd -p 127.0.0.1:8000 -h ~/mirror");
+    }
+
+    /// Takes nftables off the host, and gives its apt a source that has it.
+    const WITHOUT_NFTABLES: &str = "
+        dpkg --purge nftables
+        mkdir -p /srv/apt /srv/nftables/DEBIAN /srv/nftables/usr/sbin && cd /srv/apt
+        mv /usr/sbin/nft /srv/nftables/usr/sbin/
+        printf 'Package: nftables\\nVersion: 99\\nArchitecture: all\\nMaintainer: -\\nDescription: -\\n' | tee Packages \\
+            > /srv/nftables/DEBIAN/control
+        dpkg-deb --build /srv/nftables nftables.deb
+        printf 'Filename: ./nftables.deb\\nSize: %s\\n' $(stat -c %s nftables.deb) >> Packages
+        echo 'deb [trusted=yes] file:/srv/apt ./' > /etc/apt/sources.list";
+
+    #[test]
+    #[ignore = "long"]
+    fn a_client_from_a_mirror_installs_each_host_in_its_format_with_its_dependencies() {
+        prereq::require!("busybox", "curl", "rpmbuild", "apt-get");
+        let client = Path::new(SWARM).with_file_name("swarm-client");
+        if !client.exists() {
+            return prereq::missing("swarm-client is not built; `make test-long` builds it");
+        }
+        let Some(hosts) = BareHosts::boot(3) else { return };
+        publish(&hosts, &client);
+        let on_laptop = |command: &str| format!("export SWARM_RELEASE_URL={MIRROR}; {command}");
+        let with_damaged = |pattern: &str, command: &str, texts: &[&str]| {
+            hosts.sh(0, &format!("echo >> $(ls ~/mirror/{pattern})"));
+            hosts.fails(0, &on_laptop(command), texts);
+            hosts.sh(0, &format!("truncate -s -1 ~/mirror/{pattern}"));
+        };
+
+        let install = format!("curl -fsS {MIRROR}/install.sh | sh");
+        with_damaged("*client*", &install, &["checksum mismatch"]);
+        assert_eq!(files(&hosts, 0), "");
+        // The second time upgrades the client.
+        for _ in 0..2 {
+            hosts.sh(0, &on_laptop(&install));
+        }
+        assert_eq!(files(&hosts, 0), "/usr/local/bin/swarm");
+        hosts.fails(0, "swarm machine add host1", &["only the client", "--from"]);
+
+        hosts.sh(1, WITHOUT_NFTABLES);
+        hosts.sh(2, "rm /usr/bin/apt-get");
+        hosts.sh(3, &format!("{WITHOUT_NFTABLES} && mv /etc/apt/sources.list /srv/"));
+        let add = "swarm machine add operator1@host1 host2 host3";
+        with_damaged("*.deb", add, &["does not match its checksum", "no host was changed"]);
+        assert_eq!([1, 2, 3].map(|host| files(&hosts, host)), [""; 3]);
+        hosts.fails(0, &on_laptop(add), &["host3: ", "cannot install nftables"]);
+        assert_eq!(files(&hosts, 3), "");
+        assert_eq!(nodes(&hosts), "host1 Ready Active, host2 Ready Active");
+        let owners = hosts.sh(1, "dpkg-query --search /usr/bin/swarm /usr/sbin/nft");
+        assert_eq!(owners, "swarm-engine: /usr/bin/swarm\nnftables: /usr/sbin/nft");
+        assert_eq!(hosts.sh(2, "command -v swarm"), "/usr/local/bin/swarm");
+
+        hosts.copy(hosts.path(0, "/root/mirror/install.sh"), 2, "/root/install.sh");
+        hosts.fails(2, &on_laptop("sh ~/install.sh"), &["with the daemon, and was not changed"]);
+
+        hosts.sh(3, "mv /srv/sources.list /etc/apt/");
+        hosts.sh(0, &format!("swarm machine add --from {MIRROR} host3"));
+        let upgraded = hosts.sh(0, &on_laptop("swarm machine upgrade host1 host2 host3 2>&1"));
+        assert_eq!(upgraded.matches(&format!("runs {VERSION} already")).count(), 3, "{upgraded}");
+        hosts.sh(0, "swarm machine rm --delete-data --yes host3");
+        assert_eq!(files(&hosts, 3), "");
+        hosts.fails(3, "dpkg-query --status swarm-engine", &["is not installed"]);
     }
 
     #[test]

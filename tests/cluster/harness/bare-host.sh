@@ -56,6 +56,13 @@ umount -l /old
 rm -rf /usr/lib/systemd/system/*.wants /usr/lib/systemd/system-generators /usr/lib/systemd/system/swarm*.service \
     /usr/bin/swarm /usr/lib/swarm /etc/swarm /etc/fstab /etc/machine-id /etc/resolv.conf /etc/sudoers.d/*
 touch /etc/machine-id /etc/resolv.conf
+# apt has no source, and dpkg knows only the packages that swarm needs.
+rm -rf /etc/apt/sources.list /etc/apt/sources.list.d/* /etc/apt/apt.conf.d/*
+mkdir -p /var/lib/dpkg/info /var/lib/dpkg/updates /var/lib/apt/lists/partial /var/cache/apt/archives/partial /var/log/apt
+for package in libc6 libgcc-s1 nftables ca-certificates; do
+    printf 'Package: %s\nStatus: install ok installed\nVersion: 99\nArchitecture: all\nMaintainer: -\nDescription: -\n\n' $package
+    touch /var/lib/dpkg/info/$package.list
+done > /var/lib/dpkg/status
 echo "$name" > /etc/hostname
 echo "127.0.0.1 localhost $name" > /etc/hosts
 id sshd >/dev/null 2>&1 || useradd --system sshd

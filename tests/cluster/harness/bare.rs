@@ -75,6 +75,11 @@ impl BareHosts {
         format!("/proc/{}/root{path}", self.init(host)).into()
     }
 
+    /// Copies a file or a directory of the real machine to a path of the host.
+    pub fn copy(&self, from: impl AsRef<Path>, host: usize, to: &str) {
+        assert_success("cp", &run(Command::new("cp").arg("-rT").arg(from.as_ref()).arg(self.path(host, to))));
+    }
+
     /// A shell command that runs as root on the host.
     pub fn command(&self, host: usize, script: &str) -> Command {
         let mut command = Command::new("nsenter");

@@ -5,6 +5,7 @@ use crate::Context;
 use crate::client::{Client, decode, segment};
 use crate::commands::common::each;
 use crate::error::{CliError, Result};
+use crate::output::prompt;
 use crate::output::table::{Output, Table, write_out};
 use crate::secret_text::variable;
 use api_types::backups::{Keep, PassphraseChange, Target, TargetSettings};
@@ -33,9 +34,9 @@ const TARGETS: Table = Table {
 pub enum TargetCommand {
     /// Add a place for scheduled backups: an S3 bucket or a directory
     ///
-    /// The keys for S3 are read from AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN. Keep the
-    /// passphrase outside the cluster: nothing can be restored without it. A cluster's first target is its default,
-    /// which backs up every stack's volumes unless they have an x-backup.
+    /// The keys for S3 are read from AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN, or asked for on a
+    /// terminal. Keep the passphrase outside the cluster: nothing can be restored without it. A cluster's first target
+    /// is its default, which backs up every stack's volumes unless they have an x-backup.
     Create(CreateArgs),
     /// List backup targets
     #[command(visible_alias = "list")]
@@ -189,10 +190,15 @@ fn as_text(passphrase: &Sensitive<Vec<u8>>) -> Result<&str> {
         .map_err(|_| CliError::usage("the passphrase of a backup target must be UTF-8 text"))
 }
 
-/// The daemon says so if one is missing.
+/// Asks a terminal for the keys that are not in the environment, which keeps them out of the shell's history. Without a
+/// terminal, the daemon says that one is missing.
 fn add_keys(request: &mut TargetSettings) -> Result<()> {
-    request.access_key = Some(variable("AWS_ACCESS_KEY_ID")?.unwrap_or_default());
-    request.secret_key = Some(variable("AWS_SECRET_ACCESS_KEY")?.unwrap_or_default());
+    let key = |name: &str, question: &str, ask: fn(&str) -> Result<String>| match variable(name)? {
+        None if prompt::is_possible() => Ok(ask(question)?.trim().to_owned()),
+        value => Ok::<_, CliError>(value.unwrap_or_default()),
+    };
+    request.access_key = Some(key("AWS_ACCESS_KEY_ID", "S3 access key ID: ", prompt::line)?);
+    request.secret_key = Some(key("AWS_SECRET_ACCESS_KEY", "S3 secret key: ", prompt::secret)?);
     request.session_token = variable("AWS_SESSION_TOKEN")?.filter(|token| !token.is_empty());
     Ok(())
 }

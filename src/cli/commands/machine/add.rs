@@ -5,7 +5,7 @@ use super::progress::Progress;
 use super::release::Release;
 use super::select::{self, Cluster};
 use super::shell::Output;
-use super::{PARALLEL, check_hosts, connect, foreign_node, prepare};
+use super::{ReleaseArgs, check_hosts, connect, each, foreign_node, prepare};
 use crate::Context;
 use crate::commands::cluster::{Role, single_use_token};
 use crate::commands::context_fallback;
@@ -18,7 +18,6 @@ use futures_util::{StreamExt as _, stream};
 use serde_json::Value;
 use std::io::IsTerminal as _;
 use std::net::{IpAddr, SocketAddr};
-use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 /// Hosts that join at a time. Each join rewrites the cluster object, and so makes the others retry.
@@ -38,10 +37,11 @@ pub struct AddArgs {
     /// else worker]
     #[arg(long, value_enum)]
     role: Option<Role>,
-    /// Install this release tarball, a file or a URL, verified by the SHA256SUMS next to it (once per architecture)
-    /// [default: this binary, on Linux]
-    #[arg(long, value_name = "TARBALL")]
-    from: Vec<PathBuf>,
+    #[command(flatten)]
+    release: ReleaseArgs,
+    /// Only install and start swarm on one host, and save it as the context of --new; "swarm init --restore-from" can follow
+    #[arg(long, requires = "new", conflicts_with_all = ["managers", "role", "advertise_addr", "data_path_addr", "data_path_port", "default_addr_pool"])]
+    install_only: bool,
     /// Let "swarm upgrade" replace the binary on these hosts
     #[arg(long)]
     allow_upgrade: bool,
@@ -74,6 +74,9 @@ impl AddArgs {
 
     fn check(&self) -> Result<()> {
         check_hosts(&self.hosts)?;
+        if self.install_only && self.hosts.len() > 1 {
+            return Err(CliError::flag("--install-only takes one host; add the others once it is in a cluster"));
+        }
         let is_address = |text: &String| text.parse::<IpAddr>().is_ok() || text.parse::<SocketAddr>().is_ok();
         match [&self.advertise_addr, &self.data_path_addr].into_iter().flatten().find(|text| is_address(text)) {
             Some(address) if self.hosts.len() > 1 => {
@@ -124,7 +127,6 @@ pub async fn run(context: &Context, args: &AddArgs) -> Result<()> {
 
 /// Returns what to print at the end. The failures of single hosts are in `progress`.
 async fn add(context: &Context, args: &AddArgs, progress: &Progress) -> Result<String> {
-    let releases = Release::load(&args.from, context.program.node.is_some())?;
     let (mut cluster, saved) = match &args.new {
         Some(name) => (None, select::saved_address(name, &args.hosts)?),
         None => (select::current(context).await?, None),
@@ -135,18 +137,23 @@ async fn add(context: &Context, args: &AddArgs, progress: &Progress) -> Result<S
         cluster = select::resume(&address, &machines).await?;
     }
     match &cluster {
+        Some(_) if args.install_only => {
+            return Err(CliError::hinted("the host is in a cluster already", "a restore needs a host that is in none"));
+        }
         Some(cluster) => announce(cluster, &machines, args)?,
         None if args.new.is_none() => select::check_no_member(&machines)?,
         None => {}
     }
 
-    let prepared = each(&machines, progress, async |it| prepare(it, cluster.as_ref(), &releases, args, progress).await);
+    let release = args.release.load(context, machines.iter().filter(|machine| machine.facts.binary.is_none()))?;
+    let prepared = each(&machines, progress, async |it| prepare(it, cluster.as_ref(), &release, args, progress).await);
     let (mut members, mut joining): (Vec<&Machine>, Vec<&Machine>) =
         prepared.await.into_iter().partition(|machine| matches!(machine.facts.node(), Ok(Some(_))));
     let (mut summary, mut context_name) = (String::new(), args.new.clone().unwrap_or_else(|| context.name.clone()));
     let cluster = match cluster {
         Some(cluster) => cluster,
         None if joining.is_empty() => return Ok(summary),
+        None if args.install_only => return start(context, joining[0], args, progress).await,
         None => {
             let first = joining.remove(0);
             // The others are not tried: what init rejects is usually the same on each.
@@ -177,16 +184,6 @@ async fn add(context: &Context, args: &AddArgs, progress: &Progress) -> Result<S
     Ok(format!("The cluster has {}, including {}.\n{summary}", count(nodes, "node"), count(managers, "manager")))
 }
 
-/// Runs a step on several hosts at once, and returns those where it succeeded, in order.
-async fn each<'a>(
-    machines: impl IntoIterator<Item = &'a Machine>,
-    progress: &Progress,
-    step: impl AsyncFn(&Machine) -> Result<()>,
-) -> Vec<&'a Machine> {
-    let run = async |machine: &'a Machine| progress.check(&machine.name, step(machine).await).map(|()| machine);
-    stream::iter(machines).map(run).buffered(PARALLEL).collect::<Vec<_>>().await.into_iter().flatten().collect()
-}
-
 /// Names the existing cluster. On a terminal it asks first, unless the user has named one of its members.
 fn announce(cluster: &Cluster, machines: &[Machine], args: &AddArgs) -> Result<()> {
     args.check_settings(&cluster.swarm)?;
@@ -202,7 +199,7 @@ fn announce(cluster: &Cluster, machines: &[Machine], args: &AddArgs) -> Result<(
 async fn prepare(
     machine: &Machine,
     cluster: Option<&Cluster>,
-    releases: &[Release],
+    release: &Release,
     args: &AddArgs,
     progress: &Progress,
 ) -> Result<()> {
@@ -216,7 +213,7 @@ async fn prepare(
         }
     } else {
         let manager = cluster.map(Cluster::leader_address).transpose()?;
-        prepare::install(machine, releases, manager, args.skip_checks, progress).await?;
+        prepare::install(machine, release, manager, args.skip_checks, progress).await?;
         progress.set(&machine.name, "ready to join");
     }
     if args.allow_upgrade { prepare::allow_upgrade(machine, progress).await } else { Ok(()) }
@@ -247,9 +244,23 @@ async fn init(context: &Context, machine: &Machine, args: &AddArgs, progress: &P
         }
         _ => drop(output.success()?),
     }
-    let is_current = select::is_unselected(context) && matches!(select::current(context).await, Ok(None));
-    select::save_context(&name, machine, is_current)?;
     progress.set(&machine.name, "created the cluster");
+    save_context(context, &name, machine).await
+}
+
+/// Starts the daemon outside any cluster, and saves its context. Returns a line about the context.
+async fn start(context: &Context, machine: &Machine, args: &AddArgs, progress: &Progress) -> Result<String> {
+    if machine.facts.info.is_none() {
+        machine.shell.run(&["start"], b"").await?;
+    }
+    grant_access(machine, progress).await;
+    progress.set(&machine.name, "installed, and in no cluster");
+    save_context(context, &new_name(machine, args), machine).await
+}
+
+async fn save_context(context: &Context, name: &str, machine: &Machine) -> Result<String> {
+    let is_current = select::is_unselected(context) && matches!(select::current(context).await, Ok(None));
+    select::save_context(name, machine, is_current)?;
     Ok(match is_current || context.name == name {
         true => format!("Saved as context \"{name}\", which is now the current one.\n"),
         false => format!("Saved as context \"{name}\". Switch to it with: swarm context use {name}\n"),

@@ -1,5 +1,6 @@
 //! A host that was named on the command line, and what is installed and running on it.
 
+use super::release::{Format, Wanted};
 use super::shell::Shell;
 use crate::client::ssh::Target;
 use crate::error::{CliError, Result};
@@ -32,6 +33,12 @@ pub struct Facts {
     pub installer: Option<String>,
     /// The path of the installed `swarm`.
     pub binary: Option<String>,
+    /// The format of the distribution's packages, if swarm is published in it.
+    pub native_format: Option<Format>,
+    /// The format of the package that owns the installed binary, if one does.
+    pub installed_format: Option<Format>,
+    /// systemd runs the daemon, and can restart it without stopping its containers.
+    pub is_restartable: bool,
     pub reads_token_from_stdin: bool,
     /// `GET /info`, if a daemon is running.
     pub info: Option<Value>,
@@ -43,6 +50,8 @@ impl Facts {
         let values: BTreeMap<&str, &str> = output.lines().filter_map(|line| line.split_once('=')).collect();
         let get = |key: &str| values.get(key).map(|value| crate::output::escape::line(value).into_owned());
         let info = values.get("info").map(|info| serde_json::from_str(info)).transpose();
+        let package_format =
+            |key: &str| [Format::Deb, Format::Rpm].into_iter().find(|it| values.get(key) == Some(&it.name()));
         Ok(Self {
             platform: get("platform").unwrap_or_default(),
             hostname: get("hostname").unwrap_or_default(),
@@ -53,9 +62,21 @@ impl Facts {
             leaving: get("leaving"),
             installer: get("installer"),
             binary: get("binary"),
+            native_format: package_format("native"),
+            installed_format: package_format("format"),
+            is_restartable: get("restartable").is_some(),
             reads_token_from_stdin: get("recent").is_some(),
             info: info.map_err(|error| CliError::usage(format!("cannot read the output of swarm info: {error}")))?,
         })
+    }
+
+    /// A new host prefers its distribution's format. An installation keeps the format that it has.
+    pub fn wanted(&self) -> Wanted {
+        let formats = match self.binary {
+            None => self.native_format.into_iter().chain([Format::Tarball]).collect(),
+            Some(_) => vec![self.installed_format.unwrap_or(Format::Tarball)],
+        };
+        Wanted { platform: self.platform.clone(), formats }
     }
 
     /// The host's node ID, if it is in a cluster. Fails if it is in one but cannot say which.

@@ -1,20 +1,23 @@
-//! `swarm machine`: installs swarm on hosts and adds them to a cluster, or takes them out again, over the system's `ssh`.
+//! `swarm machine`: adds hosts to a cluster, upgrades them and takes them out again, over the system's `ssh`.
 
 mod add;
 mod host;
+mod own_binary;
 mod prepare;
 mod progress;
 mod release;
 mod remove;
 mod select;
 mod shell;
+mod upgrade;
 
 use crate::Context;
 use crate::error::{CliError, Result};
-use clap::Subcommand;
+use clap::{Args, Subcommand};
 use futures_util::StreamExt as _;
 use host::{Facts, Machine};
 use progress::Progress;
+use release::Release;
 use shell::Shell;
 use std::io::IsTerminal as _;
 
@@ -31,6 +34,11 @@ pub enum MachineCommand {
     /// is saved as a context. Log in as root, or as a user who may run sudo without a password. The command is safe
     /// to repeat, and never replaces an installed swarm.
     Add(add::AddArgs),
+    /// Install this version of swarm on hosts over SSH, one at a time
+    ///
+    /// Each host keeps the way in which it was installed, and its containers keep running. All hosts are checked before
+    /// the first is changed. The command stops at the first failure, and is safe to repeat.
+    Upgrade(upgrade::UpgradeArgs),
     /// Drain hosts, remove them from the cluster and uninstall swarm
     ///
     /// Hosts are removed one at a time, and the command stops at the first failure. Volumes stay on the host's disk
@@ -39,9 +47,25 @@ pub enum MachineCommand {
     Rm(remove::RemoveArgs),
 }
 
+#[derive(Debug, Args)]
+struct ReleaseArgs {
+    /// Install from this directory or URL of a release, or one package or tarball in it; the SHA256SUMS there verifies it
+    /// (repeatable) [default: this client's published release, else this binary]
+    #[arg(long, value_name = "RELEASE")]
+    from: Vec<String>,
+}
+
+impl ReleaseArgs {
+    fn load<'a>(&self, context: &Context, machines: impl IntoIterator<Item = &'a Machine>) -> Result<Release> {
+        let wanted: Vec<_> = machines.into_iter().map(|machine| machine.facts.wanted()).collect();
+        Release::load(&self.from, context.program.node.is_some(), &wanted)
+    }
+}
+
 pub async fn run(context: &Context, command: MachineCommand) -> Result<()> {
     match command {
         MachineCommand::Add(args) => add::run(context, &args).await,
+        MachineCommand::Upgrade(args) => upgrade::run(context, &args).await,
         MachineCommand::Rm(args) => remove::run(context, &args).await,
     }
 }
@@ -85,6 +109,17 @@ async fn connect(names: &[String], progress: &Progress) -> Vec<Machine> {
         }
     }
     machines
+}
+
+/// Runs a step on several hosts at once, and returns those where it succeeded, in order.
+async fn each<'a>(
+    machines: impl IntoIterator<Item = &'a Machine>,
+    progress: &Progress,
+    step: impl AsyncFn(&Machine) -> Result<()>,
+) -> Vec<&'a Machine> {
+    let run = async |machine: &'a Machine| progress.check(&machine.name, step(machine).await).map(|()| machine);
+    let results: Vec<_> = futures_util::stream::iter(machines).map(run).buffered(PARALLEL).collect().await;
+    results.into_iter().flatten().collect()
 }
 
 /// The error for a host whose node the selected cluster does not know.

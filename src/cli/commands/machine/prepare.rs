@@ -14,7 +14,7 @@ const ALLOW_UPGRADE: &str = "allow-upgrade";
 /// Checks the host, and installs swarm unless it has one. `manager` is the address that it will join.
 pub async fn install(
     machine: &Machine,
-    releases: &[Release],
+    release: &Release,
     manager: Option<&str>,
     skip_checks: bool,
     progress: &Progress,
@@ -38,31 +38,19 @@ pub async fn install(
             progress.set(name, &format!("checking the host, keeping the installed {binary}"));
             shell.try_run(&[&["swarm"], &doctor[..]].concat(), b"").await?
         }
-        None if releases.is_empty() => {
-            let architecture = facts.platform.rsplit(' ').next().unwrap_or_default();
-            return Err(CliError::hinted(
-                "swarm is not installed on the host, and this binary is only the client",
-                format!("pass --from with the file or URL of swarm-{}-linux-{architecture}.tar.gz", crate::VERSION),
-            ));
-        }
         None => {
-            let release = releases.iter().find(|release| release.platform == facts.platform).ok_or_else(|| {
-                let available: Vec<&str> = releases.iter().map(|release| release.platform.as_str()).collect();
-                CliError::hinted(
-                    format!("the host is {}, but there is a binary only for {}", facts.platform, available.join(", ")),
-                    "pass --from with a release tarball for each architecture",
-                )
-            })?;
+            let package = release.package(&facts.wanted())?;
             progress.set(name, "checking the host and installing swarm");
             let doctor = if skip_checks { &[] } else { &doctor[..] };
-            shell.try_run(&[&["install", &release.sha256], doctor].concat(), &release.archive).await?
+            let step = [&["install", package.format.name(), &package.sha256], doctor].concat();
+            shell.try_run(&step, &package.content).await?
         }
     };
     let failed = findings(&output.stdout, "failed");
     if failed.is_empty() {
         return output.success().map(drop);
     }
-    let message = format!("the host failed its checks and was not changed\n{}", failed.join("\n"));
+    let message = format!("the host failed its checks and was not added\n{}", failed.join("\n"));
     Err(CliError::hinted(message, "if a check is wrong, pass --skip-checks"))
 }
 

@@ -1,8 +1,8 @@
 //! `swarm machine rm`. Each step looks at what is left to do, so an interrupted removal can be repeated.
 
 use super::host::{Facts, Machine};
+use super::own_binary::INSTALLER;
 use super::progress::Progress;
-use super::release::INSTALLER;
 use super::select::Cluster;
 use super::{check_hosts, connect, foreign_node};
 use crate::Context;
@@ -264,20 +264,19 @@ async fn clean_up(machine: &Machine, args: &RemoveArgs, progress: &Progress) -> 
             "stop them and repeat this command, or pass --keep-installed",
         ));
     }
-    let installation = match (facts.installer.as_deref(), &facts.binary) {
+    match (facts.installer.as_deref(), &facts.binary) {
         (Some(installer), _) if facts.has_systemd => {
             progress.set(name, "uninstalling");
             shell.run(&["uninstall", installer], INSTALLER.as_bytes()).await?;
-            if installer == "package" { "the package swarm-engine is disabled, " } else { "" }
         }
         (_, Some(binary)) if args.delete_data => {
             return Err(CliError::usage(format!("cannot stop {binary}, so its data was not deleted")));
         }
         (_, Some(binary)) => return Ok(format!("removed; stop and uninstall {binary} the way it was set up")),
-        (_, None) => "",
-    };
+        (_, None) => {}
+    }
     if args.delete_data {
         shell.run(&["delete-data"], b"").await?;
     }
-    Ok(format!("removed; {installation}{DATA_DIR} was {}", if args.delete_data { "deleted" } else { "kept" }))
+    Ok(format!("removed; {DATA_DIR} was {}", if args.delete_data { "deleted" } else { "kept" }))
 }

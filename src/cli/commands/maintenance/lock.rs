@@ -24,6 +24,10 @@ use swarm_model::warning::WarningCode;
 
 /// Between attempts to take a lock that is held.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+/// For each phase of [`holding`]: the wait for a quorum, the work, and the recovery of the node.
+const RESTART_TIMEOUT: Duration = Duration::from_secs(15 * 60);
+/// For freeing the lock after a failure, which may have taken the only manager down.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(20);
 /// Exit statuses as in a shell.
 const EXIT_CANNOT_EXECUTE: u8 = 126;
 const EXIT_NOT_FOUND: u8 = 127;
@@ -91,6 +95,37 @@ pub async fn run(client: &Client, args: LockArgs) -> Result<()> {
     status
 }
 
+/// Does `work` on a node while it holds the lock, without a drain. Returns once the node has recovered.
+///
+/// Unlike a killed command, failed work frees the lock: the next holder still waits for a quorum.
+pub async fn holding(client: &Client, node: &str, work: impl Future<Output = Result<()>>) -> Result<()> {
+    let id = new_id();
+    let mut signals = Signals::listen(&[Signal::Int, Signal::Term])?;
+    let request = json!({ "ID": id, "Node": node, "Holder": holder(), "Timeout": RESTART_TIMEOUT.as_nanos() as u64 });
+    let locked_work = async {
+        acquire(client, &request, &id, false).await?;
+        work.await?;
+        release(client, &id).await
+    };
+    let outcome = tokio::select! {
+        outcome = locked_work => outcome,
+        signal = signals.next() => Err(signal.exit()),
+    };
+    if outcome.is_err() {
+        let release = retried(async || client.post("/maintenance/release", &[("id", Some(&id))], None).await);
+        let released = tokio::time::timeout(RELEASE_TIMEOUT, release).await;
+        if !released.is_ok_and(|response| response.map_or_else(|error| error.is_not_found(), |_| true)) {
+            eprintln!("The maintenance lock may still be held. To free it, run \"swarm node lock --release\".");
+        }
+    }
+    outcome
+}
+
+/// The command's arguments may be secret, so they are not part of it.
+fn holder() -> String {
+    format!("process {} on {}", std::process::id(), platform::host_name().unwrap_or_default())
+}
+
 /// As in `docker run`, 125 tells a failure of swarm from one of the command.
 fn own_failure(error: CliError) -> CliError {
     CliError::Coded { message: error.to_string(), code: EXIT_USAGE }
@@ -105,10 +140,8 @@ async fn request(client: &Client, args: &LockArgs, id: &str) -> Result<(Value, b
     let node = client.get(&format!("/nodes/{}", segment(name))).await?;
     let is_local = is_own_daemon && name == "self" || text(&node, "/Description/Hostname") == host;
     let node = text(&node, "/ID");
-    // The command's arguments may be secret.
-    let holder = format!("process {} on {host}", std::process::id());
     let request = json!({
-        "ID": id, "Node": node, "Holder": holder, "ReleaseOnReboot": is_local,
+        "ID": id, "Node": node, "Holder": holder(), "ReleaseOnReboot": is_local,
         "Drain": args.drain, "Force": args.force, "Timeout": args.timeout,
     });
     Ok((request, is_local))

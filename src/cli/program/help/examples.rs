@@ -49,6 +49,7 @@ pub const EXAMPLES: &[(&str, &str)] = &[
          # Add a worker to it\n\
          swarm machine add admin@host4",
     ),
+    ("machine upgrade", "swarm machine upgrade root@host1 root@host2 root@host3"),
     ("machine rm", "swarm machine rm --move-volumes admin@host4"),
     (
         "notify add",

@@ -21,19 +21,17 @@ const OUTPUT_BYTES_MAX: u64 = 64 << 10;
 const REASON_CHARS_MAX: usize = 300;
 const BUSY_POLL: Duration = Duration::from_millis(10);
 
-/// The query for the owner of a file, and the command that upgrades the package.
-const PACKAGE_MANAGERS: [(&str, &[&str], &str); 2] = [
-    ("dpkg-query", &["--search"], "apt install ./swarm-engine_*.deb"),
-    ("rpm", &["--query", "--queryformat=%{NAME}:", "--file"], "dnf install ./swarm-engine-*.rpm"),
-];
+/// The queries for the owner of a file.
+const PACKAGE_MANAGERS: [(&str, &[&str]); 2] =
+    [("dpkg-query", &["--search"]), ("rpm", &["--query", "--queryformat=%{NAME}:", "--file"])];
 
 /// Fails if a package manager would undo the upgrade, or lose track of its file.
 pub(super) async fn unpackaged(path: &Path) -> Result<(), UpgradeError> {
-    for (program, args, command) in PACKAGE_MANAGERS {
+    for (program, args) in PACKAGE_MANAGERS {
         match output(Command::new(program).args(args).arg(path)).await {
             Ok(found) if found.status.success() => {
                 let package = String::from_utf8_lossy(&found.stdout).split(':').next().unwrap_or_default().to_owned();
-                return Err(UpgradeError::Packaged { path: path.to_owned(), package, command });
+                return Err(UpgradeError::Packaged { path: path.to_owned(), package });
             }
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
                 return Err(UpgradeError::io("run", Path::new(program))(error));

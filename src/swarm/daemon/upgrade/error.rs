@@ -7,10 +7,12 @@ use std::path::{Path, PathBuf};
 /// The installed binary is unchanged after each of these.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum UpgradeError {
-    #[error("it has not opted in: set \"allow-upgrade\": true in its daemon.json and restart the daemon")]
+    #[error(
+        "it has not opted in: use \"swarm machine upgrade\", or set \"allow-upgrade\": true in its daemon.json and restart the daemon"
+    )]
     NotAllowed,
-    #[error("{} belongs to the package {package}: upgrade it on that host with \"{command}\"", path.display())]
-    Packaged { path: PathBuf, package: String, command: &'static str },
+    #[error("{} belongs to the package {package}: upgrade that host with \"swarm machine upgrade\"", path.display())]
+    Packaged { path: PathBuf, package: String },
     #[error("it is {}, and the binary is for {offered}", std::env::consts::ARCH)]
     Architecture { offered: String },
     #[error("{} has {} MiB free, and {} MiB are needed", dir.display(), free >> 20, needed.div_ceil(1 << 20))]

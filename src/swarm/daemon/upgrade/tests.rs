@@ -127,7 +127,7 @@ async fn a_host_declines_what_it_cannot_install() {
     checks::unpackaged(&files.installed).await.unwrap();
     prereq::require!("dpkg-query");
     let error = checks::unpackaged("/usr/bin/dpkg-query".as_ref()).await.unwrap_err().to_string();
-    assert!(error.contains("belongs to the package dpkg: ") && error.contains("apt install"), "{error}");
+    assert!(error.contains("belongs to the package dpkg: ") && error.contains("swarm machine upgrade"), "{error}");
 }
 
 #[tokio::test]

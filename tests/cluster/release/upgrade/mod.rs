@@ -1,6 +1,8 @@
 //! Three managers with autolock and two workers are upgraded from the last release to this build, under load. No request may
 //! fail and no container may restart.
 
+mod over_ssh;
+
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
