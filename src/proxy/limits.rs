@@ -1,4 +1,4 @@
-//! Limits on size, number and time. `docs/limits.md` states the defaults.
+//! Limits on size, number and time. `docs/internals/budgets.md` states the defaults.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-"""Measures what a node's checks of its own host cost, beside a binary that has none.
+"""Measures the CPU time and the writes of an idle node, whose checks of its own host are its only writes.
 
 Run it with `make bench-checks`; docs/internals/benchmarks.md has the method.
 """
@@ -56,30 +56,28 @@ class Side:
         return int(counters.split()[6]) * SECTOR_BYTES
 
 
-def measure(sides: list[Side]) -> list[tuple[float, float]]:
-    """For each side, the percentage of a core and the megabytes a day."""
-    before = [(side.cpu_seconds(), side.written_bytes()) for side in sides]
+def measure(side: Side) -> tuple[float, float]:
+    """The percentage of a core and the megabytes a day."""
+    cpu_before, bytes_before = side.cpu_seconds(), side.written_bytes()
     time.sleep(ROUND_SECONDS)
-    return [
-        ((side.cpu_seconds() - cpu) * 100 / ROUND_SECONDS, (side.written_bytes() - size) * 86400 / ROUND_SECONDS / 1e6)
-        for side, (cpu, size) in zip(sides, before, strict=True)
-    ]
+    cpu_share = (side.cpu_seconds() - cpu_before) / ROUND_SECONDS
+    bytes_per_second = (side.written_bytes() - bytes_before) / ROUND_SECONDS
+    return cpu_share * 100, bytes_per_second * 86400 / 1e6
 
 
 def main() -> None:
-    if len(sys.argv) != 3:
-        sys.exit("usage: checks.py SWARM_BINARY EARLIER_BINARY")
+    if len(sys.argv) != 2:
+        sys.exit("usage: checks.py SWARM_BINARY")
     with ExitStack() as cleanup:
         work = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="checksbench", dir="/var/tmp"))).resolve()
         work.chmod(0o755)
-        sides = [Side(f"checks{at}", Path(binary), work, cleanup) for at, binary in enumerate(sys.argv[1:])]
-        measure(sides)  # The writes of the start reach the disk.
-        rounds = [measure(sides) for _ in range(ROUNDS)]
-    print_row(["Measurement", "With checks", "Without", "Difference"])
-    print("|---|---|---|---|")
-    for at, name in enumerate(["CPU, % of a core", "Writes, MB a day"]):
-        columns = zip(*((new[at], old[at], new[at] - old[at]) for new, old in rounds), strict=True)
-        print_row([name, *(f"{statistics.median(column):.2f}" for column in columns)])
+        side = Side("checks", Path(sys.argv[1]), work, cleanup)
+        measure(side)  # The writes of the start reach the disk.
+        rounds = [measure(side) for _ in range(ROUNDS)]
+    print_row(["Measurement", "Result"])
+    print("|---|---|")
+    for name, values in zip(["CPU, % of a core", "Writes, MB a day"], zip(*rounds, strict=True), strict=True):
+        print_row([name, f"{statistics.median(values):.2f}"])
 
 
 if __name__ == "__main__":

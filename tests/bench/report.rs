@@ -117,7 +117,7 @@ fn conditions(setup: &Setup, rounds: usize, peer: bool) -> String {
     format!(
         "Measured on {cores} cores ({}), kernel {}, {}. Rounds: {rounds}.\nVersions: {versions}.\nThe large image has {}.",
         model.map_or(std::env::consts::ARCH, |(_, model)| model),
-        kernel.trim(),
+        kernel.trim().split('-').next().unwrap_or_default(),
         file_system.trim(),
         setup.images.large
     )

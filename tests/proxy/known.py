@@ -4,7 +4,7 @@ BARE_LF = "request smuggling: a proxy in front that ends lines only at CRLF woul
 UPGRADE = "request smuggling: the task and the proxy could disagree on where HTTP ends"
 FORGED = "header smuggling: tasks trust this header because no client can set it"
 CODING = "both reject it; our check of the framing has one status for all that it finds"
-ESCAPE = "release 0.2.0 forwards it, and no route depends on how it is read"
+ESCAPE = "it is forwarded because no route depends on how it is read"
 HYPER = "hyper rejects this start line or framing, which HTTP/1.1 does not allow"
 MALFORMED = "both reject it; the h2 library resets the stream or closes the connection instead of responding"
 

@@ -730,14 +730,15 @@ fn unsafe_code_is_forbidden_where_nothing_needs_it() {
 /// Texts no file of the tree may hold, and why. Written in two halves, so that this file passes.
 fn forbidden() -> Vec<(String, &'static str)> {
     let join = |a: &str, b: &str| format!("{a}{b}");
+    let checkout = tidy::root().canonicalize().expect("the checkout exists").display().to_string();
     vec![
+        (join(&checkout, "/src/"), "a path of one machine"),
+        (join(&checkout, "/target/"), "a path of one machine"),
         (join("todo", "!("), "what is missing is an error that names it"),
         (join("unimplemented", "!("), "what is missing is an error that names it"),
         (join("dbg", "!("), "left over from a search for a bug"),
         (join("FIX", "ME"), "fix it, or say what is missing where a user sees it"),
         (join("TO", "DO"), "do it, or say what is missing where a user sees it"),
-        (join("/wo", "rk/"), "a path of one machine"),
-        (join("/home", "/vagrant/work"), "a path of one machine"),
         (join("<<<<", "<<< "), "a conflict that was not resolved"),
         (join(">>>>", ">>> "), "a conflict that was not resolved"),
         (join("ghcr", ".io"), "images are named as on the default registry, or after registry.example"),
@@ -750,7 +751,7 @@ fn forbidden() -> Vec<(String, &'static str)> {
 }
 
 #[test]
-fn no_file_holds_a_leftover_or_a_path_of_one_machine() {
+fn no_file_holds_a_leftover_or_the_path_of_this_checkout() {
     let words = forbidden();
     let mut found = Vec::new();
     for s in read_sources().iter().filter(|s| is_ours(s)) {

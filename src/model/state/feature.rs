@@ -8,11 +8,7 @@
 //! of an earlier release still opens: its cluster [is paused](is_paused) until every node is upgraded or removed, and a
 //! restore raises the level at once. The store keeps the rules of all levels, because it replays old logs.
 //!
-//! Level 5 adds a stack's source and kept guards, the records of removed projects, a stack's last build of an image,
-//! replicas that stay with their volume or host directory, scripts that are not repeated, the default backup target,
-//! changed passphrases, the IDs of volume imports, the causes of reasons, the outcomes of releases and versions,
-//! `failover_after`, switch-overs, the IDs of moves, the archives and streams of databases' logs, and the stored
-//! files of earlier revisions.
+//! `docs/internals/formats.md` says what each level adds.
 
 use crate::model::{Node, NodeDescription};
 use crate::spec::Refusal;

@@ -11,9 +11,8 @@ fn one_canary() -> Option<UpdateConfig> {
 
 pub const LOST_NODE: Scenario = Scenario {
     name: "a-canary-on-a-lost-node",
-    story: "A global service was updated with canaries. The node of one went down, and the update took another node in \
-            its place: more had the new version than were asked for, and nobody had promoted it. A canary whose node \
-            is away is now counted, and not taken for good while its node is lost.",
+    story: "The node of a global service's canary goes down. That canary still counts, so no other node takes its \
+            place, and it is not judged healthy while its node is lost.",
     managers: 3,
     workers: 3,
     script: || {
@@ -38,9 +37,8 @@ pub const LOST_NODE: Scenario = Scenario {
 
 pub const EXCLUDED_NODE: Scenario = Scenario {
     name: "canaries-widen-the-placement",
-    story: "A global service was updated with a canary to a version that may be on nodes its earlier one may not be \
-            on. Beside the canary it is what it was before, so the earlier version was made on those nodes, had to \
-            leave them at once, and was made again, without end. They are now left alone until the canary is promoted.",
+    story: "A global service's canary may run on nodes that its earlier version may not. Those nodes get no task \
+            until the canary is promoted.",
     managers: 3,
     workers: 0,
     script: || {

@@ -108,9 +108,8 @@ pub const LATE_PASS: Scenario = Scenario {
 
 pub const LATE_LIST: Scenario = Scenario {
     name: "a-list-of-volumes-arrives-late",
-    story: "A list from before a move reached the target after it, and ended the reservation of the live copy. A prune \
-            then deleted the data of a service that was scaled to zero. Lists now have a version, and an outdated one \
-            releases nothing.",
+    story: "A list of reservations from before a move reaches the target after it. The outdated list releases \
+            nothing, so a prune keeps the data of a service that is scaled to zero.",
     managers: 3,
     workers: 2,
     script: || {

@@ -45,8 +45,8 @@ fn started() -> Vec<Step> {
 
 pub const MISSED_MOVE: Scenario = Scenario {
     name: "a-forced-recovery-misses-a-move",
-    story: "The surviving manager had missed a move, and the node with the newest data was down. The database started on \
-            the old copy. A move now seals its source, and the record follows the newest copy when its node returns.",
+    story: "The surviving manager has missed a move, and the node with the newest data is down. The database does \
+            not start on the sealed old copy, and the record follows the newest copy when its node returns.",
     managers: 3,
     workers: 2,
     script: || {
@@ -67,8 +67,8 @@ pub const MISSED_MOVE: Scenario = Scenario {
 
 pub const PRUNE_AFTER_RESTORE: Scenario = Scenario {
     name: "a-prune-follows-a-restore",
-    story: "A restore pointed the record of an idle volume at its old node, which was down, and a prune deleted the newest \
-            copy. Every copy that may be the newest is now reserved.",
+    story: "A restore points the record of an idle volume at its old node, which is down. Every copy that may be the \
+            newest stays reserved, so a prune deletes none.",
     managers: 3,
     workers: 2,
     script: || {
@@ -96,7 +96,8 @@ pub const PRUNE_AFTER_RESTORE: Scenario = Scenario {
 
 pub const LOST_DIRECTORY: Scenario = Scenario {
     name: "a-host-returns-without-its-volumes",
-    story: "A host came back without the disk of its volumes, and the database started empty. It now waits for the disk.",
+    story: "A host comes back without the disk of its volumes. The database waits for the disk, and does not start \
+            empty.",
     managers: 3,
     workers: 2,
     script: || {
@@ -112,7 +113,8 @@ pub const LOST_DIRECTORY: Scenario = Scenario {
 
 pub const UNREADABLE_DISK: Scenario = Scenario {
     name: "a-user-restores-what-a-host-cannot-read",
-    story: "A volume that could not be read counted as absent, and a restore of lost data replaced it with an older backup.",
+    story: "A volume that cannot be read does not count as absent, so a restore of lost data does not replace it \
+            with an older backup.",
     managers: 3,
     workers: 2,
     script: || {
@@ -144,7 +146,7 @@ pub const UNREADABLE_DISK: Scenario = Scenario {
 
 pub const REJOINED_HOST: Scenario = Scenario {
     name: "a-host-joins-again-with-its-volume",
-    story: "A host left and joined again, and the database waited for its former node. The record now follows the copy.",
+    story: "A host leaves and joins again as a new node. The record follows the copy, and the database starts there.",
     managers: 3,
     workers: 2,
     script: || {
@@ -159,8 +161,7 @@ pub const REJOINED_HOST: Scenario = Scenario {
 
 pub const EXISTING_DATA: Scenario = Scenario {
     name: "data-exists-before-its-service",
-    story: "A volume was filled on one node, and its service started empty on another. Reported data now decides the \
-            first placement.",
+    story: "A volume is filled on one node before its service first runs. The service starts on that node.",
     managers: 3,
     workers: 4,
     script: || {

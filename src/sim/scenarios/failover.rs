@@ -147,7 +147,7 @@ pub const SWITCH_OVER_TARGET: Scenario = Scenario {
 
 pub const MOVE: Scenario = Scenario {
     name: "the-source-is-lost-during-a-move",
-    story: "A volume that was being moved was never failed over. A promotion now cancels the move.",
+    story: "The host of a volume that is being moved is lost. The promotion of its standby cancels the move.",
     managers: MANAGERS,
     workers: WORKERS,
     script: || {

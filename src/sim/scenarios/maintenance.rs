@@ -13,9 +13,8 @@ fn has_done(view: &View, nodes: usize) -> bool {
 
 pub const LEADER_LOST: Scenario = Scenario {
     name: "the-leader-is-lost-during-maintenance",
-    story: "The leader lost power when the workers were done. Its successor had heard from it moments before, counted it \
-            as reachable, and drained it; it could as well have rebooted another manager and lost the quorum. A manager \
-            now counts only once it has responded to the present leader.",
+    story: "The leader loses power when the workers are done. Its successor counts a manager as reachable only once \
+            that has responded to it, so it neither drains the lost one nor reboots another.",
     managers: 3,
     workers: 2,
     script: || {

@@ -7,9 +7,8 @@ use swarm_core::store::View;
 
 pub const PROMOTED_AGAIN: Scenario = Scenario {
     name: "a-demoted-manager-is-promoted-at-once",
-    story: "A manager was removed from the Raft group and promoted again before the store had recorded the removal. The \
-            simulator counted it as a voter, powered off half of the real voters for good, and then expected a leader. \
-            The check was wrong: it now loses voters only while the store and every Raft configuration agree.",
+    story: "A manager is removed from the Raft group, and promoted again before the store records the removal. The \
+            simulator loses voters only while the store and every Raft configuration agree, so a quorum remains.",
     managers: 5,
     workers: 0,
     script: || {
@@ -27,9 +26,8 @@ pub const PROMOTED_AGAIN: Scenario = Scenario {
 
 pub const LEARNER_PROMOTED_AGAIN: Scenario = Scenario {
     name: "a-learner-misses-its-demotion-and-promotion",
-    story: "A new manager was cut off before it had received the log. It was demoted, removed from the Raft group and \
-            promoted again. Its log named no member whom it could ask, so it waited for the leader for ever. It now \
-            also asks the managers that its session names.",
+    story: "A new manager is cut off before it has the log, and is then demoted and promoted again. Its log names no \
+            member, so it finds the leader through the managers that its session names.",
     managers: 3,
     workers: 1,
     script: || {

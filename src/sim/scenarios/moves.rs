@@ -14,10 +14,8 @@ const TASKS_OF_A_28: u64 = 12;
 
 pub const FULL_NETWORK: Scenario = Scenario {
     name: "a-move-into-a-full-network",
-    story: "With a budget of moves per minute set, a service that starts first was to move to an emptier node, and its \
-            network had no free address for the second task. The move was given up and forgotten, with it the budget \
-            it had used, and made again: the leader filled the log with tasks as fast as the disk writes. What was \
-            made to move, in vain or not, is now kept for the minute it counts.",
+    story: "A start-first service is to move to an emptier node, but its network has no free address. The attempt \
+            counts against the budget of moves for a minute, so it is not repeated without pause.",
     managers: 3,
     workers: 2,
     script: || {
@@ -58,10 +56,8 @@ pub const FULL_NETWORK: Scenario = Scenario {
 
 pub const NO_LONGER_FITS: Scenario = Scenario {
     name: "a-node-no-longer-fits-after-an-update",
-    story: "An update narrowed the placement of a service that starts first; one task was on a node that still fitted \
-            and stayed as it was. Later that node lost its label. The task made to take over counted as outdated \
-            beside it, so another was made to take over, and another, without a limit of parallelism as fast as the \
-            leader decides. One that is on its way is now enough, and the update is told to go on.",
+    story: "An update narrows the placement of a start-first service, and a node that still fitted then loses its \
+            label. One task takes over, and the update goes on.",
     managers: 3,
     workers: 3,
     script: || {

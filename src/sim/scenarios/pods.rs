@@ -20,8 +20,7 @@ fn all(view: &View, service: &str, holds: impl Fn(&Task) -> bool) -> bool {
 
 pub const ROOM_FOR_SIDECARS: Scenario = Scenario {
     name: "a-pod-keeps-room-for-its-sidecar",
-    story: "A service went to a node that had no room for its sidecar, which then waited for ever. The first task of a \
-            pod now reserves for all of them.",
+    story: "The first task of a pod reserves room for its sidecar too, so the pod goes to a node where both fit.",
     managers: 3,
     workers: 0,
     script: || {
@@ -110,8 +109,7 @@ pub const POD_IS_UPDATED_WHOLE: Scenario = Scenario {
 
 pub const GROUP_WAITS_FOR_ITS_HOST: Scenario = Scenario {
     name: "a-project-waits-for-the-host-of-its-directory",
-    story: "A writer and two readers of one host directory were spread over three nodes. They now share one, and wait \
-            for it while it is down.",
+    story: "A writer and two readers of one host directory share a node, and wait for it while it is down.",
     managers: 3,
     workers: 1,
     script: || {

@@ -13,9 +13,8 @@ pub const SLOW_PACING: Pacing = Pacing { from_nodes: 1, pause_per_node: Duration
 
 pub const RECONNECT_DURING_PAUSE: Scenario = Scenario {
     name: "a-node-reconnects-while-commits-are-paced",
-    story: "A task had ended, and the dispatcher held that commit back to pace its updates. The task's node opened a new \
-            session, was served from the older state, and got the task's secret again (seed 73100564 at 110a421). Such \
-            a session now ends the pause.",
+    story: "A task's node opens a new session while the dispatcher holds back the commit that ended the task. The \
+            session gets the newest state, and so not the task's secret.",
     managers: 1,
     workers: 1,
     script: || {

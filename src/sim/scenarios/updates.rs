@@ -8,10 +8,8 @@ use swarm_core::store::View;
 
 pub const EXCLUDED_NODE: Scenario = Scenario {
     name: "a-global-service-leaves-a-node",
-    story: "A global service that starts first was updated to a version that may not be on one of its nodes. The new \
-            task was made there all the same and had to leave at once, and another one was made: the leader filled \
-            the log for as long as the old task ran. Where a version may not be, the old one is now stopped, and \
-            nothing follows.",
+    story: "A start-first global service is updated to a version that may not run on one of its nodes. The old task \
+            there stops, and no new one is created.",
     managers: 3,
     workers: 0,
     script: || {
@@ -35,8 +33,8 @@ pub const EXCLUDED_NODE: Scenario = Scenario {
 
 pub const GLOBAL_PAIR: Scenario = Scenario {
     name: "a-global-service-with-a-limit-per-node-starts-first",
-    story: "A global service with one replica per node got its first published port. Its tasks were replaced start-first \
-            under the same spec version, so two ran on a node. The check was wrong: the limit is for replicated services.",
+    story: "A global service with one replica per node gets its first published port. Its tasks are replaced start- \
+            first, so two may run on a node: the limit applies only to replicated services.",
     managers: 3,
     workers: 0,
     script: || {
@@ -65,9 +63,8 @@ pub const GLOBAL_PAIR: Scenario = Scenario {
 
 pub const OVERTAKEN: Scenario = Scenario {
     name: "an-overtaken-update-loses-a-node",
-    story: "A node was lost while it brought up a task for an update that was overtaken by one that needed no other \
-            container. The task made in its place counted as brought in by the later update: more were under way than \
-            its parallelism, and a failure would have paused it or rolled it back.",
+    story: "A node is lost while it starts a task for an update, and a later update needs no new container. The \
+            replacement does not count towards the later update's parallelism or failures.",
     managers: 3,
     workers: 3,
     script: || {
@@ -100,9 +97,8 @@ pub const OVERTAKEN: Scenario = Scenario {
 
 pub const PAIR_OUTLIVES_SETTINGS: Scenario = Scenario {
     name: "a-start-first-pair-outlives-its-settings",
-    story: "The new task of a start-first update failed and was restarted beside the old one. Two later updates left \
-            no trace of start-first in the service, and the audit took the pair for a slot that runs twice. The check \
-            was wrong: a pair is finished in the order it was begun, also when its new task is a restart.",
+    story: "The new task of a start-first update fails and is restarted beside the old one. The pair finishes in the \
+            order in which it began, although later updates have removed start-first.",
     managers: 1,
     workers: 0,
     script: || {
@@ -128,9 +124,8 @@ pub const PAIR_OUTLIVES_SETTINGS: Scenario = Scenario {
 
 pub const STALE_DECISION: Scenario = Scenario {
     name: "an-update-step-is-overtaken-by-narrower-settings",
-    story: "The leader decided to replace two slots, and a user lowered the parallelism to one before that decision \
-            reached the Raft log. Both tasks were stopped, after the user's change had been acknowledged. A step of an \
-            update is now conditional on the version of the service that it was decided on.",
+    story: "A user lowers the parallelism before the leader's decision to replace two slots reaches the Raft log. A \
+            step of an update is conditional on the service's version, so only one task stops.",
     managers: 3,
     workers: 0,
     script: || {
@@ -149,9 +144,8 @@ pub const STALE_DECISION: Scenario = Scenario {
 
 pub const ROLLBACK_STARTS_FIRST: Scenario = Scenario {
     name: "a-stop-first-update-is-rolled-back-start-first",
-    story: "A task of a stop-first update failed. In one decision the leader rolled the service back and began to \
-            replace an updated slot start-first, as the rollback's settings ask. The check was wrong: it judged that \
-            decision by the settings from before the rollback.",
+    story: "A task of a stop-first update fails. In one decision the leader rolls the service back and replaces a \
+            slot start-first, as the rollback's settings allow.",
     managers: 1,
     workers: 0,
     script: || {
