@@ -83,9 +83,9 @@ fn the_guides_to_compose_and_debugging_work() {
     let said = follow(&laptop, "debug", &["# Debug", "A service keeps crashing", "Run a command", "Reach a private"]);
     assert!(said.contains("migrated") && said.contains("127.0.0.1:15432"), "{said}");
     laptop.write("data/orders", "1");
-    follow(&laptop, "from-compose", &[""]);
+    follow(&laptop, "from-compose", &["# Coming", "Mounts", "What a container sees"]);
     assert!(laptop.sh("swarm volume export shop_dir-data | tar -t").contains("orders"));
-    assert!(follow(&laptop, "compose-commands", &[""]).contains("PATH="));
+    assert!(follow(&laptop, "from-compose", &["Use Compose's commands"]).contains("migrated"));
     assert_eq!(laptop.sh("swarm service ls -q"), "");
 }
 

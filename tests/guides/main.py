@@ -3,12 +3,13 @@
 Run it with `make test-vm-cluster`. After each recovery, the shop must serve its one order over HTTPS.
 """
 
+import argparse
 import json
 import sys
 from pathlib import Path
 
 from pipelines import deploy_from_both
-from reader import Failure, Reader
+from reader import RESTIC, Failure, Reader
 
 SERVER = Path(__file__).resolve().with_name("server.sh")
 ORDERS = "curl -sS --max-time 20 https://shop.example.com/orders"
@@ -27,14 +28,14 @@ def check_orders(reader: Reader) -> None:
 def one_server(reader: Reader) -> None:
     reader.run(f"{SERVER} create host1")
     point_dns_at(reader, "192.0.2.1")
-    reader.follow("quickstart", "Set up the server", "Describe the application", "Deploy")
-    reader.follow("quickstart", "Release a change", "Look around")
+    reader.follow("quickstart", "Set up the server", "Turn on backups and alerts", "Describe the application", "Deploy")
+    reader.wait_for("swarm backup ls", "shop_data .* ago .* ago +ok", seconds=900)
+    reader.follow("quickstart", "See that it is safe", "Deploy a change", "Take a mistake back")
 
 
 def checklist(reader: Reader) -> None:
-    reader.follow("production", "1. Back up to another place", "2. Restore a backup once")
-    reader.follow("production", "3. Let swarm check the application", "4. Get notified")
-    reader.follow("production", "5. Close what should be private", "6. Plan for updates")
+    reader.follow("production", "1. Restore a backup once", "2. Make sure that you hear of an outage")
+    reader.follow("production", "3. Plan for updates")
 
 
 def daily_work(reader: Reader) -> None:
@@ -53,8 +54,7 @@ def damaged_data(reader: Reader) -> None:
 
 def three_hosts(reader: Reader) -> None:
     reader.run(f"{SERVER} create host2 & {SERVER} create host3 && wait $!")
-    reader.follow("failover", "Add two hosts", "See what a loss would mean")
-    reader.follow("failover", "Keep the site reachable", "A floating address")
+    reader.follow("failover", "Add two hosts", "Keep the site reachable", "A floating address")
     point_dns_at(reader, "192.0.2.100")
     reader.wait_for(ORDERS, "Orders: 1\n")
 
@@ -77,12 +77,17 @@ def lost_host(reader: Reader) -> None:
 def standby(reader: Reader) -> None:
     # This also takes the database back to where the next guide expects it.
     reader.follow("volumes", "Moving a volume")
-    reader.follow("failover", "Keep the data on a second host")
+    # The pages above show the shop without uploads. On three hosts, their volume may be created on any.
+    reader.follow("failover", "The application")
+    reader.run("swarm volume ls --cluster | grep 'shop_uploads *host1' || swarm volume move shop_uploads host1")
+    reader.run("swarm stack backup shop")
+    reader.follow("failover", "See what a loss would mean", "Keep the data on a second host")
     reader.wait_for("swarm volume standbys", "automatic +ok")
     reader.follow("failover", "Check the forecast again")
     reader.run(f"{SERVER} destroy host1")
     reader.wait_for(ORDERS, "Orders: 1\n", seconds=120)
     reader.follow("failover", "Switch a host off")
+    reader.wait_for("swarm service ls", "shop_worker .* 1/1")
 
 
 def lost_quorum(reader: Reader) -> None:
@@ -100,6 +105,7 @@ def lost_cluster(reader: Reader) -> None:
     reader.follow("recovery", "All hosts are lost")
     point_dns_at(reader, "192.0.2.1")
     check_orders(reader)
+    reader.run("curl -sS https://shop.example.com/photo | grep -x 'A photo'")
 
 
 def move_in(reader: Reader) -> None:
@@ -115,20 +121,60 @@ def move_in(reader: Reader) -> None:
     reader.wait_for(f'ssh root@old-host "docker exec blog-db-1 {posts}"', "A post", seconds=30)
 
 
+def guides(reader: Reader) -> None:
+    one_server(reader)
+    checklist(reader)
+    daily_work(reader)
+    damaged_data(reader)
+    three_hosts(reader)
+    daily_work_on_three_hosts(reader)
+    lost_host(reader)
+    standby(reader)
+    lost_quorum(reader)
+    lost_cluster(reader)
+    reader.follow("rotate-password", "PostgreSQL")
+    check_orders(reader)
+    move_in(reader)
+    reader.run(f"{SERVER} destroy host1 && cd && rm -r shop .docker")
+
+
+def upgrade(reader: Reader, last_release: Path) -> None:
+    """The last release's package and client set the shop up on three hosts, and this build upgrades them."""
+    reader.run(f"{SERVER} create host1 && {SERVER} create host2 && {SERVER} create host3")
+    point_dns_at(reader, "192.0.2.1")
+    reader.run(f"swarm machine add --from {last_release} --managers 3 root@host1 root@host2 root@host3")
+    reader.run(f"dpkg-deb -x {last_release}/*.deb ~/old && export NEW_PATH=$PATH PATH=~/old/usr/bin:$PATH")
+    keys = "AWS_ACCESS_KEY_ID=YOUR_KEY_ID AWS_SECRET_ACCESS_KEY=YOUR_SECRET_KEY"
+    create = f"{keys} swarm backup target create offsite s3:https://s3.example.com/shop-backups/upgrade{RESTIC}"
+    reader.run(create, at_terminal=True)
+    reader.follow("quickstart", "Describe the application")
+    reader.edit_compose_file("x-backup: {target: offsite}")
+    reader.run("swarm deploy")
+    reader.wait_for(ORDERS, "Orders: 0\n")
+    reader.run("curl -sS -X POST https://shop.example.com/orders")
+    containers = "swarm ps --quiet --no-trunc --filter label=com.docker.stack.namespace=shop | sort"
+    before = reader.run(containers)
+    reader.follow("upgrade", "Prepare")
+    reader.run("export PATH=$NEW_PATH")
+    reader.follow("upgrade", "Upgrade the hosts")
+    if reader.run(containers) != before or not before:
+        raise Failure("the upgrade has replaced a container")
+    check_orders(reader)
+    reader.run("swarm compose exec db psql -U shop -c 'delete from orders' && swarm stack restore shop")
+    check_orders(reader)
+
+
 def main() -> None:
+    parser = argparse.ArgumentParser()
+    parser.add_argument("last_release", type=Path, help="the directory with the packages of the last release")
+    parser.add_argument("only", nargs="?", choices=["guides", "upgrade"])
+    arguments = parser.parse_args()
     reader = Reader()
     try:
-        one_server(reader)
-        checklist(reader)
-        daily_work(reader)
-        damaged_data(reader)
-        three_hosts(reader)
-        daily_work_on_three_hosts(reader)
-        lost_host(reader)
-        standby(reader)
-        lost_quorum(reader)
-        lost_cluster(reader)
-        move_in(reader)
+        if arguments.only != "upgrade":
+            guides(reader)
+        if arguments.only != "guides":
+            upgrade(reader, arguments.last_release)
     except Failure as failure:
         logs = "for n in 1 2 3; do ssh -o ConnectTimeout=9 root@host$n journalctl -u swarm -n 60; done; swarm status"
         sys.exit(f"{reader.attempt(logs).stdout}\nFAILED: {failure}")

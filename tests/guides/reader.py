@@ -9,6 +9,7 @@ from pathlib import Path
 import yaml  # type: ignore[import-untyped]
 
 from pages import Command, read, steps
+from terminal import asks, run_at_terminal
 
 COMMAND_SECONDS = 900
 QUIET_SECONDS_MAX = 180
@@ -57,20 +58,23 @@ class Reader:
         self.state = Path(os.environ["WORLD"], "shell")
         self.state.touch()
 
-    def attempt(self, line: str) -> subprocess.CompletedProcess[str]:
+    def attempt(self, line: str, at_terminal: bool = False) -> subprocess.CompletedProcess[str]:
         script = f". {self.state}; cd \"$PWD\"; trap 'export -p > {self.state}' EXIT\n{line}"
+        command = ["timeout", str(COMMAND_SECONDS), "bash", "-c", script]
+        if at_terminal:
+            return run_at_terminal(command)
         return subprocess.run(
-            ["timeout", str(COMMAND_SECONDS), "bash", "-c", script],
+            command,
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             text=True,
         )
 
-    def run(self, line: str, status: int = 0) -> str:
+    def run(self, line: str, status: int = 0, at_terminal: bool = False) -> str:
         print(f"$ {line}", flush=True)
         began = time.monotonic()
-        result = self.attempt(line)
+        result = self.attempt(line, at_terminal)
         print(f"{result.stdout}[{time.monotonic() - began:.0f} s]", flush=True)
         if result.returncode != status:
             raise Failure(f"{line}: exited with {result.returncode} instead of {status}")
@@ -98,7 +102,7 @@ class Reader:
         shows_problems = any(line.startswith("SEVERITY") for line in command.shown)
         line = command.line + (RESTIC if NEEDS_RESTIC.match(command.line) else "")
         wait_until_quiet()
-        return self.run(line, STATUS_HAS_PROBLEMS if shows_problems else 0)
+        return self.run(line, STATUS_HAS_PROBLEMS if shows_problems else 0, asks(command.shown))
 
     def edit_compose_file(self, text: str) -> None:
         file = Path(self.attempt("pwd").stdout.strip(), "compose.yaml")

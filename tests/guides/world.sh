@@ -68,10 +68,10 @@ buildah rmi --all > /dev/null
 request --aws-sigv4 aws:amz:us-east-1:s3 -u YOUR_KEY_ID:YOUR_SECRET_KEY -H "x-amz-content-sha256: $(sha256sum < /dev/null | cut -c 1-64)" \
     -X PUT https://s3.example.com/shop-backups
 
-# The reader has built the package in ~/swarm, and has installed it.
-dpkg-deb -x ./*.deb package
-mkdir -p home/swarm/target/dist
+# The reader has a clone in ~/swarm, and the client of a release that is published on files.example.com.
+dpkg-deb -x release/*.deb package
+export SWARM_RELEASE_URL=https://files.example.com/release
+mkdir home/swarm
 cp -r "$top/compose" home/swarm/
-mv ./*.deb home/swarm/target/dist/
 cd
 "$@"

@@ -12,6 +12,8 @@ services:
   db: {image: db, healthcheck: {test: 'true'}}
 secrets:
   db_password: {file: db_password.txt}
+volumes:
+  data:
 ";
 
 /// A checkout that has every file.
