@@ -358,7 +358,8 @@ test-vm-systemd: ## install, upgrade, reboot and purge the .deb in a Debian VM; 
 
 .PHONY: test-vm-cluster
 test-vm-cluster: $(if $(BINARY),,build-optimized) ## follow the guides on three Debian VMs: install, deploy, lose hosts, recover and upgrade; ONLY=guides or ONLY=upgrade
-	scripts/setup.sh test test-docker vm-cluster dist
+	scripts/setup.sh test test-docker test-projects vm-cluster dist
+	tests/projects/setup.sh databases
 	scripts/build-release.sh $(LAST_RELEASE) dist
 	rm -rf target/vm-cluster && mkdir -p target/vm
 	scripts/dist.sh deb $(or $(BINARY),target/optimized/swarm) target/vm-cluster

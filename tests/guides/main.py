@@ -135,7 +135,7 @@ def guides(reader: Reader) -> None:
     reader.follow("rotate-password", "PostgreSQL")
     check_orders(reader)
     move_in(reader)
-    reader.run(f"{SERVER} destroy host1 && cd && rm -r shop .docker")
+    reader.run(f"{SERVER} destroy host1 && cd && rm -r shop .swarm")
 
 
 def upgrade(reader: Reader, last_release: Path) -> None:

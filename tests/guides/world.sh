@@ -58,11 +58,17 @@ printf '[storage]\ndriver = "overlay"\ngraphroot = "%s/builder"\nrunroot = "/run
 # In place of Alpine's package manager, the image has the programs that compose/floating-address installs.
 mkdir bin
 cp /bin/true bin/apk
-PATH=$PATH:$WORLD/bin "$top/scripts/demo-images.sh" programs alpine:3 '--cmd=["sh"]' 'apk keepalived' alpine.tar
-for image in library/python:3-slim library/postgres:17 library/alpine:3 restic/restic:0.18.1; do
+PATH=$PATH:$WORLD/bin "$top/scripts/demo-images.sh" programs alpine:3.23 '--cmd=["sh"]' 'apk keepalived' alpine.tar
+for image in library/python:3-slim library/alpine:3.23 restic/restic:0.18.1; do
     name=${image#*/}
     buildah push -q "$(buildah pull -q "docker-archive:${name%:*}.tar")" "docker://docker.io/$image"
 done
+# This substitute has the official image's layout and tools, which the verification of a backup needs.
+postgres=$(buildah from scratch)
+buildah add -q "$postgres" "$top/target/tools/projects/postgres17.tar" /
+buildah config --entrypoint '["entrypoint.sh"]' --cmd postgres --env PG_MAJOR=17 --env PGDATA=/var/lib/postgresql/data \
+    --env PATH=/usr/local/bin:/usr/sbin:/usr/bin --volume /var/lib/postgresql/data --stop-signal SIGINT "$postgres"
+buildah commit -q --rm --disable-compression=false "$postgres" docker://docker.io/library/postgres:17 > /dev/null
 buildah rmi --all > /dev/null
 
 request --aws-sigv4 aws:amz:us-east-1:s3 -u YOUR_KEY_ID:YOUR_SECRET_KEY -H "x-amz-content-sha256: $(sha256sum < /dev/null | cut -c 1-64)" \

@@ -172,7 +172,8 @@ mod long {
         printf 'Package: nftables\\nVersion: 99\\nArchitecture: all\\nMaintainer: -\\nDescription: -\\n' | tee Packages \\
             > /srv/nftables/DEBIAN/control
         dpkg-deb --build /srv/nftables nftables.deb
-        printf 'Filename: ./nftables.deb\\nSize: %s\\n' $(stat -c %s nftables.deb) >> Packages
+        echo \"Size: $(stat -c %s nftables.deb)\" >> Packages
+        sha256sum nftables.deb | awk '{ print \"SHA256: \" $1; print \"Filename: ./\" $2 }' >> Packages
         echo 'deb [trusted=yes] file:/srv/apt ./' > /etc/apt/sources.list";
 
     #[test]
@@ -208,7 +209,7 @@ mod long {
         let add = "swarm machine add operator1@host1 host2 host3";
         with_damaged("*.deb", add, &["does not match its checksum", "no host was changed"]);
         assert_eq!([1, 2, 3].map(|host| files(&hosts, host)), [""; 3]);
-        hosts.fails(0, &on_laptop(add), &["host3: ", "cannot install nftables"]);
+        hosts.fails(0, &on_laptop(add), &["host1: created the cluster", "Error: host3: ", "cannot install nftables"]);
         assert_eq!(files(&hosts, 3), "");
         assert_eq!(nodes(&hosts), "host1 Ready Active, host2 Ready Active");
         let owners = hosts.sh(1, "dpkg-query --search /usr/bin/swarm /usr/sbin/nft");
