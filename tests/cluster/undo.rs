@@ -62,6 +62,7 @@ fn an_undo_takes_back_a_migration_with_its_code_and_can_be_undone_although_the_d
     assert_eq!(state(&laptop, "shop"), "1 / 1 / saved");
     assert!(laptop.sh("swarm stack history --format '{{.By}}: {{.Changes}}'").starts_with("root: back to 2"));
 
+    assert!(laptop.fails("V=2 COLOUR=red swarm deploy", 1).contains("--accept migration-undone"));
     laptop.sh("swarm undo --yes --detach");
     ["1", "2"].into_iter().for_each(|host| cluster.dev(&["kill", host]));
     ["1", "2"].into_iter().for_each(|host| cluster.dev(&["start", host]));

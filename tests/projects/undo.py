@@ -90,7 +90,7 @@ class Site:
         for name, text in VERSION_2.items():
             (self.code / name).write_text(text)
         run("git", "-C", self.deployment.checkout, "add", "app")
-        self.deploy = ("deploy", f"--file={self.deployment.files[0]}")
+        self.deploy = ("deploy", "--accept=migration-undone", f"--file={self.deployment.files[0]}")
         self.undo = ("undo", "--yes", "django")
 
     def versions(self) -> tuple[int, int]:

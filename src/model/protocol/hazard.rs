@@ -16,6 +16,7 @@ crate::codes! {
         GuardRemoved = "guard-removed",
         HostPathUnclear = "host-path-unclear",
         LocalOverride = "local-override",
+        MigrationUndone = "migration-undone",
         NetworkOpen = "network-open",
         NoCheckpoint = "no-checkpoint",
         OtherProject = "other-project",

@@ -153,7 +153,7 @@ mod long {
 
     /// Replaces host 0's binary with a release on a web server there, whose files are in `/root/mirror`.
     fn publish(hosts: &BareHosts, client: &Path) {
-        let work = tempfile::tempdir().unwrap();
+        let work = tempfile::tempdir().expect("a temporary directory");
         script("dist.sh", &["packages", SWARM, &work.path().display().to_string()]);
         hosts.copy(work.path(), 0, "/root/mirror");
         // A real client's archive needs a cross-build. This one is linked dynamically, and is otherwise the same.
@@ -175,6 +175,14 @@ mod long {
         echo \"Size: $(stat -c %s nftables.deb)\" >> Packages
         sha256sum nftables.deb | awk '{ print \"SHA256: \" $1; print \"Filename: ./\" $2 }' >> Packages
         echo 'deb [trusted=yes] file:/srv/apt ./' > /etc/apt/sources.list";
+
+    /// Makes the host look like Fedora, with a package that provides all that /root/swarm.rpm requires.
+    const WITH_RPM: &str = r#"
+        rm /usr/bin/apt-get && ln -s /bin/false /usr/bin/dnf && cd
+        printf 'Name: system\nVersion: 1\nRelease: 1\nSummary: -\nLicense: -\n' > system.spec
+        rpm -qp --requires swarm.rpm | awk '!/^rpmlib/ { print "Provides: " $1 }' >> system.spec
+        printf '%s\n' %description - %files >> system.spec
+        rpmbuild -bb system.spec && rpm --install rpmbuild/RPMS/*/system*.rpm"#;
 
     #[test]
     #[ignore = "long"]
@@ -226,6 +234,14 @@ mod long {
         hosts.sh(0, "swarm machine rm --delete-data --yes host3");
         assert_eq!(files(&hosts, 3), "");
         hosts.fails(3, "dpkg-query --status swarm-engine", &["is not installed"]);
+
+        hosts.sh(0, "cat ~/mirror/*.rpm | ssh host3 'cat > swarm.rpm'");
+        hosts.sh(3, WITH_RPM);
+        hosts.sh(0, &on_laptop("swarm machine add host3"));
+        assert_eq!(hosts.sh(3, "rpm --query --queryformat '%{NAME}' --file /usr/bin/swarm"), "swarm-engine");
+        assert!(hosts.sh(0, &on_laptop("swarm machine upgrade host3 2>&1")).contains("already"));
+        hosts.sh(0, "swarm machine rm host3");
+        hosts.fails(3, "rpm --query swarm-engine >&2", &["is not installed"]);
     }
 
     #[test]

@@ -139,16 +139,14 @@ runs_staged() { systemctl is-active --quiet swarm.service && is_same_file "$(run
 
 # replace_daemon FILE. By a rename, because shims are running the old file.
 replace_daemon() {
-    install -m 755 "$1" "$daemon.new"
-    mv -f "$daemon.new" "$daemon"
-    systemctl restart swarm.service
+    install -m 755 "$1" "$daemon.new" && sync "$daemon.new" && mv -f "$daemon.new" "$daemon" && systemctl restart swarm.service
 }
 
 # upgrade FORMAT SHA256. Installs the staged package in the way that swarm was installed.
 upgrade() {
     verify "$@"
     [ -n "$daemon" ] || die "the daemon has stopped; nothing was installed"
-    # Ends the step even if the connection is lost, so that the host is not left without a daemon.
+    # Finishes the step even if the connection is lost, so that the host is not left without a daemon.
     trap '' HUP PIPE
     cp "$(running_binary)" "$staged/previous"
     prefix=${daemon%/bin/swarm}

@@ -57,8 +57,15 @@ async fn upgrade_all(
     args: &UpgradeArgs,
     progress: &Progress,
 ) -> Result<String> {
+    let check = |machine: &Machine| {
+        let node = node_of(&machine.facts, cluster)?;
+        if args.release.from.is_empty() {
+            check_not_newer(version_of(node), crate::VERSION)?;
+        }
+        Ok(node)
+    };
     let nodes: Vec<&Value> =
-        machines.iter().filter_map(|machine| progress.check(&machine.name, node_of(&machine.facts, cluster))).collect();
+        machines.iter().filter_map(|machine| progress.check(&machine.name, check(machine))).collect();
     if progress.has_failures() {
         return Err(CliError::usage("no host was changed"));
     }
@@ -97,6 +104,22 @@ fn node_of<'a>(facts: &Facts, cluster: &'a Cluster) -> Result<&'a Value> {
         ));
     }
     Ok(node)
+}
+
+fn version_of(node: &Value) -> &str {
+    text(node, "/Description/Engine/EngineVersion")
+}
+
+/// A teammate's outdated client must not take a host back by accident.
+fn check_not_newer(host_version: &str, client_version: &str) -> Result<()> {
+    let numbers = |version: &str| version.split('.').map_while(|part| part.parse().ok()).collect::<Vec<u64>>();
+    if numbers(host_version) <= numbers(client_version) {
+        return Ok(());
+    }
+    Err(CliError::hinted(
+        format!("the host runs {}, which is newer than this client's {client_version}", escape::line(host_version)),
+        "upgrade the client; or, to go back, name the earlier release with --from",
+    ))
 }
 
 /// The feature level that a binary needs. The last release does not report it, and runs no cluster above its own.
@@ -183,13 +206,25 @@ async fn unlock(machine: &Machine, key: &str) -> Result<()> {
 fn summarize(cluster: &Cluster, hosts: &[Staged<'_>]) -> String {
     let Some(Staged { version, .. }) = hosts.first() else { return String::new() };
     let named: BTreeSet<&str> = hosts.iter().map(|host| text(host.node, "/ID")).collect();
-    let has_other_version = |node: &&Value| {
-        !named.contains(text(node, "/ID")) && text(node, "/Description/Engine/EngineVersion") != version
-    };
+    let has_other_version = |node: &&Value| !named.contains(text(node, "/ID")) && version_of(node) != version;
     let others: Vec<&str> =
         cluster.nodes.iter().filter(has_other_version).map(|node| text(node, "/Description/Hostname")).collect();
     match others.is_empty() {
         true => format!("All nodes run {version}.\n"),
         false => format!("These nodes do not run {version} yet: {}\n", escape::line(&others.join(", "))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_client_does_not_install_its_version_over_a_newer_one() {
+        for (host, is_allowed) in
+            [("0.4.0", true), ("0.9.1", true), ("0.9.2", false), ("0.10.0", false), ("1.0.0", false)]
+        {
+            assert_eq!(check_not_newer(host, "0.9.1").is_ok(), is_allowed, "{host}");
+        }
     }
 }

@@ -129,7 +129,7 @@ fn promoted(record: &Volume, now: WallTime) -> Option<Problem> {
     let from = &promotion.from;
     let message = format!("{from} was lost, so its standby was promoted; {}", given_up(promotion));
     let remedy = format!(
-        "the data on {from} is kept as a separate copy; mute this problem once you have checked the application"
+        "if {from} returns, its data is kept as a separate copy; mute this problem once you have checked the application"
     );
     let problem = Problem::new(ProblemKind::Volume, &record.name, PROMOTED, promotion.started, message, remedy);
     // In the group of the outage it would join that incident, and get no notice of its own.

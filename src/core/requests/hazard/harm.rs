@@ -127,6 +127,10 @@ pub enum Harm {
     DatabasePassword {
         variable: &'static str,
     },
+    /// The migration of this revision, which an undo has taken back, would run again.
+    MigrationUndone {
+        revision: u64,
+    },
     /// As `SecretReverted`, by an undo, whose data may need the earlier value.
     SecretOfCheckpoint {
         secret: String,
@@ -176,6 +180,7 @@ impl Harm {
             | Self::RetentionRemoved { .. } => Code::GuardRemoved,
             Self::HostPathUnclear { .. } => Code::HostPathUnclear,
             Self::LocalOverride { .. } => Code::LocalOverride,
+            Self::MigrationUndone { .. } => Code::MigrationUndone,
             Self::NetworkOpen { .. } => Code::NetworkOpen,
             Self::CheckpointFailed { .. } | Self::MovedSinceCheckpoint { .. } | Self::NotInCheckpoint { .. } => {
                 Code::NoCheckpoint
@@ -221,6 +226,7 @@ impl Harm {
                 "keep the deployed password, unless you have set the other one in the database with \"swarm db shell\""
                     .to_owned()
             }
+            Self::MigrationUndone { .. } => "correct the migration, or take it out of your checkout".to_owned(),
             Self::DatabaseVersion { fit: Fit::NeedsUpgrade, key, .. } => {
                 format!("run \"swarm deploy --upgrade-data {key}\"")
             }
@@ -332,6 +338,9 @@ impl fmt::Display for Harm {
             }
             Self::DatabasePassword { variable } => {
                 write!(f, "{variable} would change, but the database keeps its password, so clients could not log in")
+            }
+            Self::MigrationUndone { revision } => {
+                write!(f, "this would run the migration of revision {revision} again, which was undone")
             }
             Self::DatabaseVersion { data, image, .. } => {
                 write!(f, "it has the data of {data}, which {image} cannot open")

@@ -9,6 +9,7 @@ mod data;
 mod databases;
 mod harm;
 mod left_behind;
+mod migrations;
 mod passwords;
 mod secrets;
 mod source;
@@ -153,6 +154,7 @@ pub fn added(before: &View, txns: &[Txn], evidence: &Evidence) -> Vec<Hazard> {
     let Some(proposal) = Proposal::new(before, txns) else { return Vec::new() };
     let deploy = evidence.deploy.as_ref();
     let mut found = deploy.map(|deploy| source::hazards(&proposal, deploy)).unwrap_or_default();
+    found.extend(deploy.into_iter().flat_map(|deploy| migrations::undone(&proposal, &deploy.stack)));
     found.extend(standing::added(&proposal, deploy));
     found.extend(removed_guards(&proposal));
     found.extend(bypass::hazards(&proposal));

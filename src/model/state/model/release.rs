@@ -1,6 +1,6 @@
 //! What has become of a stack's revision. Feature level 5.
 
-use super::{FailureAction, ServiceMode, ServiceSpec, Stack, StackRevision};
+use super::{CheckpointReason, FailureAction, ServiceMode, ServiceSpec, Stack, StackRevision};
 use crate::{Reason, TaskId, WallTime};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -67,6 +67,17 @@ impl Stack {
 
     pub fn revision(&self, number: u64) -> Option<&StackRevision> {
         self.revisions.iter().find(|revision| revision.number == number)
+    }
+
+    /// Whether an undo has taken this revision back. That is known while the checkpoint of its data is kept.
+    pub fn was_undone(&self, number: u64) -> bool {
+        // An undo writes the earlier revision and the checkpoint of the replaced data in one transaction.
+        let has_gone_back_at = |index: u64| {
+            let returns = self.revisions.iter().filter(|later| later.number > number && later.restores.is_some());
+            returns.filter_map(|later| later.release.as_ref()).any(|release| release.since == index)
+        };
+        let mut replaced = self.checkpoints.iter().filter(|checkpoint| checkpoint.reason == CheckpointReason::Restore);
+        replaced.any(|checkpoint| checkpoint.revision == number && has_gone_back_at(checkpoint.index))
     }
 }
 

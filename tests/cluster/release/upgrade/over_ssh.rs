@@ -19,11 +19,12 @@ fn boot(count: usize) -> Option<(BareHosts, String)> {
     let hosts = BareHosts::boot(count)?;
     hosts.copy(LATEST.binary(), 0, OLD_CLIENT);
     hosts.copy(LATEST.binary().with_file_name("dist"), 0, OLD);
-    let packages = tempfile::tempdir().unwrap();
+    let packages = tempfile::tempdir().expect("a temporary directory");
     script("dist.sh", &["packages", SWARM, text(packages.path())]);
     hosts.copy(packages.path(), 0, NEW);
-    let old_version = hosts.sh(0, &format!("{OLD_CLIENT} daemon --self-check"));
-    let old_version = old_version.parse::<serde_json::Value>().unwrap()["Version"].as_str().unwrap().to_owned();
+    let report = hosts.sh(0, &format!("{OLD_CLIENT} daemon --self-check"));
+    let report: serde_json::Value = report.parse().expect("JSON");
+    let old_version = report["Version"].as_str().expect("a version").to_owned();
     Some((hosts, old_version))
 }
 
@@ -33,7 +34,7 @@ fn text(path: &Path) -> &str {
 
 /// Gives each host the images `app:1` and `restic:test`.
 fn load_images(hosts: &BareHosts, on: &[usize]) {
-    let work = tempfile::tempdir().unwrap();
+    let work = tempfile::tempdir().expect("a temporary directory");
     let [rootfs, app, restic] = ["rootfs", "app.tar", "restic.tar"].map(|name| work.path().join(name));
     script("demo-images.sh", &["base", text(&rootfs)]);
     script("oci-image.sh", &[text(&rootfs), "app:1", text(&app), "--cmd", r#"["sleep","86400"]"#]);

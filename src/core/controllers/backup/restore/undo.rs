@@ -22,6 +22,11 @@ use std::sync::Arc;
 pub(super) fn plan(view: &View, run: &mut RestoreRun, number: u64) -> Result<(), Refusal> {
     let name = &run.order.stack;
     let checkpoint = checkpoint::find(view, name, number)?;
+    if checkpoint.volumes.iter().any(|volume| view.node(volume.node).is_none()) {
+        return Err(Refusal::NotNow(format!(
+            "checkpoint {number} was on a node that has been removed; restore a backup with \"swarm stack restore --at TIME {name}\""
+        )));
+    }
     let volumes = restores_of(view, name, checkpoint)?;
     let mut stack =
         StackRestore { name: name.clone(), volumes, checkpoint: Some(checkpoint.clone()), ..StackRestore::default() };

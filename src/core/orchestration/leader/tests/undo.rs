@@ -8,9 +8,10 @@ use crate::backup::checkpoint;
 use crate::backup::choice::Catalog;
 use crate::backup::restore::advance::{self, Stalls};
 use crate::backup::restore::{self, plan, undo};
-use crate::control::{Deployment, volume as control};
+use crate::control::{Deployment, RollbackGuards, volume as control};
+use crate::hazard::{self, Evidence, Harm, ProjectDeploy};
 use crate::model::*;
-use crate::store::{Change, Txn};
+use crate::store::{Change, ObjectRef, Txn};
 use crate::trash::{Captured, Entry, Reason};
 use crate::volume_move::plan::moves;
 use crate::{NodeId, ServiceId, StackId, volume};
@@ -188,6 +189,47 @@ fn an_undo_takes_back_code_and_data_without_a_migration_and_can_be_undone() {
 
     shop.release(2);
     assert_eq!(shop.last_migration(), ("migrate:2".to_owned(), true));
+}
+
+#[test]
+fn what_was_undone_comes_back_neither_with_a_deploy_nor_with_a_rollback() {
+    let harms = |shop: &mut Shop, version| {
+        let txns = shop.decide(specs(version), None);
+        let deploy = Some(ProjectDeploy { stack: "shop".to_owned(), ..ProjectDeploy::default() });
+        let hazards = hazard::added(&shop.world.view(), &txns, &Evidence { deploy, ..Evidence::default() });
+        hazards.into_iter().map(|hazard| hazard.harm).collect::<Vec<_>>()
+    };
+    let mut shop = Shop::new();
+    shop.release(2);
+    shop.release(3);
+    assert_eq!(harms(&mut shop, 2), []);
+    shop.undo();
+    assert_eq!(harms(&mut shop, 3), [Harm::MigrationUndone { revision: 3 }]);
+    for other in [1, 2, 4] {
+        assert_eq!(harms(&mut shop, other), []);
+    }
+    let deployment = Deployment::begin(&shop.world.view(), "shop", None, shop.world.now).unwrap();
+    let rollback = deployment.restore(None, RollbackGuards::Keep, "", &mut || 77).unwrap().txns;
+    let after = hazard::outcome(&shop.world.view(), &rollback).unwrap();
+    assert_eq!(after.stack_by_name("shop").unwrap().revisions[0].restores, Some(1));
+
+    // Once it has been accepted, it is like any other.
+    shop.release(3);
+    shop.release(4);
+    assert_eq!(harms(&mut shop, 3), []);
+}
+
+#[test]
+fn an_undo_names_the_backups_if_its_checkpoint_has_gone_with_its_node() {
+    let mut shop = Shop::new();
+    shop.release(2);
+    shop.world.change(vec![Change::Delete(ObjectRef::Node(NodeId(1)))]);
+    let view = shop.world.view();
+    let checkpoint = Some(checkpoint::last(&view, "shop").unwrap());
+    let order = RestoreOrder { stack: "shop".into(), checkpoint, ..RestoreOrder::default() };
+    let mut run = restore::new_run(&view, order, shop.world.now).unwrap();
+    let refusal = plan::plan(&view, &mut run, &Catalog::default()).unwrap_err().to_string();
+    assert!(refusal.contains("swarm stack restore --at TIME shop"), "{refusal}");
 }
 
 #[test]

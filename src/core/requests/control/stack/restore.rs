@@ -99,9 +99,11 @@ impl Deployment {
             // What is left of a revision that has failed may be the last good one already, and that is the answer then.
             let has_failed = present.is_some_and(|present| present.outcome() == Some(Outcome::Failed));
             let is_other = |revision: &&StackRevision| has_failed || !revision.is_same_version(&self.before);
-            let good = earlier.iter().filter(|revision| revision.is_good()).find(is_other);
+            // The code of a revision that was undone does not fit the data any more.
+            let fitting = || earlier.iter().filter(|revision| !stack.was_undone(revision.number));
+            let good = fitting().filter(|revision| revision.is_good()).find(is_other);
             // Without a good one, one that nothing is known against will do, even if it differs only in a scale.
-            let usable = || earlier.iter().filter(|revision| revision.outcome() != Some(Outcome::Failed));
+            let usable = || fitting().filter(|revision| revision.outcome() != Some(Outcome::Failed));
             let Some(last) = good.or_else(|| usable().find(is_other)).or_else(|| usable().next()) else {
                 return Err(Refusal::NotNow(format!(
                     "each earlier revision of stack {name} has failed; choose one with --to: {}",
