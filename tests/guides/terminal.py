@@ -4,6 +4,7 @@ import os
 import pty
 import re
 import subprocess
+import termios
 
 ANSWERS = {
     "Passphrase for the backup: ": "a long passphrase from a password manager",
@@ -13,6 +14,7 @@ ANSWERS = {
     "S3 secret key: ": "YOUR_SECRET_KEY",
     "Continue? [y/N] ": "y",
 }
+COLUMNS = 500
 CURSOR_MOVEMENT = re.compile(r"\x1b\[[0-9;?]*[A-Za-z]")
 
 
@@ -23,7 +25,11 @@ def asks(shown: list[str]) -> bool:
 
 def run_at_terminal(command: list[str]) -> subprocess.CompletedProcess[str]:
     keyboard, terminal = pty.openpty()
-    process = subprocess.Popen(command, stdin=terminal, stdout=terminal, stderr=terminal, start_new_session=True)
+    termios.tcsetwinsize(terminal, (50, COLUMNS))
+    environment = os.environ | {"TERM": "xterm"}
+    process = subprocess.Popen(
+        command, stdin=terminal, stdout=terminal, stderr=terminal, env=environment, start_new_session=True
+    )
     os.close(terminal)
     screen = b""
     with os.fdopen(keyboard, "r+b", buffering=0) as device:
@@ -36,5 +42,7 @@ def run_at_terminal(command: list[str]) -> subprocess.CompletedProcess[str]:
             for question, answer in ANSWERS.items():
                 if screen.endswith(question.encode()):
                     device.write(f"{answer}\n".encode())
-    output = CURSOR_MOVEMENT.sub("", screen.decode()).replace("\r\n", "\n")
+    # A line of progress is padded to the window's width, and drawn repeatedly. Each version becomes a line.
+    lines = re.findall(rf"[^\r\n]{{1,{COLUMNS}}}", CURSOR_MOVEMENT.sub("\n", screen.decode()))
+    output = "".join(f"{line.rstrip()}\n" for line in lines if line.strip())
     return subprocess.CompletedProcess(command, process.wait(), output)

@@ -4,7 +4,6 @@
 
 use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 use std::collections::BTreeMap;
-use std::io::IsTerminal as _;
 
 /// Most lines that are shown on a terminal; more would scroll.
 const LINES_MAX: usize = 20;
@@ -24,7 +23,8 @@ struct Line {
 
 impl Board {
     pub fn new() -> Self {
-        let bars = std::io::stderr().is_terminal().then(MultiProgress::new);
+        // Bars are hidden without a terminal, and on one that cannot redraw a line. Both get plain lines.
+        let bars = Some(MultiProgress::new()).filter(|bars| !bars.is_hidden());
         Self { bars, lines: BTreeMap::new() }
     }
 

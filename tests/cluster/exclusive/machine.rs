@@ -131,6 +131,8 @@ mod long {
         terminal.types("n\n");
         assert!(!terminal.end().0.success());
         assert_eq!(files(&hosts, 3), "");
+        // This terminal has no TERM, so it gets the progress as plain lines.
+        Terminal::open(hosts.command(0, "swarm machine add host2"), (40, 200)).sees("host2: already a member");
 
         // A second cluster, whose hosts the first neither takes nor removes.
         for _ in 0..2 {
