@@ -98,6 +98,7 @@ BY_ROW: dict[str, list[tuple[str, str, object]]] = {
     ],
     "Extra fields": [
         ("objects.cluster", "/Swarm", EXTENSIONS),
+        ("objects.task", "/Status/Cause", "exited"),
         ("objects.service_options", "/TaskTemplate/ContainerSpec/HealthCheck", {"Test": ["CMD-SHELL", "true"]}),
     ],
 }
